@@ -73,7 +73,7 @@ def test_finding_templates_compile_and_use_only_values_that_rules_mention():
     code = "".join(path.read_text(encoding="utf-8") for path in (PACKAGE / "diagnosis/incident").rglob("*.py"))
     known = set(re.findall(r'\b(\w+)=|"(\w+)"', code))
     names = {name for match in known for name in match}
-    for key, texts in finding_templates.load_finding_texts().items():
+    for key, texts in finding_templates.load_finding_templates().items():
         for source in texts:
             assert finding_templates.ENGINE.find_variables(source) <= names, key
             if "|" in source:

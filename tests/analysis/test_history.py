@@ -9,11 +9,11 @@ import pytest
 from tests.analysis.histories import DEMOS, index_world, list_arrows, run_demo, simulate, start_demo
 from tests.sim.runs import find_events, seconds
 from totemviz.analysis.history import History
-from totemviz.analysis.history.domino_graph import link_dominoes
+from totemviz.analysis.history.domino_graph import find_nearest_causes
 from totemviz.analysis.history.dominoes import DOMINO_TYPES
 from totemviz.analysis.history.host_tracker import ROUTINE_ACTIONS
-from totemviz.analysis.history.lanes import Component, LaneKey, Severity
-from totemviz.analysis.history.time_series import RESOLUTION_NS, LevelSeries, PeakSeries, WaitSeries
+from totemviz.analysis.history.state_lanes import Component, LaneKey, LaneSeverity
+from totemviz.analysis.history.time_series import RESOLUTION_NS, LevelSeries, LongestWaitSeries, PeakSeries
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec
@@ -113,7 +113,7 @@ def test_a_healthy_cluster_has_no_dominoes_and_no_problem_states():
 
 def test_an_omitted_cause_is_replaced_by_its_own_cause():
     disk, _, _, _, fenced, _, _, removed = run_demo(1).dominoes
-    assert link_dominoes([disk, fenced, removed]) == {disk: [], fenced: [disk], removed: [fenced]}
+    assert find_nearest_causes([disk, fenced, removed]) == {disk: [], fenced: [disk], removed: [fenced]}
 
 
 def test_explaining_an_event_omits_unrelated_dominoes():
@@ -155,7 +155,10 @@ def test_a_node_boots_only_when_its_system_disk_responds():
     assert [event.time_ns for event, _ in find_events(history.timeline, ev.ProcessStarted, 3, 2)][:1] == [9 * SECOND]
     assert "C disk hangs > C can't boot" in list_arrows(history)
     host = history.data.lanes[LaneKey(3, Component.HOST)]
-    assert [host.get_state(time_s * SECOND).severity for time_s in (7, 10)] == [Severity.OFFLINE, Severity.HEALTHY]
+    assert [host.get_state(time_s * SECOND).severity for time_s in (7, 10)] == [
+        LaneSeverity.OFFLINE,
+        LaneSeverity.HEALTHY,
+    ]
 
 
 def test_a_clean_stop_of_the_lrm_starts_no_countdown():
@@ -184,7 +187,7 @@ def test_the_peak_of_any_period_matches_a_plain_search():
 
 
 def test_a_wait_grows_until_it_ends():
-    waits = WaitSeries(includes_open_waits=True)
+    waits = LongestWaitSeries(includes_open_waits=True)
     waits.restart(1, 0)
     waits.restart(2, SECOND)
     waits.stop(2, 2 * SECOND)

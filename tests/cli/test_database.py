@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from tests.commands import run_totemviz
 from tests.pmxcfs.bus import open_database
-from totemviz.diagnosis.config_db import inspect_database
+from totemviz.diagnosis.config_db_inspection import inspect_database
 from totemviz.errors import UserError
 from totemviz.pmxcfs.memdb import Memdb
 

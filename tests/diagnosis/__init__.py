@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from totemviz.diagnosis.incident import Diagnosis, Finding, diagnose
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.input_streams import InputSource
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.combine_with_command_output import combine_evidence
 

@@ -22,7 +22,7 @@ from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import render_text
 from totemviz.export.logfiles import LogLine, format_log_line, iter_log_lines
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.input_streams import InputSource
 from totemviz.replay.logs.guest_outage_types import GuestOutage
 from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.sim import interventions as do

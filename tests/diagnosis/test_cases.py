@@ -43,9 +43,10 @@ def test_results_do_not_depend_on_wording(monkeypatch: pytest.MonkeyPatch) -> No
     files = [file for file in USER_INPUTS if has_logs_or_output(file)]
     before = {file: _collect_results(file) for file in files}
     pages = {
-        key: templates.FindingText(*map(_scramble_words, page)) for key, page in templates.load_finding_texts().items()
+        key: templates.FindingTemplates(*map(_scramble_words, page))
+        for key, page in templates.load_finding_templates().items()
     }
-    monkeypatch.setattr(templates, "load_finding_texts", lambda: pages)
+    monkeypatch.setattr(templates, "load_finding_templates", lambda: pages)
     assert {file: _collect_results(file) for file in files} == before
     assert len(before) > 60
 

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from totemviz.ha import formats, syscalls
+from totemviz.ha import file_formats, syscalls
 from totemviz.ha.crm import ClusterResourceManager
 from totemviz.ha.daemon_base import HaDaemon
 from totemviz.ha.lrm import LocalResourceManager
@@ -26,7 +26,7 @@ LOCK_S, WATCHDOG_S = 120, 60
 NOT_MOUNTED = "cfs connection refused - not mounted?"
 DEFAULT_SERVICES = {f"vm:{100 + n}": {"node": f"node{(n - 1) % 3 + 1}"} for n in range(1, 7)}
 
-formats.CONFIG_DIRECTORIES["fa"] = "fa"  # Resources of type "fa" are guests that fail on purpose.
+file_formats.CONFIG_DIRECTORIES["fa"] = "fa"  # Resources of type "fa" are guests that fail on purpose.
 
 
 class HarnessError(Exception):
@@ -34,7 +34,7 @@ class HarnessError(Exception):
 
 
 class HarnessProcess:
-    """The `HaHost` of one daemon, with a clock and a log that persist across restarts of the daemon."""
+    """The `DaemonProcessApi` of one daemon, with a clock and a log that persist across restarts of the daemon."""
 
     def __init__(self, world: HaHarness, node: HarnessNode, kind: str) -> None:
         self.name, self.kind, self.pid = node.name, kind, 1
@@ -93,9 +93,11 @@ class HaHarness:
         rules = directory / "rules_config"
         settings = load("datacenter.cfg", {}).get("ha", {})
         self.files = {
-            formats.MANAGER_STATUS_PATH: json.dumps(load("manager_status", {})).encode(),
-            formats.RULES_PATH: rules.read_bytes() if rules.exists() else b"",
-            formats.DATACENTER_PATH: f"ha: {','.join(f'{key}={value}' for key, value in settings.items())}\n".encode(),
+            file_formats.MANAGER_STATUS_PATH: json.dumps(load("manager_status", {})).encode(),
+            file_formats.RULES_PATH: rules.read_bytes() if rules.exists() else b"",
+            file_formats.DATACENTER_PATH: (
+                f"ha: {','.join(f'{key}={value}' for key, value in settings.items())}\n".encode()
+            ),
         }
         self._rounds: list[list[str]] = load("cmdlist", [])
         self._locks: dict[str, tuple[str, int]] = {}
@@ -281,7 +283,9 @@ class HaHarness:
             self.run(node.lrm, node.lrm.daemon.request_shutdown(job))
 
     def _queue(self, command: str) -> None:
-        self.files[formats.CRM_COMMANDS_PATH] = self.files.get(formats.CRM_COMMANDS_PATH, b"") + f"{command}\n".encode()
+        self.files[file_formats.CRM_COMMANDS_PATH] = (
+            self.files.get(file_formats.CRM_COMMANDS_PATH, b"") + f"{command}\n".encode()
+        )
 
     def _service(self, sid: str, action: str, *values: str) -> None:
         if action == "add":
@@ -344,16 +348,18 @@ class HaHarness:
     def _guest_at(self, path: str) -> dict[str, Any] | None:
         """Return the guest whose configuration is at `path`, or None."""
         matches = [
-            sid for sid, service in self.services.items() if formats.get_guest_config_path(sid, service["node"]) == path
+            sid
+            for sid, service in self.services.items()
+            if file_formats.get_guest_config_path(sid, service["node"]) == path
         ]
         return self.services[matches[0]] if matches else None
 
     def _read(self, node: HarnessNode, _: HarnessProcess, call: syscalls.ReadFileCall) -> bytes | None:
         if (guest := self._guest_at(call.path)) is not None:
             return f"lock: {guest['lock']}\n".encode() if "lock" in guest else b""
-        if call.path != formats.DATACENTER_PATH and not node.works["rw"]:
+        if call.path != file_formats.DATACENTER_PATH and not node.works["rw"]:
             raise SyscallError(NOT_MOUNTED)
-        if call.path == formats.RESOURCES_PATH:
+        if call.path == file_formats.RESOURCES_PATH:
             return b"".join(map(self._section, self.services))
         return self.files.get(call.path, b"{}" if call.path.endswith("lrm_status") else None)
 
@@ -368,12 +374,12 @@ class HaHarness:
             return
         if not node.works["rw"]:
             raise SyscallError(NOT_MOUNTED)
-        if call.path == formats.RESOURCES_PATH:
-            for sid, resource in formats.parse_resources(call.content).items():
+        if call.path == file_formats.RESOURCES_PATH:
+            for sid, resource in file_formats.parse_resources(call.content).items():
                 self.services[sid]["state"] = resource.state
         self.files[call.path] = call.content
 
-    def _change(self, node: HarnessNode, process: HarnessProcess, call: syscalls.FileOperation) -> None:
+    def _change(self, node: HarnessNode, process: HarnessProcess, call: syscalls.FileOperationCall) -> None:
         name = call.path.rpartition("/")[2]
         if call.operation in ("lock", "unlock"):
             return
@@ -413,13 +419,13 @@ class HaHarness:
 
     # Virtual guests
 
-    def _agent(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperation) -> bool:
+    def _agent(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperationCall) -> bool:
         if call.action != "running" and not self._succeeds(node, call):
             return False
         handlers = {"running": self._running, "start": self._start_guest, "stop": self._stop_guest, "move": self._move}
         return handlers[call.action](node, process, call)
 
-    def _succeeds(self, node: HarnessNode, call: syscalls.GuestOperation) -> bool:
+    def _succeeds(self, node: HarnessNode, call: syscalls.GuestOperationCall) -> bool:
         """Return whether a guest operation succeeds.
 
         The digits in the ID of an `fa` guest encode how many starts and moves fail, whether it never stops, and the
@@ -440,26 +446,26 @@ class HaHarness:
         self._tries[key] = 0
         return True
 
-    def _is_locked(self, process: HarnessProcess, call: syscalls.GuestOperation, action: str) -> bool:
+    def _is_locked(self, process: HarnessProcess, call: syscalls.GuestOperationCall, action: str) -> bool:
         lock = self.services[call.service].get("lock")
         if lock is not None:
             process.log("err", f"service '{call.service}' locked ({lock}), unable to {action}!")
         return lock is not None
 
-    def _running(self, node: HarnessNode, _: HarnessProcess, call: syscalls.GuestOperation) -> bool:
+    def _running(self, node: HarnessNode, _: HarnessProcess, call: syscalls.GuestOperationCall) -> bool:
         return bool(node.running.get(call.service))
 
-    def _start_guest(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperation) -> bool:
+    def _start_guest(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperationCall) -> bool:
         if not self._is_locked(process, call, "start"):
             node.running[call.service] = True
         return True
 
-    def _stop_guest(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperation) -> bool:
+    def _stop_guest(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperationCall) -> bool:
         if not self._is_locked(process, call, "shutdown"):
             node.running[call.service] = False
         return True
 
-    def _move(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperation) -> bool:
+    def _move(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperationCall) -> bool:
         sid, live, is_running = call.service, call.live, node.running.get(call.service)
         if live and is_running and sid.startswith("ct:"):
             process.log("warning", "unable to live migrate running container, fallback to relocate")
@@ -484,9 +490,9 @@ CALL_HANDLERS: dict[type, Callable[..., Any]] = {
     syscalls.CheckQuorumCall: HaHarness._quorate,
     syscalls.ReadFileCall: HaHarness._read,
     syscalls.WriteFileCall: HaHarness._write,
-    syscalls.FileOperation: HaHarness._change,
-    syscalls.Sleep: HaHarness._ignore,
-    syscalls.SleepUntil: HaHarness._ignore,
+    syscalls.FileOperationCall: HaHarness._change,
+    syscalls.SleepCall: HaHarness._ignore,
+    syscalls.SleepUntilCall: HaHarness._ignore,
     syscalls.WatchdogCall: HaHarness._watchdog,
-    syscalls.GuestOperation: HaHarness._agent,
+    syscalls.GuestOperationCall: HaHarness._agent,
 }

@@ -61,9 +61,9 @@ class ConcurrentHarness(HaHarness):
                     self.schedule(DEVICE_TIMEOUT_S, host, lambda: self.reset(node), None)
                 return None
             match call:
-                case syscalls.Sleep(seconds):
+                case syscalls.SleepCall(seconds):
                     return self.schedule(seconds, host, program, None)
-                case syscalls.SleepUntil(time_s):
+                case syscalls.SleepUntilCall(time_s):
                     return self.schedule(max(time_s - self.now_s, 0), host, program, None)
                 case syscalls.PollWatchdogClients() if self.inbox[host.name]:
                     result = self.inbox[host.name].pop(0)

@@ -8,10 +8,10 @@ from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.diff import compare_runs
-from totemviz.analysis.focus_event import find_focus_event
+from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event
-from totemviz.narration.guest_status import explain_guest_wait
+from totemviz.narration.guest_down_reasons import explain_why_guest_is_down
 from totemviz.narration.headline import render_headline
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, ScenarioError, build_cluster_conf, parse_scenario, validate_scenario
@@ -51,7 +51,7 @@ def test_guest_downtime_is_predicted_and_recovery_is_reported():
     cursor = Cursor(world.timeline)
     for at_s in (6, 100, 130, 190):
         cursor.seek_time(seconds(at_s))
-        waiting = explain_guest_wait(cursor.state, cursor.state.guests["vm:110"], seconds(at_s))
+        waiting = explain_why_guest_is_down(cursor.state, cursor.state.guests["vm:110"], seconds(at_s))
         assert 0 <= seconds(at_s) + waiting.left_ns - restart.time_ns < seconds(20), (
             "the prediction is a close upper bound"
         )
@@ -67,7 +67,7 @@ def test_guest_downtime_is_predicted_and_recovery_is_reported():
 
 def causal_chain_at(cursor):
     """Return the causal chain that the `y` key shows at the cursor."""
-    chain = build_causal_chain(CausalGraph(cursor.timeline), find_focus_event(cursor.timeline, cursor.state))
+    chain = build_causal_chain(CausalGraph(cursor.timeline), find_event_to_explain(cursor.timeline, cursor.state))
     return list(narrate_chain(chain, cursor.state))
 
 

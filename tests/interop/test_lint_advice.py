@@ -17,9 +17,9 @@ from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_lenient
 from totemviz.corosync.conf_parser import ConfSection, format_tree
 from totemviz.diagnosis.lint.fault_tolerance import simulate_failures
 from totemviz.diagnosis.lint.fixes import apply_edits
-from totemviz.diagnosis.lint.general_rules import LintWarning
 from totemviz.diagnosis.lint.quorum_rules import calculate_votes
 from totemviz.diagnosis.lint.report import lint_conf
+from totemviz.diagnosis.lint.warning import LintWarning
 
 VOTES = [1], [1, 1], [1, 2], [1, 1, 1], [1, 1, 1, 1], [2, 1, 1, 1, 1]
 TOTEM = (

@@ -23,7 +23,7 @@ from totemviz.pmxcfs.effects import (
     TreeLoaded,
 )
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.locks import LOCK_TIMEOUT_S, is_lock_path
+from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S, is_lock_path
 from totemviz.pmxcfs.wire import DCDB_GROUP, DfsmMessageType
 from totemviz.totem.effects import Log
 from totemviz.trace.events import ClockSet, Event, ProcessKilled, ProcessStarted

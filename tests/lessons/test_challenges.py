@@ -14,7 +14,7 @@ from tests.commands import run_totemviz
 from tests.diagnosis import diagnose_logs
 from totemviz.debugger.cursor import Cursor
 from totemviz.export.logfiles import write_logs
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.input_streams import InputSource
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import HA_MASTER, list_challenges
 from totemviz.lessons.event_patterns import EventMatcher

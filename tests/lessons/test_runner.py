@@ -16,7 +16,7 @@ from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.learner_actions import UndoAction
 from totemviz.lessons.quiz import Question, QuizChoice, parse_typed_duration
 from totemviz.lessons.runner import LessonRun
-from totemviz.lessons.schema import Lesson, NearMiss, Step, TaskCheck, parse_lesson
+from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep, TaskCheck, parse_lesson
 from totemviz.session.session import Session
 from totemviz.sim.interventions import CutLinks
 from totemviz.totem.effects import MembershipInstalled
@@ -49,15 +49,15 @@ def killed(name: str) -> ev.ProcessKilled:
     return ev.ProcessKilled(name)
 
 
-def make_task_step(*checks: TaskCheck, near: tuple[NearMiss, ...] = ()) -> Step:
-    return Step("t", "…", task="do", check=checks, near=near)
+def make_task_step(*checks: TaskCheck, near: tuple[AnticipatedMistake, ...] = ()) -> LessonStep:
+    return LessonStep("t", "…", task="do", check=checks, near=near)
 
 
-def make_lesson(*steps: Step) -> Lesson:
+def make_lesson(*steps: LessonStep) -> Lesson:
     return msgspec.structs.replace(LESSON, steps=steps)
 
 
-def make_run(timeline: Timeline, *steps: Step) -> LessonRun:
+def make_run(timeline: Timeline, *steps: LessonStep) -> LessonRun:
     return LessonRun(make_lesson(*steps), Session(timeline))
 
 
@@ -106,7 +106,7 @@ def test_order_matters_only_with_after() -> None:
 
 
 def test_near_miss_gives_feedback_without_completing_the_task() -> None:
-    near = NearMiss(event="process_started", say="{value:it.process} is not it", example=(UndoAction(),))
+    near = AnticipatedMistake(event="process_started", say="{value:it.process} is not it", example=(UndoAction(),))
     timeline = make_timeline((1, 1, 0, started("a")), (2, 1, 0, killed("a")))
     run = make_run(timeline, make_task_step(TaskCheck("process_killed"), near=(near,)))
     assert seek_and_update(run, 1) == []

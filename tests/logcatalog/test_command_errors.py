@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from totemviz.diagnosis.incident.templates import load_finding_texts
+from totemviz.diagnosis.incident.templates import load_finding_templates
 from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS, match_command_error
 
 LINES = Path(__file__).with_name("command_errors.txt").read_text(encoding="utf-8").splitlines()
@@ -12,5 +12,5 @@ LINES = Path(__file__).with_name("command_errors.txt").read_text(encoding="utf-8
 def test_every_command_error_matches_its_sample_line():
     matches = [match_command_error(line) for line in LINES]
     assert [reason and reason[0] for reason in matches] == list(COMMAND_ERROR_PATTERNS)
-    assert all(reason and tuple(reason[0].partition(".")[::2]) in load_finding_texts() for reason in matches)
+    assert all(reason and tuple(reason[0].partition(".")[::2]) in load_finding_templates() for reason in matches)
     assert match_command_error("VM 100 started, all is well, no task is locked") is None

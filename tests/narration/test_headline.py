@@ -11,7 +11,7 @@ import pytest
 
 from tests.sim.runs import run_cluster, seconds
 from tests.tui.synthetic import Story
-from totemviz.analysis.focus_event import find_focus_event
+from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.catalog import find_lesson
 from totemviz.narration.headline import render_headline
@@ -94,7 +94,7 @@ def test_why_tab_explains_the_event_in_the_headline() -> None:
     ):
         cursor = Cursor(simulate_demo(name))
         cursor.seek_time(round(at_s * 10**9))
-        event = simulate_demo(name)[find_focus_event(simulate_demo(name), cursor.state)]
+        event = simulate_demo(name)[find_event_to_explain(simulate_demo(name), cursor.state)]
         assert (get_event_kind(event.body), event.node) == (kind, node)
     story = Story()
     story.boot()
@@ -103,7 +103,7 @@ def test_why_tab_explains_the_event_in_the_headline() -> None:
     story.rotate()
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
-    assert find_focus_event(story.timeline, cursor.state) == started, (
+    assert find_event_to_explain(story.timeline, cursor.state) == started, (
         "what became of a guest is newer than its old node's disk"
     )
     story = Story()
@@ -113,7 +113,7 @@ def test_why_tab_explains_the_event_in_the_headline() -> None:
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
     assert "A backup will keep the disk on C busy for another 59 s. No cluster service" in render_headline(cursor.state)
-    assert find_focus_event(story.timeline, cursor.state) == loaded
+    assert find_event_to_explain(story.timeline, cursor.state) == loaded
 
 
 def test_two_rings_have_two_tokens() -> None:

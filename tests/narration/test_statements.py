@@ -20,8 +20,8 @@ from totemviz.corosync.conf import parse
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.cursor import Cursor
-from totemviz.debugger.idle_rotations import is_idle
-from totemviz.narration.guest_status import explain_guest_wait
+from totemviz.debugger.idle_rotations import is_idle_rotation_event
+from totemviz.narration.guest_down_reasons import explain_why_guest_is_down
 from totemviz.narration.headline import render_statements, select_statements
 from totemviz.narration.statements import EventOccurred, RunNotStarted, Statement, guests, nodes, ring, watchdog, writes
 from totemviz.session.jobs import run_job
@@ -31,7 +31,7 @@ from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
-from totemviz.state.stall_detection import FenceCause
+from totemviz.state.fence_threat import FenceCause
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
 from totemviz.totem.state_machine import TotemStateMachine
@@ -189,7 +189,7 @@ def check_fence_cause(cause: FenceCause, host: Host) -> bool:
     return host.processes.powered and facts.get(cause, True)
 
 
-def check_write_stage(statement: writes.WriteAdvanced, truth: GroundTruth) -> bool:
+def check_write_stage(statement: writes.WriteStageReached, truth: GroundTruth) -> bool:
     """Check that the node has the message or the change from the stage on at which it is said to."""
     host, machine = truth.host(statement.node), truth[statement.node]
     if statement.stage in (WriteStage.SENT, WriteStage.DELIVERED):
@@ -208,7 +208,7 @@ def check_write_succeeded(statement: writes.WriteSucceeded, truth: GroundTruth) 
     return truth.host(statement.node).pmxcfs.memdb.version >= statement.version
 
 
-def check_write_safe(statement: writes.WriteSafe, truth: GroundTruth) -> bool:
+def check_write_safe(statement: writes.WriteBecameDurable, truth: GroundTruth) -> bool:
     """Check that every running pmxcfs has the change."""
     step = truth.view.write_step
     version = truth.view.writes[step.write].changes[step.change].version
@@ -335,7 +335,7 @@ def test_consequences_of_isolation_are_predicted_immediately() -> None:
     assert abs(state.nodes[2].fenced_ns - reset_ns) < 2 * SECOND
     assert state.nodes[1].quorate
     guest = state.guests["vm:120"]
-    waiting = explain_guest_wait(state, guest, state.time_ns)
+    waiting = explain_why_guest_is_down(state, guest, state.time_ns)
     assert waiting is not None
     session.advance(waiting.left_ns + SECOND)
     assert session.cursor.state.guests[guest.name].runs_on == (1,), waiting.outlook
@@ -362,7 +362,7 @@ def test_loss_of_qdevice_is_explained() -> None:
         assert all(
             wait.left_ns < 0
             for guest in state.guests.values()
-            if (wait := explain_guest_wait(state, guest, state.time_ns))
+            if (wait := explain_why_guest_is_down(state, guest, state.time_ns))
         )
         read_only += [
             statement
@@ -382,7 +382,9 @@ def test_loss_of_qdevice_is_explained() -> None:
         session.advance(SECOND // 4)
         state = session.cursor.state
         waiting |= {
-            wait.reason for guest in state.guests.values() if (wait := explain_guest_wait(state, guest, state.time_ns))
+            wait.reason
+            for guest in state.guests.values()
+            if (wait := explain_why_guest_is_down(state, guest, state.time_ns))
         }
         read_only += [
             statement for statement in select_statements(state) if isinstance(statement, nodes.NodesWithoutQuorum)
@@ -408,16 +410,16 @@ CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ring.AruExplained: lambda statement, truth: (
         not statement.lowered_by or not has_message(truth[statement.lowered_by], statement.aru + 1)
     ),
-    writes.WriteAdvanced: check_write_stage,
+    writes.WriteStageReached: check_write_stage,
     writes.WriteSucceeded: check_write_succeeded,
-    writes.WriteSafe: check_write_safe,
+    writes.WriteBecameDurable: check_write_safe,
     writes.WriteFailed: lambda statement, truth: (
         statement.is_pmxcfs_running or statement.result is None or truth.host(statement.node).pmxcfs is None
     ),
     writes.SendWindowFull: lambda statement, truth: bool(
         truth[statement.node].get_active_send_queue() or truth[statement.node].packer.staged
     ),
-    guests.GuestChanged: lambda statement, truth: (
+    guests.GuestStartedOrStopped: lambda statement, truth: (
         (statement.node in find_guest_nodes(statement.guest, truth)) == (statement.change in ("started", "arrived"))
     ),
     writes.WriteBlocked: lambda statement, truth: truth.host(statement.node).processes.threads["pmxcfs"].blocked,
@@ -480,7 +482,7 @@ def _find_wrong_memberships(truth: GroundTruth) -> Iterator[str]:
 
 
 VALID_MID_STEP = (
-    writes.WriteAdvanced,
+    writes.WriteStageReached,
     writes.SendWindowFull,
     ring.AruExplained,
     ring.TokenStageCompleted,
@@ -499,7 +501,7 @@ def find_false_statements(seed: int, end_ns: int, seen: Counter[type[Statement]]
         first = len(world.timeline)
         world.step()
         for event in range(first, len(world.timeline)):
-            if rng.random() > (0.01 if is_idle(world.timeline[event]) else 0.2):
+            if rng.random() > (0.01 if is_idle_rotation_event(world.timeline[event]) else 0.2):
                 continue
             cursor.move_to(event)
             if event == len(world.timeline) - 1:
@@ -548,7 +550,7 @@ def test_every_statement_type_has_a_check() -> None:
     assert {*iter_subclasses(Statement)} - CHECKS.keys() - {
         RunNotStarted,
         EventOccurred,
-        ring.TokenStatement,
+        ring.RoutineActivityStatement,
         ring.NodesSilent,
         ring.MembershipLogged,
     } == set()

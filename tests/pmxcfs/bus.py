@@ -19,7 +19,7 @@ from pathlib import Path
 import apsw
 
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, CpgError, CpgMember
-from totemviz.pmxcfs.corosync_conf import HostConf, parse_config_version
+from totemviz.pmxcfs.corosync_conf import LocalCorosyncConfFile, parse_config_version
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.effects import CpgCall, DiskIo, FuseReply, PmxcfsExited
@@ -49,7 +49,7 @@ class BusHost:
         self.busy_calls = 0  # Number of upcoming calls that fail with TRY_AGAIN.
         self.outputs: list = []
         self.results: dict[int, int] = {}
-        self.conf = HostConf()
+        self.conf = LocalCorosyncConfFile()
 
     @property
     def process(self) -> tuple[int, int]:

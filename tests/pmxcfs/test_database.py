@@ -9,7 +9,8 @@ import pytest
 from tests.pmxcfs.bus import open_database
 from totemviz.pmxcfs.database import Database, DatabaseError
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.tree_index import EntryType, TreeEntry, decode_index, encode_index, make_root_entry
+from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry, make_root_entry
+from totemviz.pmxcfs.tree_index import decode_index, encode_index
 
 TIME_S = 1_700_000_000
 

@@ -15,7 +15,8 @@ from totemviz.pmxcfs.effects import FuseReply
 from totemviz.pmxcfs.memdb import Memdb
 from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessId
 from totemviz.pmxcfs.status import ClusterInfo
-from totemviz.pmxcfs.tree_index import TreeIndex, decode_index, make_root_entry
+from totemviz.pmxcfs.tree_entry import make_root_entry
+from totemviz.pmxcfs.tree_index import TreeIndex, decode_index
 from totemviz.pmxcfs.wire import DCDB_GROUP, DfsmMessageType, NormalMessage, encode_message
 from totemviz.totem.effects import Log
 

@@ -16,7 +16,8 @@ from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import ChangeApplied, DfsmModeChanged
 from totemviz.pmxcfs.memdb import FILE_SIZE_MAX_BYTES, Memdb, split_path
 from totemviz.pmxcfs.process_context import PmxcfsQuirks
-from totemviz.pmxcfs.tree_index import ROOT_INODE, EntryType, encode_index
+from totemviz.pmxcfs.tree_entry import ROOT_INODE, EntryType
+from totemviz.pmxcfs.tree_index import encode_index
 from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.pmxcfs.wire import NormalMessage, decode_message
 

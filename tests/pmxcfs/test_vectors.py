@@ -20,14 +20,8 @@ from totemviz.pmxcfs.clusterlog import (
 )
 from totemviz.pmxcfs.log_escape import escape_to_ascii
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.tree_index import (
-    EntryType,
-    MalformedIndexError,
-    TreeEntry,
-    compute_entry_checksum,
-    decode_index,
-    make_root_entry,
-)
+from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry, make_root_entry
+from totemviz.pmxcfs.tree_index import MalformedIndexError, compute_entry_checksum, decode_index
 from totemviz.pmxcfs.wire import (
     DcdbMessageType,
     DfsmMessageType,
@@ -37,15 +31,15 @@ from totemviz.pmxcfs.wire import (
     StateMessage,
     UnlockMessage,
     decode_fuse,
+    decode_inode_update,
     decode_message,
     decode_unlock,
-    decode_update,
     decode_verify,
     decode_verify_request,
     encode_fuse,
+    encode_inode_update,
     encode_message,
     encode_unlock,
-    encode_update,
     encode_verify,
     encode_verify_request,
 )
@@ -184,12 +178,12 @@ STATE_MESSAGES = [
     (DfsmMessageType.STATE, EMPTY_TREE_INDEX, EMPTY_TREE_INDEX.hex()),
     (
         DfsmMessageType.UPDATE,
-        encode_update(make_root_entry(19, 1, 0x6553F186)),
+        encode_inode_update(make_root_entry(19, 1, 0x6553F186)),
         "00000000000000000000000000000000130000000000000001000000" + "86f15365000000000100000004" + "00",
     ),
     (
         DfsmMessageType.UPDATE,
-        encode_update(TreeEntry(3, 0, 9, 1, 12345, EntryType.FILE, "g", b"hel\0\0\0")),
+        encode_inode_update(TreeEntry(3, 0, 9, 1, 12345, EntryType.FILE, "g", b"hel\0\0\0")),
         "00000000000000000300000000000000090000000000000001000000393000000600000002000000"
         + "08"
         + "6700"
@@ -210,8 +204,8 @@ def test_state_message_bytes(type_, payload, payload_hex):
 
 
 def test_state_message_payloads_decode():
-    assert decode_update(STATE_MESSAGES[2][1]) == make_root_entry(19, 1, 0x6553F186)
-    assert decode_update(STATE_MESSAGES[3][1]) == TreeEntry(3, 0, 9, 1, 12345, EntryType.FILE, "g", b"hel\0\0\0")
+    assert decode_inode_update(STATE_MESSAGES[2][1]) == make_root_entry(19, 1, 0x6553F186)
+    assert decode_inode_update(STATE_MESSAGES[3][1]) == TreeEntry(3, 0, 9, 1, 12345, EntryType.FILE, "g", b"hel\0\0\0")
     assert decode_verify_request(STATE_MESSAGES[5][1]) == 1
     assert decode_verify(STATE_MESSAGES[6][1]) == (1, bytes(range(32)))
 
@@ -264,8 +258,8 @@ def test_cluster_log_overwrites_oldest_entries():
         (decode_fuse, bytes.fromhex("0000000000000000020000000000000000000000") + b"ab", "not terminated"),
         (decode_unlock, bytes(32), r"received short unlock message \(32 < 33\)"),
         (decode_unlock, bytes(32) + b"a", "not terminated"),
-        (decode_update, bytes(39), r"received short message \(msg_len < 40\)"),
-        (decode_update, bytes(41), "mailformed"),
+        (decode_inode_update, bytes(39), r"received short message \(msg_len < 40\)"),
+        (decode_inode_update, bytes(41), "mailformed"),
         (decode_verify, bytes(39), "wrong length"),
         (decode_verify_request, bytes(9), "wrong length"),
     ],

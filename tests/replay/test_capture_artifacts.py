@@ -15,7 +15,7 @@ import pytest
 
 from tests.replay.capture_files import Frame, read_frames, write_frames
 from tests.replay.recordings import COLDBOOT, DATA, KNET
-from totemviz.fileio.streams import InputWarning
+from totemviz.fileio.input_streams import InputWarning
 from totemviz.replay.capture_loader import CaptureSummary, Recording, load_recording
 from totemviz.totem.effects import TokenIgnored
 from totemviz.totem.wire import Join

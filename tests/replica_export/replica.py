@@ -22,7 +22,7 @@ from totemviz.corosync.conf import CorosyncConf, parse
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError, QuorumChanged
 from totemviz.corosync.wire import CpgMcast
 from totemviz.errors import UserError
-from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf
+from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, LocalCorosyncConfFile
 from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.cpg_client import CpgHandle
 from totemviz.pmxcfs.database import Database
@@ -120,7 +120,14 @@ class _PmxcfsReplica:
             self._process = process = ProcessContext(identity, "", "", lambda now_ns: 0, PmxcfsQuirks())
             process.corosync_running = True
             connection = CpgHandle(process, 0, DCDB_GROUP, DOMAIN)
-            dcdb = Dcdb(process, self._memdb, self.database, lambda subtype, payload: None, lambda: False, HostConf())
+            dcdb = Dcdb(
+                process,
+                self._memdb,
+                self.database,
+                lambda subtype, payload: None,
+                lambda: False,
+                LocalCorosyncConfFile(),
+            )
             self._dfsm = Dfsm(process, connection, DOMAIN, DCDB_PROTOCOL_VERSION, dcdb)
         self._process.quorate = quorate
         _run_to_completion(self._dfsm.initialize())

@@ -11,7 +11,7 @@ from totemviz.session.disk_comparison import (
     WRITE_COUNT,
     DiskComparison,
     DiskTrial,
-    FsyncLoop,
+    FsyncBenchmark,
     TrialOutcome,
     run_trial_job,
 )
@@ -38,7 +38,7 @@ def list_event_times_ns(kind: type, until_s: int, *interventions) -> list[int]:
 @pytest.mark.parametrize("name", [*DISK_PROFILES, "8", "150", "3066.45"])
 def test_loop_measures_the_rate_of_the_profile(name: str) -> None:
     profile = get_profile(name)
-    loop = FsyncLoop(profile, backup=False)
+    loop = FsyncBenchmark(profile, backup=False)
     loop.run_until(60 * SECOND, max_count=5_000)
     # A few stalls more or fewer change the rate of a slow disk considerably.
     assert loop.fsyncs_per_second == pytest.approx(profile.fsync_per_second, rel=0.35)
@@ -46,7 +46,7 @@ def test_loop_measures_the_rate_of_the_profile(name: str) -> None:
 
 
 def test_fsync_on_a_saturated_usb_stick_takes_as_long_as_on_real_hardware() -> None:
-    loop = FsyncLoop(get_profile("usb-stick"), backup=True)
+    loop = FsyncBenchmark(get_profile("usb-stick"), backup=True)
     loop.run_until(60 * SECOND)
     assert loop.is_finished
     assert 11 <= 1 / loop.fsyncs_per_second <= 13

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.sim.runs import run_cluster, seconds
-from totemviz.pmxcfs.tree_index import ROOT_INODE, TreeEntry
+from totemviz.pmxcfs.tree_entry import ROOT_INODE, TreeEntry
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import load_scenario
 from totemviz.sim.storage.initial_database import CONFIG_DB

@@ -6,7 +6,7 @@ import pytest
 
 from tests.sim.runs import find_events, run_cluster
 from totemviz.corosync.effects import CpgDelivered
-from totemviz.export.summary import SummaryTimeline, summarize_run
+from totemviz.export.summary import StatisticsOnlyTimeline, summarize_run
 from totemviz.pmxcfs.clusterlog import RING_BYTES
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World, build_node_infos
@@ -36,7 +36,7 @@ def test_timeline_omits_the_unused_part_of_the_cluster_log() -> None:
 
 def test_summary_without_stored_events_matches_the_full_timeline() -> None:
     full = run_cluster(2)
-    counted = World(full.scenario, full.conf, SummaryTimeline(with_digest=True))
+    counted = World(full.scenario, full.conf, StatisticsOnlyTimeline(with_digest=True))
     counted.run_until(2 * SECOND)
     summary = summarize_run(counted.timeline, 0, 0)
     assert not [*counted.timeline]

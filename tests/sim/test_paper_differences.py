@@ -32,4 +32,4 @@ def test_all_quirks_are_enabled_by_default() -> None:
 def test_published_page_is_up_to_date() -> None:
     """Compare the page with its source. `python -m tests.update_golden paper` regenerates it."""
     page = (Path(__file__).parents[2] / "assets/docs/accuracy/totem-paper.md").read_text(encoding="utf-8")
-    assert page == paper_differences.render_markdown(paper_differences.render_commands)
+    assert page == paper_differences.render_markdown(paper_differences.render_quirk_demo_commands)

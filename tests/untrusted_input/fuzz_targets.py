@@ -64,7 +64,7 @@ def load_pcap_samples() -> list[bytes]:
 def load_pcapng_samples() -> list[bytes]:
     """Return the pcap samples converted to pcapng."""
     from totemviz.export.pcapng import write_capture
-    from totemviz.fileio.streams import InputSource
+    from totemviz.fileio.input_streams import InputSource
     from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
 
     path, samples = Path(f"sample-{os.getpid()}.pcapng"), []

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from totemviz.errors import UserError
-from totemviz.fileio import streams
+from totemviz.fileio import input_streams
 from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import (
     load_scenario,
@@ -103,9 +103,9 @@ def test_oversized_scenario_is_rejected_quickly(text: str) -> None:
 
 
 def test_overlong_decompressed_line_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(streams, "_MAX_LINE_BYTES", 1000)
+    monkeypatch.setattr(input_streams, "_MAX_LINE_BYTES", 1000)
     (tmp_path / "run.gz").write_bytes(gzip.compress(b'{"title":"' + b"x" * 10_000))
-    assert max(map(len, streams.InputSource(tmp_path / "run.gz").iter_lines())) == 1000
+    assert max(map(len, input_streams.InputSource(tmp_path / "run.gz").iter_lines())) == 1000
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from totemviz.web.log_analyzer import analyze_files, render_shared_chart
+from totemviz.web.log_analyzer import analyze_files, render_shared_timeline_picture
 
 DIAGNOSIS_TESTS = Path(__file__).parents[1] / "diagnosis"
 EXAMPLE_LOGS = DIAGNOSIS_TESTS / "incident" / "golden"
@@ -29,7 +29,7 @@ def read_text(svg: str) -> str:
 
 def open_link(content: object) -> dict[str, str]:
     return json.loads(
-        render_shared_chart(base64.urlsafe_b64encode(zlib.compress(json.dumps(content).encode())).decode())
+        render_shared_timeline_picture(base64.urlsafe_b64encode(zlib.compress(json.dumps(content).encode())).decode())
     )
 
 
@@ -50,12 +50,12 @@ def test_shared_link_has_the_picture_and_hides_names_if_anonymous() -> None:
     result = analyze(EXAMPLE_LOGS / "card-hangs.log")
     for (_, html), expected_name in ((result["post"], "alpha"), (result["anonymousPost"], "node-a")):
         (encoded,) = re.findall(r"#outage=([\w=-]+)", html)
-        shared = json.loads(render_shared_chart(encoded))
+        shared = json.loads(render_shared_timeline_picture(encoded))
         assert shared["html"] in result["html"].replace("alpha", expected_name)
         assert {name for name in ("alpha", "node-a") if name in shared["chart"]} == {expected_name}
         assert (shared["chart"] == result["chart"]) == (expected_name == "alpha")
     for damaged in ("", "!", encoded[:50], "eJyLjgUAARUAuQ=="):
-        assert "Copy the entire link" in json.loads(render_shared_chart(damaged))["error"]
+        assert "Copy the entire link" in json.loads(render_shared_timeline_picture(damaged))["error"]
 
 
 def test_a_forged_link_cannot_inject_markup() -> None:

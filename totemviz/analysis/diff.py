@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from totemviz.analysis.provenance import NODE_VALUE_FORMATTERS
+from totemviz.analysis.value_origins import NODE_VALUE_FORMATTERS
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.formatting import format_duration, format_guest, format_node_state, format_nodes
 from totemviz.state.cluster import ClusterState
@@ -28,7 +28,7 @@ class DiffRow(msgspec.Struct, frozen=True):
         return self.first != self.second
 
 
-class Comparison(msgspec.Struct, frozen=True):
+class RunComparison(msgspec.Struct, frozen=True):
     """The differences between two runs at a given time.
 
     Attributes:
@@ -51,7 +51,7 @@ def find_first_difference(first: Timeline, second: Timeline) -> int | None:
     return None
 
 
-def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> Comparison:
+def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> RunComparison:
     """Compare the states of two runs at a virtual time, without moving their cursors."""
     diverged_id = find_first_difference(first.timeline, second.timeline)
     states = [cursor.fork(cursor.timeline, cursor.timeline.position_at(time_ns)).state for cursor in (first, second)]
@@ -69,7 +69,7 @@ def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> Comparison:
         first_text, second_text = (_describe_node(state, nodeid) for state in states)
         rows.append(DiffRow(format_nodes(states[0], [nodeid]), first_text, second_text))
     diverging_events = None if diverged_id is None else (first.timeline[diverged_id], second.timeline[diverged_id])
-    return Comparison(diverging_events, tuple(rows))
+    return RunComparison(diverging_events, tuple(rows))
 
 
 def _describe_node(cluster: ClusterState, nodeid: int) -> str:

@@ -19,7 +19,7 @@ from totemviz.fileio.atomic import check_directory_writable
 from totemviz.fileio.filetypes import FileType
 
 if TYPE_CHECKING:
-    from totemviz.fileio.streams import InputSource, InputWarning
+    from totemviz.fileio.input_streams import InputSource, InputWarning
     from totemviz.pmxcfs.memdb import Memdb
 
 MAX_DATABASE_BYTES = 64 * 1024 * 1024
@@ -48,9 +48,9 @@ def database(file: str, out: str | None, output_format: str | None, anonymous: b
     from msgspec.structs import replace
 
     from totemviz.diagnosis.anonymize import Anonymizer
-    from totemviz.diagnosis.config_db import build_database_report, inspect_database
+    from totemviz.diagnosis.config_db_inspection import build_database_report, inspect_database
     from totemviz.diagnosis.config_db_salvage import LOST_AND_FOUND, is_wal_complete
-    from totemviz.fileio.streams import InputWarning
+    from totemviz.fileio.input_streams import InputWarning
     from totemviz.narration.formatting import format_count
 
     warnings: list[InputWarning] = []
@@ -80,7 +80,7 @@ def _read_database(file: str, warnings: list[InputWarning]) -> tuple[bytes, byte
     `file` can also be a directory or an archive that contains the database. Damage to its compression is added to
     `warnings`.
     """
-    from totemviz.fileio.streams import InputSource
+    from totemviz.fileio.input_streams import InputSource
 
     database_source, wal_sources = InputSource(file), {}
     with suppress(UserError):  # A database with a damaged first page isn't recognized, but might still be readable.
@@ -109,7 +109,7 @@ def _extract_files(tree: Memdb, out: str) -> None:
 
     Names are escaped, so a crafted entry can neither leave the directory nor overwrite another entry.
     """
-    from totemviz.pmxcfs.tree_index import ROOT_INODE
+    from totemviz.pmxcfs.tree_entry import ROOT_INODE
 
     root = Path(out)
     if root.exists() and (not root.is_dir() or any(root.iterdir())):
@@ -132,7 +132,7 @@ def _extract_files(tree: Memdb, out: str) -> None:
 
 def _escape_file_name(name: str) -> str:
     """Return a name that is a single path component on every file system. Unsafe characters are percent-encoded."""
-    from totemviz.pmxcfs.tree_index import encode_name
+    from totemviz.pmxcfs.tree_entry import encode_name
 
     escaped = quote(encode_name(name), safe=" !#$&'()+,;=@[]{}^")[:MAX_FILE_NAME_BYTES]
     return escaped if escaped.strip(".") else escaped.replace(".", "%2E") or "%00"

@@ -16,7 +16,7 @@ import click
 from totemviz.cli.output import show_progress_bar, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
-from totemviz.fileio.streams import is_inline_text
+from totemviz.fileio.input_streams import is_literal_text_argument
 
 if TYPE_CHECKING:
     from totemviz.session.input_loading import Inputs
@@ -46,7 +46,7 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
         UserError: An input has an unsupported type.
         OSError: An input can't be read.
     """
-    from totemviz.fileio.streams import InputSource
+    from totemviz.fileio.input_streams import InputSource
     from totemviz.session.input_loading import InputOpener
 
     root = click.get_current_context().find_root()
@@ -83,7 +83,7 @@ def is_stdin_redirected() -> bool:
 
 
 def _is_input(argument: str) -> bool:
-    return argument == "-" or os.path.exists(argument) or is_inline_text(argument)
+    return argument == "-" or os.path.exists(argument) or is_literal_text_argument(argument)
 
 
 class FileDispatchGroup(click.Group):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_CHECK_FAILED, EXIT_INTERRUPTED
 from totemviz.cli.output import print_json, print_line, show_progress_bar, warn
-from totemviz.cli.svg_export import FigureOptions, write_figures
+from totemviz.cli.svg_export import SvgOptions, write_svg_images
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.atomic import check_directory_writable, check_output_path, write_atomic
 
@@ -55,7 +55,7 @@ class HeadlessOptions(NamedTuple):
     logs: str | None
     database_exports: tuple[tuple[int, str], ...]
     pcap: str | None
-    figures: FigureOptions
+    figures: SvgOptions
     start: str | None
     force: bool
 
@@ -84,7 +84,7 @@ def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOption
         OSError: An output file can't be written.
     """
     from totemviz.debugger.conditions import ConditionError, compile_condition
-    from totemviz.export.summary import SummaryTimeline
+    from totemviz.export.summary import StatisticsOnlyTimeline
     from totemviz.session.jobs import run_world_job
     from totemviz.session.serialize import REPLAYED_BY_TIME_WARNING, extract_current_branch
     from totemviz.session.session import Simulation
@@ -100,7 +100,7 @@ def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOption
     simulation = Simulation(extract_current_branch(scenario), conf)
     world, started_s = simulation.world, time.perf_counter()
     if not options.needs_events:
-        world = World(simulation.scenario, conf, SummaryTimeline(with_digest=options.as_json))
+        world = World(simulation.scenario, conf, StatisticsOnlyTimeline(with_digest=options.as_json))
     end_ns = int(scenario.stop_after) if options.duration_ns is None else options.duration_ns
     job = run_world_job(world, end_ns) if condition is None else simulation.run_until_job(condition, end_ns)
     exit_code = _run_with_progress(job, world)
@@ -221,7 +221,7 @@ def _write_files(world: World, options: HeadlessOptions, event_range: range) -> 
         write_logs(world.timeline, Path(options.logs), world.epoch_s)
     if options.pcap is not None:
         write_capture(Path(options.pcap), iter_packet_blocks(world.timeline, event_range))
-    write_figures(world.timeline, options.figures, event_range, options.start or "", "")
+    write_svg_images(world.timeline, options.figures, event_range, options.start or "", "")
     for nodeid, name in options.database_exports:
         write_atomic(Path(name), world.hosts[nodeid].disk.export(CONFIG_DB), private=True)
 

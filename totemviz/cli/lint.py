@@ -29,7 +29,7 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
     """
     from totemviz.diagnosis.anonymize import Anonymizer
     from totemviz.diagnosis.report_from_inputs import build_conf_report
-    from totemviz.fileio.streams import InputSource
+    from totemviz.fileio.input_streams import InputSource
 
     inputs = open_inputs([file])
     sources = inputs.sources[FileType.CONF] or [InputSource(file)]

@@ -98,9 +98,9 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
         DEFAULT_WIDTH,
         ReportLineType,
         render_json,
+        render_lines_with_roles,
         render_markdown,
         render_text,
-        render_typed_lines,
     )
 
     if output_format == "json":
@@ -111,12 +111,12 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
     else:
         columns, rows = shutil.get_terminal_size()
         width = min(DEFAULT_WIDTH, columns)
-        lines = list(render_typed_lines(report, width))
+        lines = list(render_lines_with_roles(report, width))
         if len(lines) >= rows:
             sections = replace(report, warnings=()).iter_sections()
             first_item = [replace(section, items=section.items[:1], table=()) for section in sections][:1]
             lines += [(ReportLineType.TITLE, ""), (ReportLineType.TITLE, "Summary")]
-            lines += render_typed_lines(replace(report, sections=tuple(first_item)), width)
+            lines += render_lines_with_roles(replace(report, sections=tuple(first_item)), width)
         _print_colored(lines, report.host_names)
     if anonymous:
         warn(REVIEW_NOTICE)

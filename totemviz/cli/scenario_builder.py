@@ -66,7 +66,7 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
 def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     """Return the cluster that the scenario argument, `--conf`, or `--nodes` selects."""
     from totemviz.corosync.conf import load
-    from totemviz.fileio.streams import read_small_text
+    from totemviz.fileio.input_streams import read_small_text
     from totemviz.session.serialize import (
         SHARE_STRING_PREFIX,
         is_share_string,

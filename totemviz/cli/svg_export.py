@@ -19,7 +19,7 @@ VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "files", 
 MIN_SIZE, DEFAULT_SIZE, MAX_SIZE = (45, 20), (120, 36), (300, 100)
 
 
-class FigureOptions(NamedTuple):
+class SvgOptions(NamedTuple):
     """The command-line options that request SVG images. None means not given.
 
     Attributes:
@@ -37,7 +37,7 @@ class FigureOptions(NamedTuple):
     size: tuple[int, int] | None
 
     @classmethod
-    def pop_from(cls, values: dict[str, Any]) -> FigureOptions:
+    def pop_from(cls, values: dict[str, Any]) -> SvgOptions:
         """Remove the image options from `values`, the keyword arguments of a click command, and return them.
 
         Raises:
@@ -66,10 +66,10 @@ def _parse_size(_context: click.Context, _option: click.Parameter, text: str | N
     return size
 
 
-def add_figure_options(command: CommandT) -> CommandT:
+def add_svg_options(command: CommandT) -> CommandT:
     """Decorate a click command with the options `--diagram`, `--timeline`, `--animation`, `--view`, and `--size`.
 
-    Use `FigureOptions.pop_from` to collect their values.
+    Use `SvgOptions.pop_from` to collect their values.
     """
     for option in (
         click.option(
@@ -93,7 +93,7 @@ def add_figure_options(command: CommandT) -> CommandT:
     return command
 
 
-def write_figures(timeline: Timeline, options: FigureOptions, events: range, start: str, until: str) -> None:
+def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, start: str, until: str) -> None:
     """Write the SVG images that the options request.
 
     Args:

@@ -22,14 +22,14 @@ from totemviz.corosync.service_engine import ServiceEngine
 from totemviz.corosync.stall_monitors import (
     GATHER_MONITOR_TIMER,
     SCHEDULER_MONITOR_TIMER,
-    GatherMonitor,
+    GatherStallMonitor,
     SchedulingDelayMonitor,
 )
 from totemviz.corosync.sync import SyncService
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
 from totemviz.corosync.votequorum_qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.totem import effects as totem
-from totemviz.totem.multicast_cache import shared_by_receivers
+from totemviz.totem.shared_decode_cache import shared_by_receivers
 from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.totempg import PacketError, Reassembler
 from totemviz.units import MS
@@ -88,7 +88,7 @@ class CorosyncDaemon:
         self._pending_exit: DaemonExited | None = None
         self._leaving = False
         self._scheduler_watch = SchedulingDelayMonitor(self, lambda: self.conf.totem.token_ms, wall_ms)
-        self._formation_watch = GatherMonitor(self)
+        self._formation_watch = GatherStallMonitor(self)
         self.cmap = CmapService(self, conf.config_version)
         self.cpg = CpgService(self, conf.totem.quirks)
         self.quorum = QuorumService(self)

@@ -62,7 +62,7 @@ class SchedulingDelayMonitor:
         self.start(now_ns)
 
 
-class GatherMonitor:
+class GatherStallMonitor:
     """A monitor that logs a warning every 1.5 seconds while corosync repeatedly fails to form a ring.
 
     The warning starts when the nodes have reached consensus more than three times in a row without getting a commit

@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.conditions import Condition
-from totemviz.debugger.delivery_index import DeliveryIndex
+from totemviz.debugger.delivery_index import CompletedDeliveryIndex
 from totemviz.state.cluster import ClusterState
 from totemviz.state.writes import WriteProgress
 from totemviz.totem import effects as totem
@@ -78,7 +78,7 @@ class Cursor:
         self.state = ClusterState()
         self._checkpoints = {0: ClusterState()}
         """Saved states, keyed by the number of events that they include."""
-        self._deliveries = DeliveryIndex()
+        self._deliveries = CompletedDeliveryIndex()
 
     def fork(self, timeline: Timeline, position: int) -> Cursor:
         """Return a new cursor for a timeline that has the same events as this cursor's up to the event ID `position`.
@@ -276,7 +276,7 @@ def _is_new_membership(event: Event) -> bool:
     return isinstance(event.body, totem.MembershipInstalled) and _is_first_in_phase(event)
 
 
-def interrupts_timed_step(event: Event) -> bool:
+def should_interrupt_timed_step(event: Event) -> bool:
     """Return whether an event is too important to skip with a step of a fixed duration, such as 1 s.
 
     This is true if a node is fenced, or if a node is the first to enter a phase of a membership change.

@@ -10,7 +10,7 @@ from totemviz.trace.events import Event
 from totemviz.trace.incremental_index import IncrementalIndex
 
 
-class DeliveryIndex(IncrementalIndex):
+class CompletedDeliveryIndex(IncrementalIndex):
     """An index of the events in which the last member of a ring delivered a packet, so that all members now have it.
 
     Call `sync` with a timeline to update the index, and then look events up with `includes`.

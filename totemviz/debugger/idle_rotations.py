@@ -14,7 +14,7 @@ _IDLE_TIMERS = (
 )
 
 
-def is_idle(event: ev.Event) -> bool:
+def is_idle_rotation_event(event: ev.Event) -> bool:
     """Return whether the event is part of an idle token rotation, in which nothing is sent, resent, or delayed."""
     body = event.body
     if isinstance(body, ev.DatagramSent | ev.DatagramReceived):

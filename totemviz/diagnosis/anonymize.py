@@ -20,7 +20,7 @@ from pathlib import Path
 
 from totemviz.corosync.conf_parser import LINE_BYTES_MAX
 from totemviz.corosync.conf_schema import ALLOWED_KEYS, CONF_SCHEMA, UNCHECKED_SECTIONS
-from totemviz.fileio.streams import InputWarning
+from totemviz.fileio.input_streams import InputWarning
 from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM
 
 REVIEW_NOTICE = "Names and addresses were replaced with placeholders. Read the result before you post it."

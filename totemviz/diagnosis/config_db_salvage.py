@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from totemviz.pmxcfs.database import TreeLoadError, convert_row_to_entry
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.tree_index import ROOT_INODE, EntryType, TreeEntry, make_root_entry
+from totemviz.pmxcfs.tree_entry import ROOT_INODE, EntryType, TreeEntry, make_root_entry
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 
 LOST_AND_FOUND = "lost+found"

@@ -105,10 +105,10 @@ class ReportLineType(StrEnum):
 
 def render_text(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[str]:
     """Yield the lines of a report as plain text, wrapped to `width` columns except for quoted lines and tables."""
-    return (line for _, line in render_typed_lines(report, width))
+    return (line for _, line in render_lines_with_roles(report, width))
 
 
-def render_typed_lines(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[tuple[ReportLineType, str]]:
+def render_lines_with_roles(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[tuple[ReportLineType, str]]:
     """Yield (role, text) for each line of a report, wrapped to `width` columns, so that the caller can style it."""
     yield from ((ReportLineType.HEADLINE, line) for line in _wrap_text(report.headline, width))
     for section in report.iter_sections():

@@ -17,7 +17,7 @@ from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import Report, render_text
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
-from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning
+from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.replay.logs import LogError, MergedLogs, read_logs

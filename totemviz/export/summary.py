@@ -63,7 +63,7 @@ def collect_memberships(events: Iterable[Event]) -> tuple[InstalledMembership, .
     )
 
 
-class SummaryTimeline(NullTimeline):
+class StatisticsOnlyTimeline(NullTimeline):
     """A timeline that keeps only the statistics of its events, so that a run needs much less memory.
 
     Pass it to a `World` in place of a `Timeline`, and call `summarize` after the run. Its events can't be read.
@@ -121,11 +121,12 @@ def summarize_run(timeline: Timeline, virtual_ns: int, wall_seconds: float, *, w
         timeline: The events of the run.
         virtual_ns: The simulated duration to report.
         wall_seconds: The real time that the simulation took.
-        with_digest: Whether to compute the hash of the run, which is slow. A `SummaryTimeline` uses its own setting.
+        with_digest: Whether to compute the hash of the run, which is slow. A `StatisticsOnlyTimeline` uses its own
+            setting.
     """
-    if isinstance(timeline, SummaryTimeline):
+    if isinstance(timeline, StatisticsOnlyTimeline):
         return timeline.summarize(virtual_ns, wall_seconds)
-    counted = SummaryTimeline(with_digest=with_digest)
+    counted = StatisticsOnlyTimeline(with_digest=with_digest)
     for event in timeline:
         counted.append(event.time_ns, event.node, event.cause, event.body, event.inferred)
     return counted.summarize(virtual_ns, wall_seconds)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from totemviz.corosync.effects import DaemonExited
-from totemviz.debugger.idle_rotations import is_idle
+from totemviz.debugger.idle_rotations import is_idle_rotation_event
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_count
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
@@ -78,7 +78,7 @@ def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EV
     """
     state, idle_visits = ClusterState(), 0
     for visit in _group_by_token_visit(timeline):
-        is_narrated = event_filter.kinds is not None or not all(map(is_idle, visit))
+        is_narrated = event_filter.kinds is not None or not all(map(is_idle_rotation_event, visit))
         idle_visits += not is_narrated and (event_filter.events is None or visit[0].id in event_filter.events)
         for event in visit:
             state.apply(event)

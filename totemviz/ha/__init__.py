@@ -4,8 +4,8 @@ The HA daemons have no network protocol of their own. They coordinate only throu
 behavior depends on what happens when a call blocks or fails.
 
 Each daemon is a generator that yields one `Syscall` at a time (see `syscalls`). It is resumed with the result, or a
-`SyscallError` is thrown into it. Its `HaHost` provides the clock and the log. The daemons don't know whether a
-simulated node or a test harness handles the calls.
+`SyscallError` is thrown into it. Its `DaemonProcessApi` provides the clock and the log. The daemons don't know whether
+a simulated node or a test harness handles the calls.
 
 The main modules are:
 
@@ -16,7 +16,7 @@ The main modules are:
 - `manager`: the master's work in each round, which uses `node_status`, `crm_commands`, `service_transitions`, and
   `placement`.
 - `watchdog_mux`: the watchdog multiplexer, which lets the watchdog reset the node if a client is silent for a minute.
-- `formats`, `cluster_fs`: the formats of the files in /etc/pve, and access to the files and locks.
+- `file_formats`, `cluster_fs`: the formats of the files in /etc/pve, and access to the files and locks.
 
 The state machines are defined as tables: `STATES` in each daemon class, `service_transitions.SERVICE_STATES`, and
 `states.NODE_STATES`.

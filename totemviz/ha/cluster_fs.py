@@ -9,13 +9,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
-from totemviz.ha import formats
+from totemviz.ha import file_formats
 from totemviz.ha.syscalls import (
     CheckQuorumCall,
     ClusterSnapshot,
-    FileOperation,
+    DaemonProcessApi,
+    FileOperationCall,
     HaCoroutine,
-    HaHost,
     ReadFileCall,
     RefreshClusterCall,
     SyscallError,
@@ -39,7 +39,7 @@ class ClusterFs:
     The methods are generators that yield system calls to the host, so call them with `yield from`.
     """
 
-    def __init__(self, host: HaHost) -> None:
+    def __init__(self, host: DaemonProcessApi) -> None:
         self.cluster = ClusterSnapshot({}, {})
         self._host = host
         self._locks: dict[str, _LockState] = {}
@@ -66,16 +66,16 @@ class ClusterFs:
         error_text = ""
         if now_s - previous.renewed_s < LOCK_LIFETIME_S:
             try:
-                yield FileOperation("utime", path, time_s=now_s)
+                yield FileOperationCall("utime", path, time_s=now_s)
             except SyscallError as error:
                 error_text = f"cfs lock update failed - {error}"
         else:
             try:
-                yield FileOperation("mkdir", path)
+                yield FileOperationCall("mkdir", path)
             except SyscallError:
                 error_text = "can't get cfs lock"
                 with suppress(SyscallError):  # This call always fails, but it still sends the unlock request.
-                    yield FileOperation("utime", path)
+                    yield FileOperationCall("utime", path)
         acquired = not error_text
         self._locks[name] = _LockState(now_s if acquired else previous.renewed_s, acquired)
         if acquired and not previous.held:
@@ -89,20 +89,22 @@ class ClusterFs:
         """Remove the lock `name`, so that other nodes don't have to wait for it, and return whether that succeeded."""
         self._locks.pop(name, None)
         try:
-            yield FileOperation("rmdir", f"{LOCK_DIRECTORY}/{name}")
+            yield FileOperationCall("rmdir", f"{LOCK_DIRECTORY}/{name}")
         except SyscallError:
             return False
         return True
 
-    def read_manager_status(self) -> HaCoroutine[formats.ManagerStatus]:
+    def read_manager_status(self) -> HaCoroutine[file_formats.ManagerStatus]:
         """Read `ha/manager_status`. If the file is missing, return an empty status.
 
         Raises:
             SyscallError: pmxcfs isn't running, or the content is invalid.
         """
-        return formats.decode_json((yield ReadFileCall(formats.MANAGER_STATUS_PATH)), formats.ManagerStatus)
+        return file_formats.decode_json(
+            (yield ReadFileCall(file_formats.MANAGER_STATUS_PATH)), file_formats.ManagerStatus
+        )
 
-    def read_lrm_status(self, node: str) -> HaCoroutine[formats.LrmStatus]:
+    def read_lrm_status(self, node: str) -> HaCoroutine[file_formats.LrmStatus]:
         """Read the `lrm_status` file of the node with the name `node`. If the file is missing, the mode is "unknown".
 
         Raises:
@@ -112,16 +114,16 @@ class ClusterFs:
         content = yield ReadFileCall(path)
         if content is None:
             self._host.log("warning", f"unable to read file '/etc/pve/{path}'")
-            return formats.LrmStatus(mode="unknown")
-        return formats.decode_json(content, formats.LrmStatus)
+            return file_formats.LrmStatus(mode="unknown")
+        return file_formats.decode_json(content, file_formats.LrmStatus)
 
-    def read_resources(self) -> HaCoroutine[dict[str, formats.HaResource]]:
+    def read_resources(self) -> HaCoroutine[dict[str, file_formats.HaResource]]:
         """Return the configured HA resources by service ID, each with the node that it is on.
 
         Raises:
             SyscallError: `ha/resources.cfg` can't be read.
         """
-        resources = formats.parse_resources((yield ReadFileCall(formats.RESOURCES_PATH)))
+        resources = file_formats.parse_resources((yield ReadFileCall(file_formats.RESOURCES_PATH)))
         for sid, resource in resources.items():
             if sid in self.cluster.guests:
                 resource.node = self.cluster.guests[sid].node
@@ -134,7 +136,7 @@ class ClusterFs:
             SyscallError: The file can't be locked or written.
         """
         yield from self._update_file(
-            formats.RESOURCES_PATH, lambda content: formats.set_resource_state(content, sid, "stopped")
+            file_formats.RESOURCES_PATH, lambda content: file_formats.set_resource_state(content, sid, "stopped")
         )
 
     def pop_crm_commands(self) -> HaCoroutine[list[str]]:
@@ -143,7 +145,7 @@ class ClusterFs:
         Raises:
             SyscallError: The file can't be locked or written.
         """
-        content = yield from self._update_file(formats.CRM_COMMANDS_PATH, lambda _: b"")
+        content = yield from self._update_file(file_formats.CRM_COMMANDS_PATH, lambda _: b"")
         return (content or b"").decode(errors="replace").splitlines()
 
     def _update_file(self, path: str, transform: Callable[[bytes | None], bytes]) -> HaCoroutine[bytes | None]:
@@ -151,14 +153,14 @@ class ClusterFs:
 
         The HA domain lock is held during the update, and is released even if the update fails.
         """
-        yield FileOperation("lock", "domain-ha")
+        yield FileOperationCall("lock", "domain-ha")
         try:
             content: bytes | None = yield ReadFileCall(path)
             yield WriteFileCall(path, transform(content))
         except SyscallError:
-            yield FileOperation("unlock", "domain-ha")
+            yield FileOperationCall("unlock", "domain-ha")
             raise
-        yield FileOperation("unlock", "domain-ha")
+        yield FileOperationCall("unlock", "domain-ha")
         return content
 
     def read_datacenter_setting(self, option: str, key: str = "") -> HaCoroutine[str]:
@@ -167,8 +169,8 @@ class ClusterFs:
         `key` selects one property of the option, such as `shutdown_policy` in `ha: shutdown_policy=freeze`.
         """
         try:
-            content = yield ReadFileCall(formats.DATACENTER_PATH)
+            content = yield ReadFileCall(file_formats.DATACENTER_PATH)
         except SyscallError as error:
             self._host.log("err", f"unable to get HA settings from datacenter.cfg - {error}")
             return ""
-        return formats.parse_datacenter_setting(content, option, key)
+        return file_formats.parse_datacenter_setting(content, option, key)

@@ -10,11 +10,11 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import ClassVar, TypeVar
 
-from totemviz.ha import formats
+from totemviz.ha import file_formats
 from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, DaemonStateSpec, HaDaemon
 from totemviz.ha.manager import HaManager
 from totemviz.ha.states import HaNodeState, ServiceState
-from totemviz.ha.syscalls import HaCoroutine, HaHost, ReadFileCall, Sleep, SleepUntil, SyscallError
+from totemviz.ha.syscalls import DaemonProcessApi, HaCoroutine, ReadFileCall, SleepCall, SleepUntilCall, SyscallError
 
 WAITING, SLAVE, MASTER, LOST = "wait_for_quorum", "slave", "master", "lost_manager_lock"
 MAX_IDLE_ROUNDS = 90
@@ -30,7 +30,7 @@ class ClusterResourceManager(HaDaemon):
         manager: The master's state and logic, or None while this daemon isn't the master.
     """
 
-    def __init__(self, host: HaHost) -> None:
+    def __init__(self, host: DaemonProcessApi) -> None:
         super().__init__(host, "ha_manager_lock")
         self.manager: HaManager | None = None
         self._shutdown_requested = False
@@ -68,7 +68,7 @@ class ClusterResourceManager(HaDaemon):
             self.host.log("err", f"could not read {description}: {error}")
             return None
 
-    def _read_status_if_healthy(self) -> HaCoroutine[formats.ManagerStatus | None]:
+    def _read_status_if_healthy(self) -> HaCoroutine[file_formats.ManagerStatus | None]:
         """Return the manager status, or None if this node can't act as the master.
 
         The node must be quorate, its pmxcfs must respond, and none of its services can be in the fence state.
@@ -91,10 +91,11 @@ class ClusterResourceManager(HaDaemon):
         if master and master != self.host.name and status.node_status.get(master) is HaNodeState.ONLINE:
             return False
         leaves_maintenance = any(
-            state is HaNodeState.MAINTENANCE and not status.node_request.get(node, formats.NodeRequest()).maintenance
+            state is HaNodeState.MAINTENANCE
+            and not status.node_request.get(node, file_formats.NodeMaintenanceRequest()).maintenance
             for node, state in status.node_status.items()
         )
-        waiting = leaves_maintenance or (yield ReadFileCall(formats.CRM_COMMANDS_PATH))
+        waiting = leaves_maintenance or (yield ReadFileCall(file_formats.CRM_COMMANDS_PATH))
         return bool(waiting or status.service_status or status.disarm)
 
     def _can_go_idle(self) -> HaCoroutine[bool]:
@@ -138,7 +139,7 @@ class ClusterResourceManager(HaDaemon):
 
     def _work_waiting(self) -> HaCoroutine[bool]:
         if not self._shutdown_requested:
-            yield Sleep(IDLE_ROUND_S)
+            yield SleepCall(IDLE_ROUND_S)
         return not self._shutdown_requested
 
     def _work_slave(self) -> HaCoroutine[bool]:
@@ -168,7 +169,7 @@ class ClusterResourceManager(HaDaemon):
                 self.host.log("err", f"got unexpected error - {error}")
         else:
             self.host.log("notice", "temporary inconsistent cluster state (cfs restart?), skip round")
-        yield SleepUntil(start_s + ROUND_S)
+        yield SleepUntilCall(start_s + ROUND_S)
         return True
 
     def _manage_once(self) -> HaCoroutine[None]:

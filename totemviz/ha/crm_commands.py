@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from totemviz.ha.formats import DisarmStatus, HaResource, NodeRequest
+from totemviz.ha.file_formats import DisarmStatus, HaResource, NodeMaintenanceRequest
 from totemviz.ha.manager_api import ManagerApi
 from totemviz.ha.states import HaNodeState
 
@@ -28,7 +28,7 @@ def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, 
             if (state := manager.nodes[node]) is not HaNodeState.MAINTENANCE:
                 detail = f"requested, but it's in state {state}"
                 manager.host.log("warning", f"clearing maintenance of node {node} {detail}")
-            manager.status.node_request[node] = NodeRequest()
+            manager.status.node_request[node] = NodeMaintenanceRequest()
         case ["disarm-ha", "freeze" | "ignore" as mode]:
             _disarm(manager, mode)
         case ["arm-ha"]:
@@ -55,7 +55,7 @@ def _enable_maintenance(manager: ManagerApi, command: str, node: str) -> None:
     if manager.status.disarm is not None:
         log("warning", f"ignoring maintenance command for node {node} - HA stack is disarmed")
     elif state is HaNodeState.ONLINE:
-        manager.status.node_request[node] = NodeRequest(maintenance=1)
+        manager.status.node_request[node] = NodeMaintenanceRequest(maintenance=1)
     elif state is HaNodeState.MAINTENANCE:
         log("info", f"ignoring crm command - node {node} is already in maintenance state")
     else:

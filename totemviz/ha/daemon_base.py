@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, NamedTuple
 
 from totemviz.ha.cluster_fs import ClusterFs
-from totemviz.ha.syscalls import HaCoroutine, HaHost, Sleep, SyscallError, WatchdogCall
+from totemviz.ha.syscalls import DaemonProcessApi, HaCoroutine, SleepCall, SyscallError, WatchdogCall
 
 STARTUP = "startup"
 WATCHDOG_CLOSED = "watchdog closed (disabled)"
@@ -41,7 +41,7 @@ class HaDaemon:
 
     STATES: ClassVar[Mapping[str, DaemonStateSpec]]
 
-    def __init__(self, host: HaHost, lock: str) -> None:
+    def __init__(self, host: DaemonProcessApi, lock: str) -> None:
         self.host = host
         self.fs = ClusterFs(host)
         self.state = STARTUP
@@ -128,7 +128,7 @@ class HaDaemon:
                 return True
             if attempt == LOCK_RETRIES or self.host.now_s - start_s > LOCK_RETRY_TIMEOUT_S:
                 break
-            yield Sleep(1)
+            yield SleepCall(1)
         return False
 
     def feed_watchdog(self) -> HaCoroutine[None]:

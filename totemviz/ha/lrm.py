@@ -14,17 +14,17 @@ from typing import ClassVar
 import msgspec
 
 from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, DaemonStateSpec, HaDaemon
-from totemviz.ha.formats import CommandResult, HaResource, LrmStatus, ServiceStatus
+from totemviz.ha.file_formats import CommandResult, HaResource, LrmStatus, ServiceStatus
 from totemviz.ha.resource_agent import ServiceCommand, execute_command
 from totemviz.ha.service_transitions import SERVICE_STATES
 from totemviz.ha.states import AgentExitCode, HaNodeState, ServiceState
 from totemviz.ha.syscalls import (
+    DaemonProcessApi,
     ForkProcess,
     HaCoroutine,
-    HaHost,
     ReapProcess,
-    Sleep,
-    SleepUntil,
+    SleepCall,
+    SleepUntilCall,
     SyscallError,
     WriteFileCall,
 )
@@ -75,7 +75,7 @@ class LocalResourceManager(HaDaemon):
         mode: The mode that is reported to the master: "active", "restart", "shutdown", "maintenance", or "disarm".
     """
 
-    def __init__(self, host: HaHost, *, forks: bool = True) -> None:
+    def __init__(self, host: DaemonProcessApi, *, forks: bool = True) -> None:
         super().__init__(host, f"ha_agent_{host.name}_lock")
         self.mode = "active"
         self.status_written = False
@@ -94,7 +94,7 @@ class LocalResourceManager(HaDaemon):
         if not self.status_written:
             self.status_written = yield from self._write_status()
             if not self.status_written:
-                yield Sleep(IDLE_ROUND_S)
+                yield SleepCall(IDLE_ROUND_S)
                 return not self._shutdown_requested
         yield from self._read_manager_status()
         return (yield from super().work())
@@ -227,7 +227,7 @@ class LocalResourceManager(HaDaemon):
                     busy += yield from self._start_worker(worker, resources.get(worker.command.sid))
             if not busy:
                 break
-            yield Sleep(1)
+            yield SleepCall(1)
         return len(self._workers)
 
     def _start_worker(self, worker: LrmWorker, resource: HaResource | None) -> HaCoroutine[int]:
@@ -337,7 +337,7 @@ class LocalResourceManager(HaDaemon):
         if self._shutdown_requested:
             return False
         yield from self._write_status()
-        yield Sleep(IDLE_ROUND_S)
+        yield SleepCall(IDLE_ROUND_S)
         return True
 
     def _work_active(self) -> HaCoroutine[bool]:
@@ -355,7 +355,7 @@ class LocalResourceManager(HaDaemon):
             self.host.log("err", f"got unexpected error - {error}")
         yield from self._write_status()
         if not ended:
-            yield SleepUntil(start_s + ROUND_S)
+            yield SleepUntilCall(start_s + ROUND_S)
         return not ended
 
     def _try_finish_shutdown(self) -> HaCoroutine[bool]:
@@ -383,7 +383,7 @@ class LocalResourceManager(HaDaemon):
             if self.mode == "restart" and self.host.now_s - self.entered_s > LOST_LOCK_RESTART_TIMEOUT_S:
                 self.host.log("err", "lost agent lock and restart request for over 90 seconds - giving up!")
                 return False
-        yield Sleep(IDLE_ROUND_S)
+        yield SleepCall(IDLE_ROUND_S)
         return True
 
     def _work_maintenance(self) -> HaCoroutine[bool]:
@@ -400,7 +400,7 @@ class LocalResourceManager(HaDaemon):
             yield from self._manage_guests()
         yield from self._write_status()
         if not ended:
-            yield SleepUntil(start_s + IDLE_ROUND_S)
+            yield SleepUntilCall(start_s + IDLE_ROUND_S)
         return not ended
 
     STATES: ClassVar[Mapping[str, DaemonStateSpec]] = {

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Protocol
 
 from totemviz.ha.cluster_fs import ClusterFs
-from totemviz.ha.formats import ManagerStatus, ServiceStatus
+from totemviz.ha.file_formats import ManagerStatus, ServiceStatus
 from totemviz.ha.node_status import NodeStatusTracker
 from totemviz.ha.placement import PlacementScheduler
 from totemviz.ha.states import ServiceState
-from totemviz.ha.syscalls import HaHost
+from totemviz.ha.syscalls import DaemonProcessApi
 
 
 class ManagerApi(Protocol):
@@ -20,7 +20,7 @@ class ManagerApi(Protocol):
         lrm_modes: The mode of each node's LRM, by node name.
     """
 
-    host: HaHost
+    host: DaemonProcessApi
     fs: ClusterFs
     status: ManagerStatus
     services: dict[str, ServiceStatus]

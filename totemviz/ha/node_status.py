@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from totemviz.ha.cluster_fs import ClusterFs
 from totemviz.ha.states import NODE_STATES, HaNodeState, NodePresence
-from totemviz.ha.syscalls import HaCoroutine, HaHost
+from totemviz.ha.syscalls import DaemonProcessApi, HaCoroutine
 
 FENCE_DELAY_S = 60
 FORGET_AFTER_S = 3600
@@ -19,7 +19,7 @@ class NodeStatusTracker:
     so a new master doesn't know them.
     """
 
-    def __init__(self, host: HaHost, fs: ClusterFs, states: dict[str, HaNodeState]) -> None:
+    def __init__(self, host: DaemonProcessApi, fs: ClusterFs, states: dict[str, HaNodeState]) -> None:
         self.states = states
         self._host = host
         self._fs = fs

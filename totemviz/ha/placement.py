@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from enum import Enum
 
-from totemviz.ha.formats import HaResource, NodeAffinityRule, ServiceStatus
+from totemviz.ha.file_formats import HaResource, NodeAffinityRule, ServiceStatus
 
 
 class NodePreference(Enum):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from totemviz.ha.formats import HaResource
+from totemviz.ha.file_formats import HaResource
 from totemviz.ha.states import AgentExitCode
-from totemviz.ha.syscalls import GuestOperation, HaCoroutine, HaHost, SyscallError
+from totemviz.ha.syscalls import DaemonProcessApi, GuestOperationCall, HaCoroutine, SyscallError
 
 WORKER_DIED_EXIT_CODE = 255
 
@@ -27,7 +27,7 @@ class ServiceCommand(NamedTuple):
     timeout_s: int | None = None
 
 
-def execute_command(host: HaHost, command: ServiceCommand, resource: HaResource | None) -> HaCoroutine[int]:
+def execute_command(host: DaemonProcessApi, command: ServiceCommand, resource: HaResource | None) -> HaCoroutine[int]:
     """Start, stop, or move a guest as `command` requests. This can run in a forked process or in the LRM itself.
 
     `resource` is the guest's HA configuration, or None if it has none, which fails the command.
@@ -42,7 +42,7 @@ def execute_command(host: HaHost, command: ServiceCommand, resource: HaResource 
         return WORKER_DIED_EXIT_CODE
 
 
-def _execute(host: HaHost, command: ServiceCommand, resource: HaResource | None) -> HaCoroutine[int]:
+def _execute(host: DaemonProcessApi, command: ServiceCommand, resource: HaResource | None) -> HaCoroutine[int]:
     sid, state = command.sid, command.state
     if resource is None:
         host.log("err", f"missing resource configuration for '{sid}'")
@@ -54,13 +54,15 @@ def _execute(host: HaHost, command: ServiceCommand, resource: HaResource | None)
     if resource.node != host.name:
         host.log("err", f"service '{sid}' not on this node")
         return AgentExitCode.WRONG_NODE
-    is_running: bool = yield GuestOperation("running", sid)
+    is_running: bool = yield GuestOperationCall("running", sid)
     if state == "started":
         return AgentExitCode.SUCCESS if is_running else (yield from _start(host, sid))
     if state in ("request_stop", "stopped"):
         return (yield from _stop(host, command)) if is_running else AgentExitCode.SUCCESS
     if state in ("migrate", "relocate"):
-        if command.target == host.name or (yield GuestOperation("move", sid, command.target, live=state == "migrate")):
+        if command.target == host.name or (
+            yield GuestOperationCall("move", sid, command.target, live=state == "migrate")
+        ):
             return AgentExitCode.SUCCESS
         host.log("err", f"service {sid} not moved (migration error)")
         return AgentExitCode.ERROR
@@ -68,22 +70,22 @@ def _execute(host: HaHost, command: ServiceCommand, resource: HaResource | None)
     return AgentExitCode.UNKNOWN_COMMAND
 
 
-def _start(host: HaHost, sid: str) -> HaCoroutine[int]:
+def _start(host: DaemonProcessApi, sid: str) -> HaCoroutine[int]:
     host.log("info", f"starting service {sid}")
-    yield GuestOperation("start", sid)
-    if (yield GuestOperation("running", sid)):
+    yield GuestOperationCall("start", sid)
+    if (yield GuestOperationCall("running", sid)):
         host.log("info", f"service status {sid} started")
         return AgentExitCode.SUCCESS
     host.log("warning", f"unable to start service {sid}")
     return AgentExitCode.ERROR
 
 
-def _stop(host: HaHost, command: ServiceCommand) -> HaCoroutine[int]:
+def _stop(host: DaemonProcessApi, command: ServiceCommand) -> HaCoroutine[int]:
     sid, timeout_s = command.sid, command.timeout_s
     limit = "" if timeout_s is None else f" (timeout={timeout_s})"
     host.log("info", f"stopping service {sid}{limit}")
-    yield GuestOperation("stop", sid, timeout_s=timeout_s)
-    if (yield GuestOperation("running", sid)):
+    yield GuestOperationCall("stop", sid, timeout_s=timeout_s)
+    if (yield GuestOperationCall("running", sid)):
         host.log("info", f"unable to stop service {sid} (still running)")
         return AgentExitCode.ERROR
     host.log("info", f"service status {sid} stopped")

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from totemviz.ha.formats import CommandResult, HaResource, ServiceStatus, get_guest_config_path
+from totemviz.ha.file_formats import CommandResult, HaResource, ServiceStatus, get_guest_config_path
 from totemviz.ha.manager_api import ManagerApi
 from totemviz.ha.placement import NodePreference
 from totemviz.ha.states import AgentExitCode, HaNodeState, ServiceState
-from totemviz.ha.syscalls import FileOperation, HaCoroutine, ReadFileCall, WriteFileCall
+from totemviz.ha.syscalls import FileOperationCall, HaCoroutine, ReadFileCall, WriteFileCall
 
 REMOVABLE_LOCKS = frozenset(
     ("backup", "mounted", "migrate", "clone", "rollback", "snapshot", "snapshot-delete", "suspending", "suspended")
@@ -258,7 +258,7 @@ def _next_state_recovery(manager: ManagerApi, context: ServiceContext) -> HaCoro
     else:
         log("info", f"recover service '{sid}' from fenced node '{fenced_node}' to node '{node}'")
     yield from _remove_config_lock(manager, sid, fenced_node)
-    yield FileOperation("rename", get_guest_config_path(sid, fenced_node), to=get_guest_config_path(sid, node))
+    yield FileOperationCall("rename", get_guest_config_path(sid, fenced_node), to=get_guest_config_path(sid, node))
     yield from manager.fs.refresh()
     resource.node = service.node = node
     manager.change_service_state(sid, _requested_state(resource), node=node)

@@ -1,7 +1,8 @@
 """The interface between the HA daemons and the node that they run on.
 
 A daemon is a generator that yields a `Syscall` and is resumed with the result. If the call fails, a `SyscallError` is
-thrown into the generator. Operations that never block, such as reading the clock and logging, are provided by `HaHost`.
+thrown into the generator. Operations that never block, such as reading the clock and logging, are provided by
+`DaemonProcessApi`.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ class SyscallError(Exception):
     """A failed system call of an HA daemon. The message is the reason as it is logged, such as "Permission denied"."""
 
 
-class HaHost(Protocol):
+class DaemonProcessApi(Protocol):
     """The process that an HA daemon runs in, with its node name, PID, wall clock, and log."""
 
     @property
@@ -90,7 +91,7 @@ class WriteFileCall(NamedTuple):
     content: bytes
 
 
-class FileOperation(NamedTuple):
+class FileOperationCall(NamedTuple):
     """A call that modifies /etc/pve without writing file content.
 
     "utime" sets the mtime of a lock to `time_s`, and a time of 0 is an unlock request. "lock" and "unlock" each take
@@ -107,13 +108,13 @@ class FileOperation(NamedTuple):
     time_s: int = 0
 
 
-class Sleep(NamedTuple):
+class SleepCall(NamedTuple):
     """A call that blocks for `seconds`, or until a signal arrives."""
 
     seconds: int
 
 
-class SleepUntil(NamedTuple):
+class SleepUntilCall(NamedTuple):
     """A call that blocks until the wall clock reaches `time_s`. The clock is checked every second."""
 
     time_s: int
@@ -128,7 +129,7 @@ class WatchdogCall(NamedTuple):
     action: Literal["open", "feed", "close"]
 
 
-class GuestOperation(NamedTuple):
+class GuestOperationCall(NamedTuple):
     """A call that queries, starts, stops, or moves a local guest, and blocks until the task ends.
 
     "running" returns whether the guest is running. "move" returns whether the guest is now on `target`. If `live` is
@@ -150,7 +151,7 @@ class GuestOperation(NamedTuple):
 class ForkProcess(NamedTuple):
     """A call that runs `program` in a new process and returns its PID."""
 
-    program: Callable[[HaHost], HaCoroutine[int]]
+    program: Callable[[DaemonProcessApi], HaCoroutine[int]]
 
 
 class ReapProcess(NamedTuple):
@@ -185,11 +186,11 @@ Syscall: TypeAlias = (
     | CheckQuorumCall
     | ReadFileCall
     | WriteFileCall
-    | FileOperation
-    | Sleep
-    | SleepUntil
+    | FileOperationCall
+    | SleepCall
+    | SleepUntilCall
     | WatchdogCall
-    | GuestOperation
+    | GuestOperationCall
     | ForkProcess
     | ReapProcess
     | PollWatchdogClients

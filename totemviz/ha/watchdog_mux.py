@@ -19,7 +19,13 @@ from __future__ import annotations
 
 import msgspec
 
-from totemviz.ha.syscalls import HaCoroutine, HaHost, PingWatchdogDevice, PollWatchdogClients, WatchdogClientEvent
+from totemviz.ha.syscalls import (
+    DaemonProcessApi,
+    HaCoroutine,
+    PingWatchdogDevice,
+    PollWatchdogClients,
+    WatchdogClientEvent,
+)
 
 DEVICE_TIMEOUT_S = 10
 CLIENT_TIMEOUT_S = 60
@@ -34,7 +40,7 @@ class _WatchdogClient(msgspec.Struct):
 class WatchdogMux:
     """The watchdog-mux daemon. `feeding` is true until a client expires or disconnects uncleanly."""
 
-    def __init__(self, host: HaHost) -> None:
+    def __init__(self, host: DaemonProcessApi) -> None:
         self.feeding = True
         self._host = host
         self._clients: dict[int, _WatchdogClient] = {}

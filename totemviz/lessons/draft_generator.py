@@ -13,7 +13,7 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.debugger.cursor import Cursor
-from totemviz.lessons.schema import Lesson, Step
+from totemviz.lessons.schema import Lesson, LessonStep
 from totemviz.narration.event_text import describe_intervention
 from totemviz.narration.formatting import format_sentence
 from totemviz.session.serialize import extract_current_branch
@@ -164,13 +164,13 @@ def _make_node_filter(event: Event) -> dict[str, int]:
     return {"node": event.node} if event.node else {}
 
 
-def find_unwritten_text(lesson: Lesson) -> Iterator[str]:
+def find_todo_placeholders(lesson: Lesson) -> Iterator[str]:
     """Yield an error message for each title, summary, or step text that still starts with `TODO_MARKER`.
 
     `generate_lesson_draft` puts that marker where the author must write text. The `title`, `text`, `task`, and `why` of
     each step are checked.
     """
-    sections: list[tuple[str, Lesson | Step, tuple[str, ...]]] = [("", lesson, ("title", "summary"))]
+    sections: list[tuple[str, Lesson | LessonStep, tuple[str, ...]]] = [("", lesson, ("title", "summary"))]
     sections += [
         (f"step {number}: ", step, ("title", "text", "task", "why")) for number, step in enumerate(lesson.steps, 1)
     ]

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 
-from totemviz.lessons.schema import Step
+from totemviz.lessons.schema import LessonStep
 from totemviz.sim.interventions import Intervention
 
 LAST_HINT = "To have the task done for you, press {key:lesson.hint} again."
 
 
-def find_performed_actions(step: Step, applied: Iterable[Intervention]) -> set[str]:
+def find_performed_actions(step: LessonStep, applied: Iterable[Intervention]) -> set[str]:
     """Return the names of the actions in a step's solution that the learner has performed on the right node.
 
     Args:
@@ -29,7 +29,7 @@ def find_performed_actions(step: Step, applied: Iterable[Intervention]) -> set[s
     }
 
 
-def list_hints(step: Step, performed_actions: Collection[str]) -> tuple[str, ...]:
+def list_hints(step: LessonStep, performed_actions: Collection[str]) -> tuple[str, ...]:
     """Return the hints of a step without the sentences about finished actions, followed by `LAST_HINT`.
 
     A sentence is about an action if it contains the action's placeholder, such as `{key:write}`. A hint that has no

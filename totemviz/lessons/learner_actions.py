@@ -12,7 +12,7 @@ import msgspec
 
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.causal_graph import CausalGraph
-from totemviz.analysis.focus_event import find_focus_event
+from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
@@ -83,7 +83,7 @@ def perform_action(session: Session, action: LessonAction) -> None:
     elif isinstance(action, UndoAction):
         run_job(session.undo_job())
     elif isinstance(action, WhatIfAction):
-        event = find_focus_event(session.timeline, session.cursor.state)
+        event = find_event_to_explain(session.timeline, session.cursor.state)
         run_job(session.what_if_job(build_causal_chain(CausalGraph(session.timeline), event).first.id))
     else:
         session.intervene(action)

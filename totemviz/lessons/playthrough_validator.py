@@ -9,10 +9,10 @@ from itertools import combinations, groupby
 import msgspec
 
 from totemviz.debugger.cursor import StepUnit
-from totemviz.lessons.draft_generator import find_unwritten_text
+from totemviz.lessons.draft_generator import find_todo_placeholders
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.runner import LessonRun, Phase
-from totemviz.lessons.schema import Lesson, NearMiss
+from totemviz.lessons.schema import AnticipatedMistake, Lesson
 from totemviz.lessons.task_solver import (
     choose_answers,
     complete_phase,
@@ -39,11 +39,11 @@ def validate_lesson(lesson: Lesson) -> Iterator[str]:
     """Play every path through a lesson, and yield a message for each problem.
 
     The first pass follows the correct answers and the solutions. At each step, it also tries every wrong answer to the
-    question after the task, every anticipated mistake (`NearMiss`) followed by undo, the solution with any two
-    interventions swapped, and the solution with extra stepping before each intervention. The second pass uses another
-    seed, makes wrong predictions, and starts each task late. Only the lesson's selected variant is played.
+    question after the task, every anticipated mistake (`AnticipatedMistake`) followed by undo, the solution with any
+    two interventions swapped, and the solution with extra stepping before each intervention. The second pass uses
+    another seed, makes wrong predictions, and starts each task late. Only the lesson's selected variant is played.
     """
-    yield from find_unwritten_text(lesson)
+    yield from find_todo_placeholders(lesson)
     run = LessonRun.open(lesson)
     while run.step is not None:
         before = run.progress_key
@@ -188,7 +188,7 @@ def _try_actions(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: in
     run_job(wait_for_task_job(run, index, timeout_ns, lambda: run.near_miss_text not in ("", previous_feedback)))
 
 
-def _validate_near_miss(run: LessonRun, near_miss: NearMiss, number: int) -> Iterator[str]:
+def _validate_near_miss(run: LessonRun, near_miss: AnticipatedMistake, number: int) -> Iterator[str]:
     """Yield a message if a near miss completes the task, gives no feedback, or can't be undone."""
     session = run.session
     assert isinstance(session, Simulation)

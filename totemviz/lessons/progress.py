@@ -17,7 +17,7 @@ import msgspec
 
 from totemviz.corosync.conf import ConfError
 from totemviz.lessons.quiz import QuizAnswer
-from totemviz.lessons.runner import LessonRun, StepProgress
+from totemviz.lessons.runner import LessonRun, LessonRunSnapshot
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.tracks import RENAMED_LESSONS
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
@@ -237,7 +237,7 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
             validate_scenario(source, lesson.conf, lesson.name)
         except (ScenarioError, ConfError):
             return None
-    progress = StepProgress(
+    progress = LessonRunSnapshot(
         record.completed_steps, record.predictions, record.completed_at, record.named_events, record.start_event_id
     )
     return LessonRun.restore(lesson, source, record.position, progress)

@@ -15,7 +15,7 @@ from totemviz.lessons.hints import find_performed_actions, list_hints
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.recordings import find_recording
-from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, Step
+from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, LessonStep
 from totemviz.lessons.step_explanation import format_step_explanation
 from totemviz.lessons.task_tracker import TaskTracker
 from totemviz.session.jobs import Job, run_job
@@ -40,7 +40,7 @@ class Phase(Enum):
     EXPLAIN = "why"
 
 
-class StepProgress(NamedTuple):
+class LessonRunSnapshot(NamedTuple):
     """The learner's progress in a lesson, which `LessonRun.restore` continues from.
 
     Attributes:
@@ -102,7 +102,7 @@ class LessonRun:
         self._pause_event_id = -1
         self._asked_at: tuple[int, int] | None = None
         self._tracker: TaskTracker | None = None
-        self._newly_completed: list[Step] = []
+        self._newly_completed: list[LessonStep] = []
         self._bookmark: Bookmark | None = None
         self._furthest = (-1, 0)
         self.attach(session)
@@ -132,7 +132,7 @@ class LessonRun:
         return cls(lesson, session)
 
     @classmethod
-    def restore(cls, lesson: Lesson, source: Scenario | str, position: int, progress: StepProgress) -> LessonRun:
+    def restore(cls, lesson: Lesson, source: Scenario | str, position: int, progress: LessonRunSnapshot) -> LessonRun:
         """Return a run that continues where an earlier run of the same lesson was saved.
 
         Args:
@@ -159,7 +159,7 @@ class LessonRun:
         with no hints revealed.
         """
         scenario, position = self.export_scenario()
-        progress = StepProgress(
+        progress = LessonRunSnapshot(
             self.index, {**self.predictions}, {**self.completed_at}, {**self.named_events}, self.start_event_id
         )
         return partial(self.restore, self.lesson, scenario or self.session.example_name, position, progress)
@@ -167,7 +167,7 @@ class LessonRun:
     # Current state
 
     @property
-    def step(self) -> Step | None:
+    def step(self) -> LessonStep | None:
         """The current step, or None if the lesson is finished."""
         return self.lesson.steps[self.index] if self.index < len(self.lesson.steps) else None
 
@@ -306,7 +306,7 @@ class LessonRun:
 
     # Learner input
 
-    def update(self) -> list[Step]:
+    def update(self) -> list[LessonStep]:
         """Check the events up to the cursor, and return the steps whose tasks were completed since the last call.
 
         While the lesson is paused, this moves the cursor back if it is past the event that completed the task. While a
@@ -563,7 +563,7 @@ class LessonRun:
         if self.session.cursor.position < event_id:
             self.session.seek(event_id, 0)
 
-    def _apply_background_interventions(self, step: Step) -> None:
+    def _apply_background_interventions(self, step: LessonStep) -> None:
         """Apply the step's `meanwhile` interventions, except those already applied on this branch."""
         session = self.session
         if not step.meanwhile or not isinstance(session, Simulation):

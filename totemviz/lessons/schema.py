@@ -18,7 +18,7 @@ import msgspec
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.debugger.conditions import ConditionError, compile_condition
 from totemviz.errors import UserError, suggest_names
-from totemviz.fileio.streams import read_small_text
+from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, WaitAction
 from totemviz.lessons.outage_variants import LessonVariant
@@ -76,7 +76,7 @@ class TaskCheck(EventPattern, frozen=True):
     name: str = ""
 
 
-class NearMiss(EventPattern, frozen=True, kw_only=True):
+class AnticipatedMistake(EventPattern, frozen=True, kw_only=True):
     """A likely mistake in a task, recognized by an event pattern.
 
     Attributes:
@@ -94,7 +94,7 @@ class NearMiss(EventPattern, frozen=True, kw_only=True):
     spoils: bool = False
 
 
-class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """One step of a lesson: a prediction, a task, a question about what happened, and an explanation.
 
     Attributes:
@@ -130,7 +130,7 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     check: tuple[TaskCheck, ...] = ()
     goal: str = ""
     at_once: bool = False
-    near: tuple[NearMiss, ...] = ()
+    near: tuple[AnticipatedMistake, ...] = ()
     hints: tuple[str, ...] = ()
     solution: tuple[LessonAction, ...] = ()
     saw: Question | None = None
@@ -140,7 +140,7 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
 class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     title: str
     summary: str
-    steps: tuple[Step, ...]
+    steps: tuple[LessonStep, ...]
     answer: str = ""
     home: str = ""
     scenario: Scenario = Scenario()
@@ -341,7 +341,7 @@ def _check_run_times(value: object, key_path: tuple[str, ...] = ()) -> None:
             _check_run_times(item, (*key_path, key))
 
 
-def _validate_steps(steps: tuple[Step, ...], conf: CorosyncConf) -> None:
+def _validate_steps(steps: tuple[LessonStep, ...], conf: CorosyncConf) -> None:
     """Raise `LessonFieldError`, with a key path from the top of the file, if a step is invalid."""
     if not steps:
         raise LessonFieldError(("steps",), "A lesson needs at least one [[steps]] table.")
@@ -386,7 +386,7 @@ def _load_variants(path: Path) -> tuple[LessonVariant, ...]:
     return variants
 
 
-def _validate_recorded_step(step: Step) -> None:
+def _validate_recorded_step(step: LessonStep) -> None:
     """Check that the recording of a step exists, and that the step doesn't try to change it."""
     try:
         if step.recording:
@@ -401,7 +401,7 @@ def _validate_recorded_step(step: Step) -> None:
         )
 
 
-def _validate_task(step: Step, conf: CorosyncConf) -> None:
+def _validate_task(step: LessonStep, conf: CorosyncConf) -> None:
     if not step.task:
         for field in ("check", "goal", "near", "saw", "solution"):
             if getattr(step, field):
@@ -443,7 +443,7 @@ def _validate_task(step: Step, conf: CorosyncConf) -> None:
             raise LessonFieldError(("meanwhile", str(number), problem[0]), problem[1])
 
 
-def _validate_placeholders(step: Step, event_kinds: dict[str, str]) -> None:
+def _validate_placeholders(step: LessonStep, event_kinds: dict[str, str]) -> None:
     """Check that the placeholders in a step refer only to checks that are already met when shown.
 
     `event_kinds` maps the named checks of earlier steps to their event kinds. This function adds the checks of `step`

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from totemviz.lessons.quiz import Question, QuizAnswer
-from totemviz.lessons.schema import Step
+from totemviz.lessons.schema import LessonStep
 from totemviz.trace.events import Event
 
 
-def format_step_explanation(step: Step, prediction: QuizAnswer | None, named_events: Mapping[str, Event]) -> str:
+def format_step_explanation(step: LessonStep, prediction: QuizAnswer | None, named_events: Mapping[str, Event]) -> str:
     """Return the text that ends a step: feedback on the learner's answers, followed by the step's `why` text.
 
     Placeholders aren't filled in. The result is "" if there is nothing to explain.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from totemviz.debugger.conditions import Condition, compile_condition
 from totemviz.lessons.event_patterns import EventMatcher
-from totemviz.lessons.schema import NearMiss, Step, TaskCheck
+from totemviz.lessons.schema import AnticipatedMistake, LessonStep, TaskCheck
 from totemviz.session.session import Session
 from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import Event, RunStarted
@@ -77,11 +77,11 @@ class TaskTracker:
         near_miss: The anticipated mistake that the learner has made and the event that revealed it, or None.
     """
 
-    def __init__(self, step: Step, session: Session, start_event_id: int) -> None:
+    def __init__(self, step: LessonStep, session: Session, start_event_id: int) -> None:
         self.timeline = session.timeline
         self.completed_at = start_event_id
         self.named_events: dict[str, Event] = {}
-        self.near_miss: tuple[NearMiss, Event] | None = None
+        self.near_miss: tuple[AnticipatedMistake, Event] | None = None
         self.done = False
         start = self.timeline[0].body if len(self.timeline) else None
         nodes = start.nodes if isinstance(start, RunStarted) else ()
@@ -187,7 +187,7 @@ class TaskTracker:
                 self.near_miss = (near_miss, event)
                 return
 
-    def _still_applies(self, near_miss: NearMiss, session: Session) -> bool:
+    def _still_applies(self, near_miss: AnticipatedMistake, session: Session) -> bool:
         """Return whether the goal of a near miss holds at the cursor. True if it has no goal."""
         goal = self._near_miss_goals.get(near_miss.goal)
         return goal is None or goal.is_true(session.cursor.state, None, session.cursor_time_ns)
@@ -203,7 +203,7 @@ class TaskTracker:
             if self.near_miss is not None and self._corrects_near_miss(matched, self.near_miss[0]):
                 self.near_miss = None
 
-    def _corrects_near_miss(self, matched: _CheckState, near_miss: NearMiss) -> bool:
+    def _corrects_near_miss(self, matched: _CheckState, near_miss: AnticipatedMistake) -> bool:
         """Return whether completing the check `matched` clears a near miss.
 
         If any checks expect the same kind of event as the near miss, only those checks clear it. Otherwise, any check

@@ -42,7 +42,7 @@ class EventStyle(NamedTuple):
     is_token: bool = False
 
 
-class EventText(NamedTuple):
+class EventDisplaySpec(NamedTuple):
     """How one type of event is described and displayed. Callable values receive the event's body.
 
     Attributes:
@@ -253,7 +253,7 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
 
 
 _TEXTS_FROM_TOML = {
-    ev.BODY_BY_KIND[name]: EventText(
+    ev.BODY_BY_KIND[name]: EventDisplaySpec(
         row["template"],
         row.get("milestone", False),
         EventStyle(row.get("style", "plain"), row.get("is_token", False)),
@@ -263,16 +263,16 @@ _TEXTS_FROM_TOML = {
     for name, row in load_templates("event_text").items()
 }
 
-EVENT_TEXTS: dict[type, EventText] = {
+EVENT_TEXTS: dict[type, EventDisplaySpec] = {
     **_TEXTS_FROM_TOML,
-    ev.Intervened: EventText(
+    ev.Intervened: EventDisplaySpec(
         _describe_intervened,
         True,
         lambda body: EventStyle() if body.is_scripted else EventStyle("you"),
         is_headline=True,
     ),
-    ev.TimeoutsChanged: EventText(_describe_timeouts_changed),
-    ev.DatagramSent: EventText(_describe_datagram_sent),
+    ev.TimeoutsChanged: EventDisplaySpec(_describe_timeouts_changed),
+    ev.DatagramSent: EventDisplaySpec(_describe_datagram_sent),
     ev.DatagramQueued: _TEXTS_FROM_TOML[ev.DatagramQueued]._replace(
         is_milestone=lambda body: body.kind == "orf_token",
         style=lambda body: EventStyle(role="trouble" if body.kind == "orf_token" else "dim"),
@@ -281,19 +281,21 @@ EVENT_TEXTS: dict[type, EventText] = {
         is_milestone=lambda body: body.timer in MILESTONE_TIMERS
     ),
     ev.WriteStarted: _TEXTS_FROM_TOML[ev.WriteStarted]._replace(is_milestone=lambda body: body.write > 0),
-    ev.WriteFinished: EventText(_describe_write_finished, is_headline=True),
-    ev.WatchdogExpired: EventText(_describe_watchdog_expired, is_milestone=True),
-    totem.RetransmitChecked: EventText(
+    ev.WriteFinished: EventDisplaySpec(_describe_write_finished, is_headline=True),
+    ev.WatchdogExpired: EventDisplaySpec(_describe_watchdog_expired, is_milestone=True),
+    totem.RetransmitChecked: EventDisplaySpec(
         _describe_retransmit_checked, is_milestone=lambda body: bool(body.resent or body.requested)
     ),
     totem.StateEntered: _TEXTS_FROM_TOML[totem.StateEntered]._replace(style=_get_state_entered_style),
-    totem.MembershipInstalled: EventText(
+    totem.MembershipInstalled: EventDisplaySpec(
         _describe_membership_installed, True, EventStyle("head"), is_headline=True, is_notable=True
     ),
-    corosync.CpgConfchg: EventText(_describe_cpg_confchg),
-    corosync.CpgDelivered: EventText(_describe_cpg_delivered),
-    corosync.QuorumChanged: EventText(_describe_quorum_changed, is_milestone=True, is_headline=True, is_notable=True),
-    pmxcfs.ChangeApplied: EventText(_describe_change_applied, is_headline=True),
-    pmxcfs.LockExpired: EventText(_describe_lock_expired, is_milestone=True),
+    corosync.CpgConfchg: EventDisplaySpec(_describe_cpg_confchg),
+    corosync.CpgDelivered: EventDisplaySpec(_describe_cpg_delivered),
+    corosync.QuorumChanged: EventDisplaySpec(
+        _describe_quorum_changed, is_milestone=True, is_headline=True, is_notable=True
+    ),
+    pmxcfs.ChangeApplied: EventDisplaySpec(_describe_change_applied, is_headline=True),
+    pmxcfs.LockExpired: EventDisplaySpec(_describe_lock_expired, is_milestone=True),
 }
 """The description and style of each type of event. Every event type needs an entry here or in the TOML file."""

@@ -20,7 +20,7 @@ from totemviz.narration.statements import (
     writes,
 )
 from totemviz.state.cluster import ClusterState
-from totemviz.state.stall_detection import URGENT_NS
+from totemviz.state.fence_threat import URGENT_NS
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
@@ -119,7 +119,7 @@ def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
         [*ring.report_forming_ring(state, now_ns)]
         or [*nodes.report_blocked_node(state, now_ns)]
         or [*ring.report_gathering_node(state, now_ns, gathering)]
-        or [*ring.report_silence(state, now_ns)]
+        or [*ring.report_silent_nodes(state, now_ns)]
         or [*ring.report_lost_token(state, now_ns)]
         or [*nodes.report_token_sent_to_down_node(state, now_ns)]
         or [*nodes.report_all_nodes_down(state, now_ns)]
@@ -148,9 +148,9 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *inquorate,
         *nodes.report_lost_writes(state, now_ns),
         *guests.report_recovered_guests(state, now_ns),
-        *nodes.report_removed_blocked_node(state, now_ns),
+        *nodes.report_blocked_node_outside_membership(state, now_ns),
         *(() if is_fence_reported else nodes.report_offline_node(state, now_ns)),
-        *nodes.report_deciding_qdevice(state),
+        *nodes.report_qdevice_keeps_quorum(state),
         *guests.report_guests_down(state, now_ns),
         *nodes.report_link_down(state),
         *nodes.report_unreachable_qdevice(state),

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from totemviz.corosync.conf import ConfError, parse
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.ha import formats
+from totemviz.ha import file_formats
 from totemviz.ha.states import ServiceState
 from totemviz.ha.syscalls import SyscallError
 from totemviz.state.file_trees import FileTree
@@ -82,9 +82,9 @@ def render_ha_manager_status(node: NodeSnapshot, tree: FileTree | None, now_s: i
         return tree[path].data if path in tree else None
 
     try:
-        status = formats.decode_json(read_file(formats.MANAGER_STATUS_PATH), formats.ManagerStatus)
+        status = file_formats.decode_json(read_file(file_formats.MANAGER_STATUS_PATH), file_formats.ManagerStatus)
         lrms = {
-            name: formats.decode_json(read_file(f"nodes/{name}/lrm_status"), formats.LrmStatus)
+            name: file_formats.decode_json(read_file(f"nodes/{name}/lrm_status"), file_formats.LrmStatus)
             for name in sorted(status.node_status)
         }
     except SyscallError as error:
@@ -108,7 +108,7 @@ def render_ha_manager_status(node: NodeSnapshot, tree: FileTree | None, now_s: i
             idle = all(service.state in _INACTIVE_SERVICE_STATES for service in local_services)
             state = "idle" if lrm.state == "wait_for_agent_lock" and idle else lrm.state
         yield f"lrm {name} ({state}, {_format_date(lrm.timestamp)})"
-    resources = formats.parse_resources(read_file(formats.RESOURCES_PATH))
+    resources = file_formats.parse_resources(read_file(file_formats.RESOURCES_PATH))
     for sid, service in sorted(status.service_status.items()):
         yield f"service {sid} ({service.node}, {_get_verbose_service_state(service, resources.get(sid))})"
 
@@ -128,7 +128,7 @@ def _format_date(timestamp_s: int) -> str:
     return time.asctime(time.gmtime(timestamp_s))
 
 
-def _get_verbose_service_state(service: formats.ServiceStatus, resource: formats.HaResource | None) -> str:
+def _get_verbose_service_state(service: file_formats.ServiceStatus, resource: file_formats.HaResource | None) -> str:
     """Return the service state that is shown to users (`Tools.pm: get_verbose_service_state`)."""
     state, request = service.state, resource.state if resource is not None else "ignored"
     if request == "ignored" or (state is ServiceState.STOPPED and request == "disabled"):

@@ -15,7 +15,8 @@ situations need more work:
 The main modules are:
 
 - `daemon`: the `Pmxcfs` class, which connects all the parts.
-- `memdb`, `tree_index`, `vmlist`, `locks`: the tree in memory, its digests, the guest list, and the lock timeouts.
+- `memdb`, `tree_entry`, `tree_index`: the tree in memory, its entries, and their digests.
+- `vmlist`, `lock_timeouts`: the guest list, and the timeouts of the cluster locks.
 - `database`: the SQLite database, config.db.
 - `dfsm`, `dfsm_callbacks`, `dfsm_modes`: the distributed state machine that runs over a CPG group.
 - `dcdb`, `status`, `clusterlog`: the data that the two groups replicate.

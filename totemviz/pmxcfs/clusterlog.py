@@ -16,7 +16,7 @@ from functools import cmp_to_key
 import msgspec
 
 from totemviz.corosync.wire import align_to_8
-from totemviz.pmxcfs.tree_index import to_signed
+from totemviz.pmxcfs.tree_entry import to_signed
 
 RING_BYTES = 131_072
 ENTRY_BYTES_MAX = 4096

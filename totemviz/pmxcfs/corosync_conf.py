@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from totemviz.pmxcfs.coroutines import Blocking, Sleep
+from totemviz.pmxcfs.coroutines import Blocking, ThreadSleep
 from totemviz.pmxcfs.effects import CorosyncConfWritten, CorosyncReload
 from totemviz.pmxcfs.memdb import Memdb
 from totemviz.pmxcfs.process_context import ProcessContext
@@ -21,7 +21,7 @@ DOMAIN = "dcdb"
 _VERSION = re.compile(rb"config_version\s*:\s*(\d+)")
 
 
-class HostConf:
+class LocalCorosyncConfFile:
     """The file /etc/corosync/corosync.conf on one host, which persists across pmxcfs restarts.
 
     `content` is None if the file doesn't exist.
@@ -37,7 +37,7 @@ def parse_config_version(content: bytes) -> int:
     return int(match[1]) if match else 0
 
 
-def copy_to_host(process: ProcessContext, memdb: Memdb, host: HostConf) -> bool:
+def copy_to_host(process: ProcessContext, memdb: Memdb, host: LocalCorosyncConfFile) -> bool:
     """Copy /etc/pve/corosync.conf from `memdb` to the `host` file in /etc/corosync, if it differs and isn't older.
 
     Source: `dcdb.c: dcdb_sync_corosync_conf`.
@@ -65,12 +65,14 @@ def copy_to_host(process: ProcessContext, memdb: Memdb, host: HostConf) -> bool:
     return old_version != 0
 
 
-def sync_corosync_conf(process: ProcessContext, memdb: Memdb, host: HostConf, *, notify: bool) -> Blocking[None]:
+def sync_corosync_conf(
+    process: ProcessContext, memdb: Memdb, host: LocalCorosyncConfFile, *, notify: bool
+) -> Blocking[None]:
     """Copy /etc/pve/corosync.conf from `memdb` to the `host` file in /etc/corosync, unless that file is newer.
 
     If this replaces an existing file and `notify` is true, the calling thread sleeps for one second and then makes
     corosync reload the file on all nodes (`dcdb_sync_corosync_conf`).
     """
     if copy_to_host(process, memdb, host) and notify:
-        yield Sleep(SECOND)
+        yield ThreadSleep(SECOND)
         process.emit(CorosyncReload())

@@ -1,9 +1,9 @@
 """The threads of pmxcfs, simulated with generators.
 
 Code in pmxcfs can block, either in a libcpg call or in a 100 ms sleep while corosync is busy. Here, such code is a
-generator that yields a `CpgCall` or a `Sleep` and is resumed with the result. A handler therefore reads from top to
-bottom like the C code, and `yield from` marks each point at which it can block. Work queues up behind a blocked thread
-as it does on a real node.
+generator that yields a `CpgCall` or a `ThreadSleep` and is resumed with the result. A handler therefore reads from top
+to bottom like the C code, and `yield from` marks each point at which it can block. Work queues up behind a blocked
+thread as it does on a real node.
 
 The `cfs_loop` thread handles CPG events, quorum changes, and service starts, one at a time. Each state machine also has
 a writer thread, which represents the holder of its `sync_mutex`.
@@ -25,13 +25,13 @@ from totemviz.totem.effects import SetTimer
 T = TypeVar("T")
 
 
-class Sleep(msgspec.Struct, frozen=True):
+class ThreadSleep(msgspec.Struct, frozen=True):
     """A request to block the current thread, and all tasks that are queued on it, for `delay_ns`."""
 
     delay_ns: int
 
 
-Blocking: TypeAlias = Generator["CpgCall | Sleep", CpgError, T]
+Blocking: TypeAlias = Generator["CpgCall | ThreadSleep", CpgError, T]
 """A generator that can block on CPG calls and sleeps, and that finally returns a `T`."""
 CoroutineTask: TypeAlias = Callable[[], Blocking[None] | None]
 """A function to run on a simulated thread. It returns a generator if it can block, or else None."""
@@ -40,8 +40,8 @@ CoroutineTask: TypeAlias = Callable[[], Blocking[None] | None]
 class CoroutineThread:
     """A simulated pmxcfs thread, which runs its tasks one at a time. A blocked task delays all tasks after it.
 
-    A task blocks by yielding a `CpgCall` or a `Sleep`. The thread emits the matching effect through `process`, and
-    continues when `resume` is called.
+    A task blocks by yielding a `CpgCall` or a `ThreadSleep`. The thread emits the matching effect through `process`,
+    and continues when `resume` is called.
 
     Attributes:
         timer: The name of the timer that ends a sleep. When it expires, call `resume`.
@@ -84,7 +84,7 @@ class CoroutineThread:
             return
         except ProcessCrash:
             return  # Leave the task marked as running, so that no other task starts.
-        if isinstance(request, Sleep):
+        if isinstance(request, ThreadSleep):
             self._process.emit(SetTimer(self.timer, request.delay_ns))
         else:
             self._pending_calls.add(request.client, self)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.coroutines import Blocking, Sleep
+from totemviz.pmxcfs.coroutines import Blocking, ThreadSleep
 from totemviz.pmxcfs.effects import CpgCall
 from totemviz.pmxcfs.process_context import ProcessContext
 
@@ -110,7 +110,7 @@ class CpgHandle:
             error = (yield call) if self._process.corosync_running else CpgError.LIBRARY
             if error is not CpgError.TRY_AGAIN:
                 return error, retries
-            yield Sleep(RETRY_NS)
+            yield ThreadSleep(RETRY_NS)
             retries += 1
             if retries % _RETRIES_PER_LOG_MESSAGE == 0:
                 self._process.notice(self._domain, f"{function_name} retry {retries}")

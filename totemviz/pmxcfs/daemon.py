@@ -20,7 +20,7 @@ from typing import Concatenate, ParamSpec
 
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
 from totemviz.pmxcfs import effects, wire
-from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf, copy_to_host
+from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, LocalCorosyncConfFile, copy_to_host
 from totemviz.pmxcfs.corosync_connections import FIRST_START_NS, CorosyncConnectionManager
 from totemviz.pmxcfs.coroutines import Blocking, CoroutineThread, PendingCpgCalls
 from totemviz.pmxcfs.cpg_client import CpgHandle
@@ -30,7 +30,7 @@ from totemviz.pmxcfs.dcdb import Dcdb, log_database_failure
 from totemviz.pmxcfs.dfsm import Dfsm, PendingFuseCall
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.memdb import Memdb, is_lockdir
-from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessId, read_default_wall_clock
+from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessId, convert_to_unix_time_s
 from totemviz.pmxcfs.status import DOMAIN as STATUS_DOMAIN
 from totemviz.pmxcfs.status import ClusterInfo, ClusterStatusData
 from totemviz.pmxcfs.tree_index import compute_entry_checksum
@@ -108,10 +108,10 @@ class Pmxcfs:
         database: Database,
         cluster: Callable[[], ClusterInfo],
         *,
-        wall_clock: Callable[[int], int] = read_default_wall_clock,
+        wall_clock: Callable[[int], int] = convert_to_unix_time_s,
         quirks: PmxcfsQuirks | None = None,
         address: str = "",
-        host_conf: HostConf | None = None,
+        host_conf: LocalCorosyncConfFile | None = None,
     ) -> None:
         identity = ProcessId(nodeid, pid)
         self._process = process = ProcessContext(
@@ -120,7 +120,7 @@ class Pmxcfs:
         self.node_name = node_name
         """The name of the node that the `local` symbolic link points to."""
         self._database = database
-        self._host_conf = host_conf or HostConf()
+        self._host_conf = host_conf or LocalCorosyncConfFile()
         self._cluster = cluster
         self._pending_calls = PendingCpgCalls()
         self._loop = CoroutineThread("cfs_loop", process, self._pending_calls)

@@ -16,18 +16,16 @@ import msgspec
 
 from totemviz.pmxcfs.effects import DiskIo
 from totemviz.pmxcfs.memdb import TreeChange
-from totemviz.pmxcfs.tree_index import (
+from totemviz.pmxcfs.tree_entry import (
     ROOT_INODE,
     EntryType,
     TreeEntry,
-    TreeIndex,
-    decode_index,
     decode_name,
-    encode_index,
     encode_name,
     make_root_entry,
     to_signed,
 )
+from totemviz.pmxcfs.tree_index import TreeIndex, decode_index, encode_index
 
 VERSION_NAME = "__version__"
 _VERSION_NAME_BYTES, _VERSION_TYPE = VERSION_NAME.encode(), int(EntryType.FILE)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf, copy_to_host, sync_corosync_conf
+from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, LocalCorosyncConfFile, copy_to_host, sync_corosync_conf
 from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.database import Database, DatabaseError, TreeLoadError
 from totemviz.pmxcfs.dfsm_callbacks import (
@@ -22,16 +22,11 @@ from totemviz.pmxcfs.dfsm_callbacks import (
 )
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, LockExpired
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.locks import LockTimers, is_lock_path
+from totemviz.pmxcfs.lock_timeouts import LockTimers, is_lock_path
 from totemviz.pmxcfs.memdb import Memdb, OperationResult, is_lockdir
 from totemviz.pmxcfs.process_context import ProcessContext, ProcessId
-from totemviz.pmxcfs.tree_index import (
-    MalformedIndexError,
-    TreeEntry,
-    TreeIndex,
-    compute_entry_checksum,
-    decode_index,
-)
+from totemviz.pmxcfs.tree_entry import TreeEntry
+from totemviz.pmxcfs.tree_index import MalformedIndexError, TreeIndex, compute_entry_checksum, decode_index
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.pmxcfs.wire import (
     DcdbMessageType,
@@ -41,10 +36,10 @@ from totemviz.pmxcfs.wire import (
     NormalMessage,
     UnlockMessage,
     decode_fuse,
+    decode_inode_update,
     decode_unlock,
-    decode_update,
+    encode_inode_update,
     encode_unlock,
-    encode_update,
 )
 
 DOMAIN = "dcdb"
@@ -85,7 +80,7 @@ class Dcdb(DfsmCallbacks):
         database: Database,
         post: PostDcdbMessage,
         is_lowest: Callable[[], bool],
-        host_conf: HostConf,
+        host_conf: LocalCorosyncConfFile,
     ) -> None:
         self.memdb = memdb
         self.locks = LockTimers()
@@ -295,7 +290,7 @@ class Dcdb(DfsmCallbacks):
         for entry in updates:
             if entry.hole:
                 self._process.crash("SIGSEGV")  # pmxcfs passes libcpg a length with a null pointer.
-            error = yield from send(DfsmMessageType.UPDATE, encode_update(entry))
+            error = yield from send(DfsmMessageType.UPDATE, encode_inode_update(entry))
             if error is not CpgError.OK:
                 self._process.critical(DOMAIN, f"sending update inode failed {entry.inode:016X}")
         self._notice(f"sent all ({len(updates)}) updates")
@@ -309,7 +304,7 @@ class Dcdb(DfsmCallbacks):
         Raises:
             MalformedMessageError: The payload is invalid.
         """
-        self._updates.append(decode_update(payload))
+        self._updates.append(decode_inode_update(payload))
 
     def commit(self) -> None:
         """Apply the entries from the leader to config.db in one transaction, and reload the tree (`dcdb_commit`).

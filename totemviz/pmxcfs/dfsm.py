@@ -44,7 +44,7 @@ from totemviz.pmxcfs.wire import (
     encode_verify_request,
     read_protocol_version,
 )
-from totemviz.totem.multicast_cache import shared_by_receivers
+from totemviz.totem.shared_decode_cache import shared_by_receivers
 
 
 class PendingFuseCall(msgspec.Struct, frozen=True, gc=False):

@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.pmxcfs.tree_index import TreeEntry
+from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.totem.effects import CancelTimer, Observation, SetTimer
 
 

@@ -19,14 +19,8 @@ from msgspec.structs import replace
 
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.process_context import PmxcfsQuirks
-from totemviz.pmxcfs.tree_index import (
-    ROOT_INODE,
-    EntryType,
-    TreeEntry,
-    compute_tree_checksum,
-    encode_index,
-    make_root_entry,
-)
+from totemviz.pmxcfs.tree_entry import ROOT_INODE, EntryType, TreeEntry, make_root_entry
+from totemviz.pmxcfs.tree_index import compute_tree_checksum, encode_index
 from totemviz.pmxcfs.vmlist import GuestList, GuestPath, parse_guest_path
 
 FILE_SIZE_MAX_BYTES = 1024 * 1024

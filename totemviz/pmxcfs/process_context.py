@@ -15,7 +15,7 @@ from totemviz.units import SECOND
 EPOCH_S = 1_700_000_000
 
 
-def read_default_wall_clock(now_ns: int) -> int:
+def convert_to_unix_time_s(now_ns: int) -> int:
     """Convert simulated time to the Unix time in seconds that a correctly set clock shows."""
     return EPOCH_S + now_ns // SECOND
 

@@ -12,7 +12,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.pmxcfs.tree_index import EntryType, TreeEntry, decode_name, encode_name
+from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry, decode_name, encode_name
 
 DCDB_GROUP, DCDB_PROTOCOL_VERSION = "pve_dcdb_v1", 1
 STATUS_GROUP, STATUS_PROTOCOL_VERSION = "pve_kvstore_v1", 0
@@ -247,14 +247,14 @@ def decode_unlock(payload: bytes) -> UnlockMessage:
     return UnlockMessage(path, payload[:_CHECKSUM_BYTES])
 
 
-def encode_update(entry: TreeEntry) -> bytes:
+def encode_inode_update(entry: TreeEntry) -> bytes:
     """Encode a tree entry, which can be the root, as an UPDATE payload (`dcdb_send_update_inode`)."""
     name = _encode_c_string(entry.name)
     fields = (entry.parent, entry.inode, entry.version, entry.writer, entry.mtime, entry.size, len(name), entry.type)
     return _UPDATE.pack(*fields) + name + entry.data
 
 
-def decode_update(payload: bytes) -> TreeEntry:
+def decode_inode_update(payload: bytes) -> TreeEntry:
     """Decode the tree entry in an UPDATE payload (`dcdb.c: dcdb_parse_update_inode`).
 
     Raises:

@@ -24,7 +24,7 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.export.summary import InstalledMembership, collect_memberships
-from totemviz.fileio.streams import STDIN, InputSource, InputWarning
+from totemviz.fileio.input_streams import STDIN, InputSource, InputWarning
 from totemviz.narration.formatting import format_count, format_time_of_day
 from totemviz.replay.capture.clock_sync import synchronize_clocks
 from totemviz.replay.capture.crypto import Keyring

@@ -17,7 +17,7 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.fileio.streams import read_small_text
+from totemviz.fileio.input_streams import read_small_text
 from totemviz.session.serialize import serialize_session
 from totemviz.session.session import Simulation
 from totemviz.session.storage_paths import get_autosave_dir, list_autosave_paths, write_private_file
@@ -34,7 +34,7 @@ SAVE_INTERVAL_FACTOR = 20
 """Minimum time between two saves, as a multiple of the time that serialization took."""
 
 
-class Autosave(NamedTuple):
+class AutosaveSummary(NamedTuple):
     """A summary of an autosaved session.
 
     Attributes:
@@ -58,7 +58,7 @@ class Autosave(NamedTuple):
     content: Scenario
 
 
-def list_autosaves() -> list[Autosave]:
+def list_autosaves() -> list[AutosaveSummary]:
     """Return the autosaved sessions, newest first. Unreadable files are skipped."""
     autosaves = []
     for path in list_autosave_paths():
@@ -67,7 +67,7 @@ def list_autosaves() -> list[Autosave]:
     return autosaves
 
 
-def _summarize_autosave(path: Path, scenario: Scenario) -> Autosave:
+def _summarize_autosave(path: Path, scenario: Scenario) -> AutosaveSummary:
     branches = scenario.session.branches if scenario.session is not None else ()
     done = {(action.at, action.text): None for branch in branches for action in branch.interventions}
     done |= {(action.at, action.text): None for action in scenario.interventions}
@@ -75,7 +75,7 @@ def _summarize_autosave(path: Path, scenario: Scenario) -> Autosave:
     descriptions = tuple(text for _, text in sorted(done, key=lambda entry: int(entry[0])))[::-1]
     nodes = build_node_infos(build_cluster_conf(scenario))
     content = _strip_positions(scenario)
-    return Autosave(
+    return AutosaveSummary(
         path, path.stat().st_mtime, scenario.display_title, until_ns, descriptions, len(branches), nodes, content
     )
 

@@ -8,7 +8,7 @@ import msgspec
 
 from totemviz.analysis.history import History
 from totemviz.analysis.history.domino_graph import trace_ancestors
-from totemviz.analysis.history.dominoes import Domino, Role
+from totemviz.analysis.history.dominoes import Domino, DominoRole
 from totemviz.analysis.history.host_tracker import ROUTINE_ACTIONS
 from totemviz.session.jobs import Job, run_world_job
 from totemviz.sim.host.threads import HostModel
@@ -87,9 +87,9 @@ def find_root_cause(session: Simulation) -> Domino | None:
     history = session.history
     history.update(session.now_ns)
     incident = history.find_incident(session.cursor_time_ns)
-    by_importance = sorted(incident, key=lambda domino: (domino.type.role is Role.ACTION, -domino.type.weight))
+    by_importance = sorted(incident, key=lambda domino: (domino.type.role is DominoRole.ACTION, -domino.type.weight))
     ancestors = (ancestor for domino in by_importance for ancestor in trace_ancestors(domino))
-    return next((ancestor for ancestor in ancestors if ancestor.type.role is Role.ACTION), None)
+    return next((ancestor for ancestor in ancestors if ancestor.type.role is DominoRole.ACTION), None)
 
 
 def compare_without_root_cause(session: Simulation) -> ComparisonRun | None:

@@ -1,8 +1,8 @@
 """Compares disk profiles by their fsync latency, and by their effect on a simulated cluster.
 
-Each disk gets two kinds of experiment. An `FsyncLoop` calls fsync repeatedly, as `pveperf` does. A trial simulates a
-cluster in which one node has that disk. All results are computed on demand and in small steps, so a user interface can
-show them as they arrive. They describe the profiles in `disk_profiles.toml`, not real hardware.
+Each disk gets two kinds of experiment. An `FsyncBenchmark` calls fsync repeatedly, as `pveperf` does. A trial simulates
+a cluster in which one node has that disk. All results are computed on demand and in small steps, so a user interface
+can show them as they arrive. They describe the profiles in `disk_profiles.toml`, not real hardware.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def get_latency_bucket(latency_ns: int) -> int:
     return int(log10(latency_ns) * BUCKETS_PER_DECADE)
 
 
-class FsyncLoop:
+class FsyncBenchmark:
     """A simulated disk benchmark that calls fsync again as soon as the previous call returns.
 
     `run_until` advances the benchmark, which ends after `LOOP_DURATION_NS` of virtual time.
@@ -262,19 +262,19 @@ class DiskComparison:
         self.progress: dict[DiskTrial, float] = {}
         self.token_timeout_ns = build_cluster_conf(Scenario()).totem.timeouts_ms["token"] * MS
         self._jobs: dict[DiskTrial, Job[TrialResult]] = {}
-        self._loops: dict[tuple[str, bool], FsyncLoop] = {}
-        self._loop_clocks_ns: Counter[FsyncLoop] = Counter()
+        self._loops: dict[tuple[str, bool], FsyncBenchmark] = {}
+        self._loop_clocks_ns: Counter[FsyncBenchmark] = Counter()
 
     def set_custom_disk(self, profile: DiskProfile) -> None:
         """Add the user's own disk to `profiles` and select it. It replaces any disk that was added this way before."""
         self.profiles = _sort_by_speed(*DISK_PROFILES.values(), profile)
         self.selected = profile
 
-    def get_loop(self, profile: DiskProfile) -> FsyncLoop:
+    def get_loop(self, profile: DiskProfile) -> FsyncBenchmark:
         """Return a disk's fsync benchmark for the current value of `backup`, and create it on first use."""
         key = profile.name, self.backup
         if key not in self._loops:
-            self._loops[key] = FsyncLoop(profile, backup=self.backup)
+            self._loops[key] = FsyncBenchmark(profile, backup=self.backup)
         return self._loops[key]
 
     def get_trial(self, profile: DiskProfile, host_model: HostModel) -> DiskTrial:

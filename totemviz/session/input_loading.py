@@ -29,12 +29,12 @@ from totemviz.errors import UserError
 from totemviz.export.summary import collect_memberships, summarize_run
 from totemviz.fileio.atomic import add_path_to_errors
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
-from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, is_inline_text
+from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, is_literal_text_argument
 from totemviz.replay.capture_loader import CaptureLoader, Recording
 from totemviz.replay.logs.forum_post_splitter import split_mixed_text
 from totemviz.replay.logs.to_timeline import build_log_timeline, find_first_anomaly, merge_capture_with_logs
+from totemviz.session.capture_preview import CapturePreviewSession, read_to_first_anomaly
 from totemviz.session.live_capture import LiveSession
-from totemviz.session.partial_capture import PartialCaptureSession, read_to_first_anomaly
 from totemviz.session.serialize import restore_session
 from totemviz.session.session import Session
 from totemviz.sim.scenario import load_scenario, make_default_scenario
@@ -99,7 +99,7 @@ class InputOpener(ExitStack):
         return inputs
 
     def _open(self, name: str) -> TypedSources:
-        if is_inline_text(name):
+        if is_literal_text_argument(name):
             label = f'"{shorten(name, 40, placeholder="…")}" (text)'
             return self._classify(InputSource("", label, time.time(), name.encode("utf-8", "surrogateescape")))
         if Path(name).is_dir():
@@ -299,7 +299,7 @@ class Inputs(DiagnosisInputs):
             loader = CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf)
             loader.synchronize_clocks()
             if (partial := read_to_first_anomaly(loader, self.sources[FileType.CAPTURE])) is not None:
-                return PartialCaptureSession(
+                return CapturePreviewSession(
                     partial, loader, self.sources[FileType.CAPTURE], self._open_recorded_session
                 )
             self.recording = loader.finish()

@@ -34,7 +34,7 @@ def run_job(job: Job[T]) -> T:
             return result
 
 
-class ChunkCounter:
+class ProgressReportThrottle:
     """Tells a job when to report its progress: each time that a simulation has produced `EVENTS_PER_CHUNK` more events.
 
     The constructor takes the `World` whose events are counted. Call `is_chunk_complete` after each step.
@@ -66,7 +66,7 @@ def replay_job(scenario: Scenario, conf: CorosyncConf, event_count: int) -> Job[
     from totemviz.sim.world import World  # noqa: PLC0415 - slow to import, and not needed for the first frame
 
     world = World(scenario, conf, NullTimeline())
-    chunks = ChunkCounter(world)
+    chunks = ProgressReportThrottle(world)
     while world.event_count < event_count and world.step():
         if chunks.is_chunk_complete():
             yield min(1.0, world.event_count / event_count)
@@ -81,7 +81,7 @@ def run_world_job(world: World, until_ns: int) -> Job[None]:
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
-    begin_ns, chunks = world.now_ns, ChunkCounter(world)
+    begin_ns, chunks = world.now_ns, ProgressReportThrottle(world)
     while not world.storm_message and (next_ns := world.next_ns) is not None and next_ns <= until_ns:
         world.step()
         if chunks.is_chunk_complete():

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from totemviz.ha import syscalls
-from totemviz.ha.formats import RESOURCES_PATH, parse_resources
+from totemviz.ha.file_formats import RESOURCES_PATH, parse_resources
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.sim.host import pve_commands
@@ -126,7 +126,7 @@ class GuestManager:
             self.mark_stopped(guest, nodeid, "host", cause)
 
     def run_agent_action(
-        self, nodeid: int, call: syscalls.GuestOperation, cause: EventId, on_done: GuestTaskCallback
+        self, nodeid: int, call: syscalls.GuestOperationCall, cause: EventId, on_done: GuestTaskCallback
     ) -> None:
         """Start, stop, or migrate a guest on a node, as the HA manager requests in `call`.
 

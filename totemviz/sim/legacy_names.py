@@ -49,7 +49,7 @@ OBSOLETE_KEYS = {"network": ("logged", "log_link_changes")}
 """The keys that are ignored, by their table. Changes of knet links are now always logged."""
 
 
-def resolve_action(name: str) -> str:
+def resolve_legacy_action_name(name: str) -> str:
     """Return the current name of an action. Current and unknown names are returned unchanged."""
     return ACTIONS.get(name, name)
 
@@ -66,7 +66,7 @@ def upgrade_names(value: Any, table_name: str = "") -> Any:
     if isinstance(value, list):
         return [upgrade_names(item, table_name) for item in value]
     if not isinstance(value, dict):
-        return resolve_action(value) if table_name == "action" and isinstance(value, str) else value
+        return resolve_legacy_action_name(value) if table_name == "action" and isinstance(value, str) else value
     if table_name == "action":  # A comparison in a lesson's event pattern, such as {not = "cut"}.
         return {comparison: upgrade_names(operand, "action") for comparison, operand in value.items()}
 

@@ -5,7 +5,7 @@ work the same way. Numbers that a recording doesn't show stay `UNKNOWN`. Use `to
 the state at any point in a timeline.
 
 Event handlers are found by the class name of the event's body. For example, a `DiskChanged` event goes to the first
-`on_disk_changed` that exists in `ring_events`, `host_events`, `NodeSnapshot`, or `WriteTracker`.
+`on_disk_changed` that exists in `ring_event_handlers`, `host_event_handlers`, `NodeSnapshot`, or `WriteTracker`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import re
 from collections.abc import Callable
 from typing import Any, cast
 
-from totemviz.state import host_events, ring_events
+from totemviz.state import host_event_handlers, ring_event_handlers
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import NodeSnapshot
@@ -54,7 +54,7 @@ EventHandler = Callable[[ClusterState, ev.Event, Any], None]
 def _find_handler(body_type: type) -> EventHandler | None:
     """Return the handler for a type of event, or None if such events don't change the state."""
     name = "on" + re.sub("[A-Z]", r"_\g<0>", body_type.__name__).lower()
-    if cluster_handler := getattr(ring_events, name, None) or getattr(host_events, name, None):
+    if cluster_handler := getattr(ring_event_handlers, name, None) or getattr(host_event_handlers, name, None):
         return cast("EventHandler", cluster_handler)
     if node_handler := getattr(NodeSnapshot, name, None):
         return lambda state, event, body: node_handler(state.get_or_add_node(event), event, body)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
-from totemviz.state.writes import WriteProgress, WriteStep, WriteTracker
+from totemviz.state.writes import WriteProgress, WriteStageRecord, WriteTracker
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.trace import events as ev
@@ -82,7 +82,7 @@ class ClusterData:
         return self.run is not None and not self.is_simulated and not self.run.transport
 
     @property
-    def write_step(self) -> WriteStep | None:
+    def write_step(self) -> WriteStageRecord | None:
         """The stage that a write reached with the latest event, or None if that event didn't advance a write."""
         step = self.write_tracker.last_step
         return step if step is not None and step.event_id == self.event_id else None

@@ -10,7 +10,7 @@ from bisect import bisect_right
 from typing import NamedTuple
 
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.tree_index import ROOT_INODE, TreeEntry
+from totemviz.pmxcfs.tree_entry import ROOT_INODE, TreeEntry
 from totemviz.trace import events as ev
 from totemviz.trace.incremental_index import IncrementalIndex
 

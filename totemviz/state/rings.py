@@ -8,7 +8,7 @@ import msgspec
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.stall_detection import find_stall, measure_token_wait_ns
+from totemviz.state.stall_detection import find_process_stall, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
 
@@ -54,7 +54,7 @@ def group_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
     """
     unassigned = set(state.nodes)
     running = [node for node in state.nodes.values() if node.state in ("OPERATIONAL", *FORMING_STATES)]
-    stalled = {node.info.nodeid for node in running if find_stall(node, "corosync", now_ns)}
+    stalled = {node.info.nodeid for node in running if find_process_stall(node, "corosync", now_ns)}
     groups = []
     for node in sorted(running, key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns)):
         nodeid = node.info.nodeid

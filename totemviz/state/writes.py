@@ -15,7 +15,7 @@ from enum import StrEnum
 import msgspec
 
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.tree_index import TreeEntry
+from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
@@ -110,7 +110,7 @@ class WriteStage(StrEnum):
     FINISHED = "finished"
 
 
-class WriteStep(msgspec.Struct, frozen=True, gc=False):
+class WriteStageRecord(msgspec.Struct, frozen=True, gc=False):
     """A record that a write to /etc/pve has reached a stage on a node.
 
     Attributes:
@@ -144,7 +144,7 @@ class WriteTracker:
 
     def __init__(self) -> None:
         self.writes: dict[int, WriteProgress] = {}
-        self.last_step: WriteStep | None = None
+        self.last_step: WriteStageRecord | None = None
         self._unshared_writes: set[int] = set()
         self._refs: dict[tuple[object, ...], tuple[ChangeRef, ...]] = {}
         """The operations, by the key that identifies them at each stage.
@@ -190,7 +190,7 @@ class WriteTracker:
         """Record that the last of these changes reached a stage. Without changes, do nothing."""
         if refs:
             previous_id = self.last_step.event_id if self.last_step else -1
-            self.last_step = WriteStep(event.id, previous_id, stage, event.node, *refs[-1])
+            self.last_step = WriteStageRecord(event.id, previous_id, stage, event.node, *refs[-1])
 
     def on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
         """Start tracking a write. Writes by HA, which have negative numbers, are ignored."""

@@ -9,8 +9,8 @@ from zlib import crc32
 
 from totemviz.totem.effects import DeliverPacket, PacketDelivered, TotemTimer
 from totemviz.totem.instance import TotemInstance
-from totemviz.totem.multicast_cache import shared_by_receivers
 from totemviz.totem.seq import U32_MASK, seq_lt
+from totemviz.totem.shared_decode_cache import shared_by_receivers
 from totemviz.totem.sort_queue import StoredMessage
 from totemviz.totem.states import OPERATIONAL
 from totemviz.totem.wire import ENCAPSULATED, Mcast

@@ -13,7 +13,7 @@ from totemviz.totem import membership, token
 from totemviz.totem.config import STARTUP_DELAY_MS, TotemConfig
 from totemviz.totem.effects import Log, LogLevel, MessageSubmitted, Output, RingId, SetTimer, TotemTimer
 from totemviz.totem.instance import TotemInstance
-from totemviz.totem.multicast_cache import shared_by_receivers
+from totemviz.totem.shared_decode_cache import shared_by_receivers
 from totemviz.totem.states import GatherReason
 from totemviz.totem.transitions import RingInput, dispatch_input
 from totemviz.totem.wire import (

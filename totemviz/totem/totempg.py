@@ -13,7 +13,7 @@ from functools import cache
 
 import msgspec
 
-from totemviz.totem.multicast_cache import shared_by_receivers
+from totemviz.totem.shared_decode_cache import shared_by_receivers
 from totemviz.totem.wire import ORDINARY
 
 HEADER_SIZE = 8

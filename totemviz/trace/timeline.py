@@ -19,7 +19,7 @@ import msgspec
 
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
-from totemviz.fileio.streams import InputSource, InputWarning
+from totemviz.fileio.input_streams import InputSource, InputWarning
 from totemviz.sanitize import escape_controls
 from totemviz.totem.effects import Log
 from totemviz.trace.compact_token_runs import CompactTokenRun

@@ -12,7 +12,7 @@ from totemviz.debugger.step_sizes import StepSize
 from totemviz.errors import suggest_names
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
-from totemviz.sim.legacy_names import resolve_action
+from totemviz.sim.legacy_names import resolve_legacy_action_name
 from totemviz.trace.events import BODY_BY_KIND
 from totemviz.tui.cluster.layers import SHOW_NAMES
 from totemviz.tui.commands import COMMANDS, Keymap, resolve_command_id
@@ -87,7 +87,7 @@ def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
         if kind == "key" and _resolve_key(name) in keymap:
             return f"`{keymap.describe(_resolve_key(name))}`"
         if kind == "fault":
-            return get_fault_labels()[resolve_action(name)]
+            return get_fault_labels()[resolve_legacy_action_name(name)]
         return name if kind == "see" else match[0]
 
     return PLACEHOLDER_PATTERN.sub(substitute, text)
@@ -121,7 +121,7 @@ def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
     known = {"key": [command.id for command in COMMANDS], "fault": [*get_fault_labels()]}
     for match in PLACEHOLDER_PATTERN.finditer(tree):
         kind, name = match.groups()
-        name = resolve_action(name) if kind == "fault" else _resolve_key(name)
+        name = resolve_legacy_action_name(name) if kind == "fault" else _resolve_key(name)
         if kind in UI_PLACEHOLDERS and kind in known and name not in known[kind]:
             yield f"unknown {kind}; {suggest_names(known[kind], name)}", match[0]
     id_by_label = {command.key_label: command.id for command in COMMANDS if command.keys}

@@ -17,7 +17,7 @@ from typing import Annotated, Any
 import msgspec
 
 from totemviz.errors import UserError, suggest_names
-from totemviz.fileio.streams import read_small_text
+from totemviz.fileio.input_streams import read_small_text
 from totemviz.session.storage_paths import get_settings_path
 from totemviz.sim.strict_toml import TomlError, parse_toml, parse_validation_error
 from totemviz.tui.commands import COMMANDS, Keymap, resolve_command_id

@@ -62,7 +62,7 @@ FileContents: TypeAlias = dict[str, bytes]
 """The content of each file, by its absolute path in Pyodide's file system."""
 
 
-def record_analyzer_modules() -> dict[str, ModuleType]:
+def list_modules_loaded_by_analyzer() -> dict[str, ModuleType]:
     """Run the log analyzer on a sample log, and return all modules that are loaded afterward, by name.
 
     Call this only at build time, in Pyodide, and pass the result to `write_bundles`. It also unloads the totemviz
@@ -86,7 +86,7 @@ def write_bundles(directory: str, analyzer_modules: Mapping[str, ModuleType]) ->
 
     Args:
         directory: The existing directory in which to write the files.
-        analyzer_modules: The modules that the log analyzer needs, as returned by `record_analyzer_modules`.
+        analyzer_modules: The modules that the log analyzer needs, as returned by `list_modules_loaded_by_analyzer`.
     """
     startup_modules = dict(sys.modules)
     app_modules = (module.name for module in pkgutil.walk_packages([f"{APP_ROOT}/totemviz"], "totemviz."))

@@ -49,7 +49,7 @@ def analyze_files(names: list[str]) -> str:
         return json.dumps({"error": f"{error.filename}: {error.strerror}"})
 
 
-def render_shared_chart(encoded: str) -> str:
+def render_shared_timeline_picture(encoded: str) -> str:
     """Render the timeline picture that a shared link contains.
 
     Args:

@@ -42,7 +42,7 @@ def build_manual(directory: Path) -> None:
         project = Path(temporary)
         shutil.copy(assets / "zensical.toml", project)
         shutil.copytree(assets / "docs", project / "docs")
-        paper = paper_differences.render_markdown(paper_differences.render_links)
+        paper = paper_differences.render_markdown(paper_differences.render_quirk_demo_links)
         (project / "docs/accuracy/totem-paper.md").write_text(paper, encoding="utf-8")
         for page in (project / "docs").rglob("*.md"):
             depth = len(page.relative_to(project / "docs").parts)

@@ -31,7 +31,7 @@ def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
 
     Args:
         render_instructions: Receives the name of a quirk and its scenario, and returns Markdown that tells the reader
-            how to run the scenario. Pass `render_commands` or `render_links`.
+            how to run the scenario. Pass `render_quirk_demo_commands` or `render_quirk_demo_links`.
     """
     quirk_docs = dict(extract_field_docs(Quirks))
     sections = []
@@ -44,7 +44,7 @@ def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
     return template.read_text(encoding="utf-8").replace("$sections", "\n".join(sections))
 
 
-def render_commands(quirk: str, scenario: Scenario) -> str:
+def render_quirk_demo_commands(quirk: str, scenario: Scenario) -> str:
     """Return Markdown with the shell commands that run a demonstration scenario with and without a corosync quirk.
 
     `quirk` is a field name of `Quirks`, and `scenario` is its entry in `load_quirk_scenarios`.
@@ -54,7 +54,7 @@ def render_commands(quirk: str, scenario: Scenario) -> str:
     return f"```\n{command}\n{command} --without {quirk}\n```\n\n{pause}"
 
 
-def render_links(quirk: str, scenario: Scenario) -> str:
+def render_quirk_demo_links(quirk: str, scenario: Scenario) -> str:
     """Return Markdown links that open a demonstration scenario in the browser, with and without a corosync quirk.
 
     `quirk` is a field name of `Quirks`, and `scenario` is its entry in `load_quirk_scenarios`.
@@ -77,4 +77,4 @@ def get_breakpoint(scenario: Scenario) -> str:
 
 
 if __name__ == "__main__":
-    print(render_markdown(render_commands), end="")
+    print(render_markdown(render_quirk_demo_commands), end="")

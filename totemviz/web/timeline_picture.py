@@ -12,7 +12,7 @@ from rich.segment import Segment
 from rich.style import Style
 
 from totemviz.diagnosis.incident import Diagnosis
-from totemviz.diagnosis.incident.correlate import build_incident_chain
+from totemviz.diagnosis.incident.failure_chain import build_incident_chain
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.tui.color_palette import create_palette

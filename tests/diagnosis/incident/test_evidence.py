@@ -13,9 +13,9 @@ import pytest
 from tests.commands import run_totemviz
 from tests.diagnosis import diagnose_logs, get_finding
 from totemviz.diagnosis.incident import Diagnosis
-from totemviz.diagnosis.incident.correlate import CANNOT_TELL, NOTHING_BROKE
+from totemviz.diagnosis.incident.diagnosis import CANNOT_TELL, NOTHING_BROKE
 from totemviz.diagnosis.incident.report import build_incident_report
-from totemviz.diagnosis.incident.templates import ENGINE, load_finding_texts
+from totemviz.diagnosis.incident.templates import ENGINE, load_finding_templates
 from totemviz.session.input_loading import InputOpener
 
 POSTS = Path(__file__).parents[2] / "session" / "posts"
@@ -69,7 +69,7 @@ def test_input_without_cluster_messages_says_what_to_collect():
 
 
 def test_every_inference_says_how_to_settle_it():
-    for key, texts in load_finding_texts().items():
+    for key, texts in load_finding_templates().items():
         is_included = texts.likely.lstrip().startswith("{% include")
         likely = ENGINE.load_include(texts.likely.split('"')[1]) if is_included else texts.likely
         assert not likely or re.search(r"\bTo (?:confirm|check|find out|test|see|narrow)", likely), key

@@ -11,16 +11,11 @@ import pytest
 
 from tests.diagnosis import diagnose_logs, get_finding
 from tests.sim.runs import run_cluster, seconds
-from totemviz.diagnosis.incident.correlate import (
-    CANNOT_TELL,
-    CAUSE_NOT_LOGGED,
-    EVENT_CATEGORIES,
-    NOTHING_BROKE,
-    build_incident_chain,
-)
+from totemviz.diagnosis.incident.diagnosis import CANNOT_TELL, CAUSE_NOT_LOGGED, EVENT_CATEGORIES, NOTHING_BROKE
+from totemviz.diagnosis.incident.failure_chain import build_incident_chain
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, register_rule
 from totemviz.diagnosis.incident.report import build_incident_report
-from totemviz.diagnosis.incident.templates import find_runbooks, format_time, load_finding_texts, render_finding
+from totemviz.diagnosis.incident.templates import find_runbooks, format_time, load_finding_templates, render_finding
 from totemviz.diagnosis.runbooks import list_runbooks
 from totemviz.export.logfiles import write_logs
 from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS
@@ -64,7 +59,7 @@ def test_every_kind_has_a_case_and_all_references_exist():
 
 def test_every_text_belongs_to_a_kind_and_has_a_source():
     """Also check that all referenced runbooks exist."""
-    texts = load_finding_texts()
+    texts = load_finding_templates()
     assert {kind for kind, _ in texts} == FINDING_TYPES.keys()
     assert not [kind for (kind, case), page in texts.items() if not (case or page.source)]
     assert {name for page in texts.values() for text in page for name in find_runbooks(text)} <= set(list_runbooks())

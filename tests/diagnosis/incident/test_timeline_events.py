@@ -13,9 +13,9 @@ import pytest
 from tests.diagnosis.check_cases import CASES
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from totemviz.analysis.history import History
-from totemviz.analysis.history.domino_graph import link_dominoes
+from totemviz.analysis.history.domino_graph import find_nearest_causes
 from totemviz.analysis.history.dominoes import Domino
-from totemviz.diagnosis.incident.correlate import HealthStatus
+from totemviz.diagnosis.incident.diagnosis import HealthStatus
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, FindingCategory
 from totemviz.diagnosis.incident.timeline_causes import EPISODE_TYPES
 from totemviz.session.input_loading import InputOpener, Inputs
@@ -62,7 +62,7 @@ def list_arrows(inputs: Inputs) -> list[str]:
         nodes = sorted(history.data.names[node] for node in domino.nodes)
         return " ".join((domino.kind.removeprefix("finding:"), *nodes))
 
-    links = link_dominoes(history.dominoes).items()
+    links = find_nearest_causes(history.dominoes).items()
     return [" > ".join(filter(None, (" + ".join(map(describe, causes)), describe(effect)))) for effect, causes in links]
 
 

@@ -23,7 +23,7 @@ from tests.narration.test_statements import (
     has_message,
     make_random_world,
 )
-from totemviz.debugger.idle_rotations import is_idle
+from totemviz.debugger.idle_rotations import is_idle_rotation_event
 from totemviz.session.session import Session
 from totemviz.sim.host.host import Host
 from totemviz.totem.state_machine import TotemStateMachine
@@ -174,7 +174,7 @@ def check_random_run(seed: int, end_ns: int, seen: Counter[str]) -> Iterator[str
         first = len(world.timeline)
         world.step()
         last = len(world.timeline) - 1
-        if first > last or rng.random() > (0.004 if is_idle(world.timeline[last]) else 0.03):
+        if first > last or rng.random() > (0.004 if is_idle_rotation_event(world.timeline[last]) else 0.03):
             continue
         for position in (rng.randint(first, last), last):
             session.cursor.move_to(position)

@@ -31,7 +31,7 @@ def trace_ancestors(domino: Domino) -> list[Domino]:
     return list(nx.lexicographical_topological_sort(_build_graph([domino]), key=lambda other: other.order))
 
 
-def link_dominoes(dominoes: list[Domino]) -> dict[Domino, list[Domino]]:
+def find_nearest_causes(dominoes: list[Domino]) -> dict[Domino, list[Domino]]:
     """Return the nearest causes of each domino among the given ones, in time order.
 
     If a cause isn't in the list, its own causes take its place. A cause that is implied by another one is omitted.

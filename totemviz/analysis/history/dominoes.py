@@ -34,7 +34,7 @@ _PACKET_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent"})
 """The kinds for which every occurrence counts as a repetition, even within the same second."""
 
 
-class Role(StrEnum):
+class DominoRole(StrEnum):
     """What a domino means, which determines its color. An `ACTION` is something that a person or a script did."""
 
     ACTION = "action"
@@ -62,7 +62,7 @@ class DominoType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     subject: str
     verb: str
-    role: Role = Role.ACTION
+    role: DominoRole = DominoRole.ACTION
     weight: int = 9
     place: str = ""
     detail: str = ""
@@ -220,7 +220,7 @@ class DominoChain:
 
 def _is_near(domino: Domino, new: Domino) -> bool:
     """Return whether two dominoes of the same kind are so close in time that they are the same step."""
-    if domino.type.role is Role.ACTION:
+    if domino.type.role is DominoRole.ACTION:
         return new.time_ns == domino.time_ns
     window_ns = REPEAT_WINDOW_NS if set(new.nodes) <= set(domino.nodes) else SPREAD_WINDOW_NS
     return new.time_ns - domino.last_ns < window_ns

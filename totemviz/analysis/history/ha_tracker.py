@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 
 from totemviz.analysis.history.dominoes import Domino
-from totemviz.analysis.history.history_data import Handlers, HistoryData, Source
-from totemviz.analysis.history.lanes import (
+from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
+from totemviz.analysis.history.state_lanes import (
     INACTIVE_STATE,
     NODE_COMPONENTS,
     UNKNOWN_STATE,
     Component,
-    Mark,
-    Severity,
-    make_state,
+    LaneSeverity,
+    SpecialLaneState,
+    make_lane_state,
 )
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, DEVICE_TIMEOUT_S
 from totemviz.pmxcfs.effects import LockExpired
@@ -33,7 +33,9 @@ EXPIRY_NS = (CLIENT_TIMEOUT_S + 1) * SECOND
 RESET_DELAY_NS = (DEVICE_TIMEOUT_S + 2) * SECOND
 """The time after an expiry by which the node has been reset."""
 
-_AWAITING_FENCING = make_state(Severity.FAULT, "down: HA waits for the lock", "HA waits", mark=Mark.FENCING)
+_AWAITING_FENCING = make_lane_state(
+    LaneSeverity.FAULT, "down: HA waits for the lock", "HA waits", mark=SpecialLaneState.FENCING
+)
 
 
 class HaTracker:
@@ -72,21 +74,21 @@ class HaTracker:
     # Watchdogs
 
     def _is_counting_down(self, node: int) -> bool:
-        return self._data.get_state(node, Component.WATCHDOG).mark is Mark.COUNTDOWN
+        return self._data.get_state(node, Component.WATCHDOG).mark is SpecialLaneState.COUNTDOWN
 
     def _start_countdown(self, node: int, time_ns: int, *, inferred: bool = False) -> None:
         labels = "not updated: counting down", "counting down", "counting"
-        state = make_state(Severity.WARNING, *labels, mark=Mark.COUNTDOWN, inferred=inferred)
+        state = make_lane_state(LaneSeverity.WARNING, *labels, mark=SpecialLaneState.COUNTDOWN, inferred=inferred)
         self._data.set_state(node, Component.WATCHDOG, time_ns, state)
 
     def _on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
         data, node, time_ns = self._data, event.node, event.time_ns
-        if data.get_state(node, Component.WATCHDOG).severity is Severity.FAULT:
+        if data.get_state(node, Component.WATCHDOG).severity is LaneSeverity.FAULT:
             return  # An update can't undo an expiry.
         data.set_state(node, Component.WATCHDOG, time_ns)
 
         def check_next_update() -> None:
-            is_armed = data.get_state(node, Component.WATCHDOG).severity is Severity.HEALTHY
+            is_armed = data.get_state(node, Component.WATCHDOG).severity is LaneSeverity.HEALTHY
             if is_armed and self._fed_ns.get(node) == time_ns:
                 self._start_countdown(node, time_ns + UPDATE_INTERVAL_NS)
 
@@ -95,7 +97,7 @@ class HaTracker:
             data.call_at(time_ns + OVERDUE_NS, check_next_update)
 
     def _on_watchdog_disarmed(self, event: ev.Event, body: ev.WatchdogDisarmed) -> None:
-        if self._data.get_state(event.node, Component.WATCHDOG).severity is not Severity.FAULT:
+        if self._data.get_state(event.node, Component.WATCHDOG).severity is not LaneSeverity.FAULT:
             self._data.set_state(event.node, Component.WATCHDOG, event.time_ns, INACTIVE_STATE)
 
     def _on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
@@ -123,23 +125,25 @@ class HaTracker:
     def _on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
         data = self._data
         data.chain.add("watchdog_expired", event, [event.node])
-        expired = make_state(Severity.FAULT, "expired: a reset follows", "expired")
+        expired = make_lane_state(LaneSeverity.FAULT, "expired: a reset follows", "expired")
         data.set_state(event.node, Component.WATCHDOG, event.time_ns, expired)
-        if data.source is Source.LOG:
+        if data.source is TimelineSource.LOG:
             reset_ns = event.time_ns + RESET_DELAY_NS
             data.call_at(reset_ns, lambda: self._forget_node(event.node, reset_ns))
 
     def _forget_node(self, node: int, time_ns: int) -> None:
         """End the lanes of a node whose reset isn't in its log. The last lines rarely reach the disk."""
         data = self._data
-        if data.get_state(node, Component.WATCHDOG).severity is not Severity.FAULT:
+        if data.get_state(node, Component.WATCHDOG).severity is not LaneSeverity.FAULT:
             return
         for component in NODE_COMPONENTS:
             if data.get_state(node, component) != UNKNOWN_STATE:
                 data.set_state(node, component, time_ns, UNKNOWN_STATE)
-        data.set_state(node, Component.WATCHDOG, time_ns, make_state(Severity.UNKNOWN, "the reset isn't logged"))
+        data.set_state(
+            node, Component.WATCHDOG, time_ns, make_lane_state(LaneSeverity.UNKNOWN, "the reset isn't logged")
+        )
         for guest in self._find_guests(node):
-            data.set_state(guest, Component.GUEST, time_ns, make_state(Severity.UNKNOWN, "unknown"))
+            data.set_state(guest, Component.GUEST, time_ns, make_lane_state(LaneSeverity.UNKNOWN, "unknown"))
 
     # Guests
 
@@ -177,33 +181,37 @@ class HaTracker:
         if body.new == "recovery":
             self._add_guest_domino("guest_recovered", event, guest, [])
             if not is_running:
-                recovering = make_state(Severity.WARNING, "HA recovers it", "recovery")
+                recovering = make_lane_state(LaneSeverity.WARNING, "HA recovers it", "recovery")
                 data.set_state(guest, Component.GUEST, event.time_ns, recovering)
 
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
         data, name = self._data, self._data.format_nodes([event.node])
         if body.twice:
             self._add_guest_domino("guest_duplicated", event, body.guest, [])
-            state = make_state(Severity.FAULT, "runs on two nodes", "runs twice")
+            state = make_lane_state(LaneSeverity.FAULT, "runs on two nodes", "runs twice")
         else:
-            if data.get_state(body.guest, Component.GUEST).severity > Severity.OFFLINE:
+            if data.get_state(body.guest, Component.GUEST).severity > LaneSeverity.OFFLINE:
                 self._add_guest_domino("guest_restarted", event, body.guest, [event.node])
-            state = make_state(Severity.HEALTHY, f"runs on {name}", f"on {name}", mark=Mark.RUNNING)
+            state = make_lane_state(
+                LaneSeverity.HEALTHY, f"runs on {name}", f"on {name}", mark=SpecialLaneState.RUNNING
+            )
         self._guest_nodes[body.guest] = event.node
         data.set_state(body.guest, Component.GUEST, event.time_ns, state)
 
     def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
         if self._guest_nodes.get(body.guest, event.node) != event.node:  # Only the old copy stopped.
             name = self._data.format_nodes([self._guest_nodes[body.guest]])
-            state = make_state(Severity.HEALTHY, f"runs on {name}", f"on {name}", mark=Mark.RUNNING)
+            state = make_lane_state(
+                LaneSeverity.HEALTHY, f"runs on {name}", f"on {name}", mark=SpecialLaneState.RUNNING
+            )
         elif self._guest_nodes.pop(body.guest, None) and body.guest in self._awaiting_fencing:
             state = _AWAITING_FENCING
         elif body.guest in self._awaiting_fencing:
             return
         elif body.reason in ("host", "crashed"):
-            state = make_state(Severity.FAULT, "down")
+            state = make_lane_state(LaneSeverity.FAULT, "down")
             if body.reason == "crashed" and not self._data.is_simulation:  # A simulation shows the intervention.
                 self._add_guest_domino("guest_crashed", event, body.guest, [])
         else:
-            state = make_state(Severity.OFFLINE, "stopped")
+            state = make_lane_state(LaneSeverity.OFFLINE, "stopped")
         self._data.set_state(body.guest, Component.GUEST, event.time_ns, state)

@@ -11,8 +11,8 @@ from typing import Any, TypeAlias
 
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.history.dominoes import DominoChain
-from totemviz.analysis.history.lanes import HEALTHY_STATES, UNKNOWN_STATE, Component, Lane, LaneKey, LaneState
-from totemviz.analysis.history.time_series import CountSeries, LevelSeries, PeakSeries, WaitSeries
+from totemviz.analysis.history.state_lanes import HEALTHY_STATES, UNKNOWN_STATE, Component, Lane, LaneKey, LaneState
+from totemviz.analysis.history.time_series import CountSeries, LevelSeries, LongestWaitSeries, PeakSeries
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import detect_recording_source
 from totemviz.units import MS, SECOND
@@ -24,7 +24,7 @@ Handlers: TypeAlias = dict[type, Callable[[ev.Event, Any], None]]
 """A tracker's methods by body type. Each takes the event and its body."""
 
 
-class Source(StrEnum):
+class TimelineSource(StrEnum):
     """Where a timeline comes from."""
 
     SIMULATION = "simulation"
@@ -49,15 +49,17 @@ class HistoryData:
         first = graph.timeline[0].body  # In a file that was edited, this can be any event.
         self.start = first if isinstance(first, ev.RunStarted) else ev.RunStarted("recorded", "", (), {})
         self.is_simulation = self.start.world == "simulated"
-        self.source = Source.SIMULATION if self.is_simulation else Source(detect_recording_source(graph.timeline))
+        self.source = (
+            TimelineSource.SIMULATION if self.is_simulation else TimelineSource(detect_recording_source(graph.timeline))
+        )
         self.names = {node.nodeid: node.letter or node.name for node in self.start.nodes}
         self.ids_by_hostname = {node.name: node.nodeid for node in self.start.nodes}
         self.offline: set[int] = set()
         self.lanes: defaultdict[LaneKey, Lane] = defaultdict(Lane)
         self.chain = DominoChain(graph)
         # A recording can end, or lose sight of a node, during a wait.
-        self.token_waits = WaitSeries(includes_open_waits=self.is_simulation)
-        self.fsync_waits = WaitSeries(includes_open_waits=self.is_simulation)
+        self.token_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)
+        self.fsync_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)
         self.write_latency = PeakSeries()
         self.queue_depth = LevelSeries()
         self.token_timeouts, self.tokens_resent = CountSeries(), CountSeries()

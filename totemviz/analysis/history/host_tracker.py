@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from totemviz.analysis.history.dominoes import DOMINO_TYPES, Domino, DominoType, Role
-from totemviz.analysis.history.history_data import Handlers, HistoryData, Source
-from totemviz.analysis.history.lanes import (
+from totemviz.analysis.history.dominoes import DOMINO_TYPES, Domino, DominoRole, DominoType
+from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
+from totemviz.analysis.history.state_lanes import (
     BRIEF_NS,
     NODE_COMPONENTS,
     UNKNOWN_STATE,
     Component,
+    LaneSeverity,
     LaneState,
-    Mark,
-    Severity,
-    make_state,
+    SpecialLaneState,
+    make_lane_state,
 )
 from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import format_round_duration
@@ -27,18 +27,18 @@ PLANNED_STOP_FINDING = "node_left_in_order"
 
 _DAEMONS = (Component.PMXCFS, Component.COROSYNC)
 _DISK_FAULTS = {
-    "stuck": make_state(Severity.FAULT, "hangs"),
-    "full": make_state(Severity.FAULT, "is full"),
-    "io_error": make_state(Severity.FAULT, "I/O errors"),
-    "slow": make_state(Severity.WARNING, "is slow"),
-    "lies": make_state(Severity.WARNING, "skips syncs"),
+    "stuck": make_lane_state(LaneSeverity.FAULT, "hangs"),
+    "full": make_lane_state(LaneSeverity.FAULT, "is full"),
+    "io_error": make_lane_state(LaneSeverity.FAULT, "I/O errors"),
+    "slow": make_lane_state(LaneSeverity.WARNING, "is slow"),
+    "lies": make_lane_state(LaneSeverity.WARNING, "skips syncs"),
 }
 
 
-def find_action(data: HistoryData, event: ev.Event) -> Domino | None:
+def find_causing_intervention(data: HistoryData, event: ev.Event) -> Domino | None:
     """Return the domino of the intervention that directly caused an event, if there is one."""
     domino = data.chain.by_event.get(event.cause)
-    return domino if domino is not None and domino.type.role is Role.ACTION else None
+    return domino if domino is not None and domino.type.role is DominoRole.ACTION else None
 
 
 class HostTracker:
@@ -78,7 +78,10 @@ class HostTracker:
             self._add_node(node, 0)
 
     def _add_node(self, node: int, time_ns: int) -> None:
-        known = {Source.SIMULATION: (Component.NETWORK, Component.DISK, Component.HOST), Source.CAPTURE: _DAEMONS[1:]}
+        known = {
+            TimelineSource.SIMULATION: (Component.NETWORK, Component.DISK, Component.HOST),
+            TimelineSource.CAPTURE: _DAEMONS[1:],
+        }
         for component in known.get(self._data.source, ()):
             self._data.set_state(node, component, time_ns)
 
@@ -96,22 +99,22 @@ class HostTracker:
         self._add_node(body.info.nodeid, event.time_ns)
 
     def _on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
-        if action := find_action(self._data, event):
+        if action := find_causing_intervention(self._data, event):
             offset = f"{format_round_duration(abs(body.ahead_ns))} {'ahead' if body.ahead_ns > 0 else 'behind'}"
             action.detail = offset if body.ahead_ns else "corrected"
 
     def _on_problem_reported(self, event: ev.Event, body: ev.ProblemReported) -> None:
         domino = self._data.chain.add(f"finding:{body.finding}", event, [event.node] if event.node else [])
         subject = body.subject.replace("{", "{{").replace("}", "}}").replace("{{node}}", "{nodes}")
-        role, weight = (Role.WARNING, 4) if body.is_harmless else (Role.PROBLEM, 7)
-        role = Role.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
+        role, weight = (DominoRole.WARNING, 4) if body.is_harmless else (DominoRole.PROBLEM, 7)
+        role = DominoRole.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
         domino.custom_type = DominoType(subject, "{detail}", role, weight, body.lane, body.summary)
 
     # Power
 
     def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
         cause = self._data.chain.by_event.get(event.cause)
-        is_planned = cause is not None and cause.type.role is Role.NEUTRAL
+        is_planned = cause is not None and cause.type.role is DominoRole.NEUTRAL
         if not (self._data.is_simulation or is_planned):
             self._data.chain.add("powered_off", event, [event.node])
         self._go_offline(event, *(("powered off", "off") if self._data.is_simulation else ("offline",)))
@@ -128,9 +131,9 @@ class HostTracker:
         data, node = self._data, event.node
         data.offline.discard(node)
         for component in NODE_COMPONENTS:
-            severity = Severity.OFFLINE if component is Component.HOST else Severity.INACTIVE
-            if component is Component.HOST or data.get_state(node, component).severity > Severity.UNKNOWN:
-                state = make_state(severity, *labels, mark=Mark.HOST_OFFLINE, inferred=event.inferred)
+            severity = LaneSeverity.OFFLINE if component is Component.HOST else LaneSeverity.INACTIVE
+            if component is Component.HOST or data.get_state(node, component).severity > LaneSeverity.UNKNOWN:
+                state = make_lane_state(severity, *labels, mark=SpecialLaneState.HOST_OFFLINE, inferred=event.inferred)
                 data.set_state(node, component, event.time_ns, state)
         data.offline.add(node)
         data.fsync_waits.stop(node, event.time_ns)
@@ -141,7 +144,7 @@ class HostTracker:
     def _on_booted(self, event: ev.Event, body: object) -> None:
         data, node = self._data, event.node
         # A log also has routine boots, which are no step of an incident.
-        if node in data.offline and find_action(data, event) is None:
+        if node in data.offline and find_causing_intervention(data, event) is None:
             data.chain.add("booted", event, [node])
         data.offline.discard(node)
         for component in NODE_COMPONENTS:
@@ -160,7 +163,7 @@ class HostTracker:
             self._data.set_state(event.node, Component(body.process), event.time_ns)
 
     def _on_process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
-        if action := find_action(self._data, event):
+        if action := find_causing_intervention(self._data, event):
             action.process = "" if action.process else body.process  # Name the process only if there is just one.
         elif not self._data.is_simulation and event.node not in self._data.offline:
             self._data.chain.add("process_crashed", event, [event.node]).process = body.process
@@ -182,11 +185,11 @@ class HostTracker:
     def _stop_process(self, event: ev.Event, process: str, *labels: str) -> None:
         if process in _DAEMONS:
             self._blocks.pop((event.node, (process,)), None)
-            state = make_state(Severity.OFFLINE, *labels)
+            state = make_lane_state(LaneSeverity.OFFLINE, *labels)
             self._data.set_state(event.node, Component(process), event.time_ns, state)
 
     def _on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
-        if (action := find_action(self._data, event)) and action.kind == "pause":
+        if (action := find_causing_intervention(self._data, event)) and action.kind == "pause":
             action.process = body.processes[0] if len(body.processes) == 1 and not action.process else ""
         self._blocks[event.node, body.processes] = event
         self._data.call_at(event.time_ns + BRIEF_NS, lambda: self._report_block(event, body))
@@ -206,7 +209,7 @@ class HostTracker:
             labels = ("blocked: waiting for the disk", "blocked")
         causes, first = None, None
         for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
-            state = make_state(Severity.FAULT, *labels, mark=Mark.BLOCKED, inferred=event.inferred)
+            state = make_lane_state(LaneSeverity.FAULT, *labels, mark=SpecialLaneState.BLOCKED, inferred=event.inferred)
             data.set_state(node, daemon, event.time_ns, state)
             if body.disk or not data.is_simulation:  # A pause already has the domino of its intervention.
                 domino = data.chain.add(f"{daemon}_blocked", event, [node], causes=causes)
@@ -222,10 +225,10 @@ class HostTracker:
         for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
             if not data.is_simulation and block is None:  # A log reports a stall only when it is over.
                 since_ns = max(0, event.time_ns - body.blocked_ns)
-                stalled = make_state(Severity.FAULT, "not scheduled", "stalled", mark=Mark.BLOCKED)
+                stalled = make_lane_state(LaneSeverity.FAULT, "not scheduled", "stalled", mark=SpecialLaneState.BLOCKED)
                 data.set_state(node, daemon, since_ns, stalled)
                 data.chain.add("node_stalled", event, [node], time_ns=since_ns)
-            if data.get_state(node, daemon).mark is Mark.BLOCKED:
+            if data.get_state(node, daemon).mark is SpecialLaneState.BLOCKED:
                 data.set_state(node, daemon, event.time_ns)
                 resumed.append(daemon)
         if resumed and block is not None:
@@ -246,8 +249,12 @@ class HostTracker:
         self._data.fsync_waits.stop(event.node, event.time_ns)
 
     def _on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
-        state = self._disk_faults[event.node] = _DISK_FAULTS.get(body.fault, make_state(Severity.FAULT, "fails"))
-        domino = find_action(self._data, event) or self._data.chain.add("disk_failed", event, [event.node])
+        state = self._disk_faults[event.node] = _DISK_FAULTS.get(
+            body.fault, make_lane_state(LaneSeverity.FAULT, "fails")
+        )
+        domino = find_causing_intervention(self._data, event) or self._data.chain.add(
+            "disk_failed", event, [event.node]
+        )
         domino.detail = state.labels[0]
         self._update_disk(event.node, event.time_ns)
 
@@ -255,7 +262,7 @@ class HostTracker:
         if body.stall_ns:
             self._stalled_until_ns[event.node] = event.time_ns + body.stall_ns
         else:
-            self._disk_profiles[event.node] = make_state(Severity.HEALTHY, body.profile)
+            self._disk_profiles[event.node] = make_lane_state(LaneSeverity.HEALTHY, body.profile)
         self._update_disk_until(event, body.stall_ns)
 
     def _on_disk_load_started(self, event: ev.Event, body: ev.DiskLoadStarted) -> None:
@@ -276,7 +283,7 @@ class HostTracker:
     def _update_disk(self, node: int, time_ns: int) -> None:
         state = self._disk_faults.get(node)
         if self._stalled_until_ns.get(node, 0) > time_ns:
-            state = make_state(Severity.FAULT, "stalls")
+            state = make_lane_state(LaneSeverity.FAULT, "stalls")
         elif state is None and self._loaded_until_ns.get(node, 0) > time_ns:
-            state = make_state(Severity.WARNING, "saturated by other I/O", "saturated")
+            state = make_lane_state(LaneSeverity.WARNING, "saturated by other I/O", "saturated")
         self._data.set_state(node, Component.DISK, time_ns, state or self._disk_profiles.get(node))

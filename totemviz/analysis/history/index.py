@@ -9,11 +9,11 @@ from typing import Any
 
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.history.domino_graph import trace_ancestors
-from totemviz.analysis.history.dominoes import Domino, Role
+from totemviz.analysis.history.dominoes import Domino, DominoRole
 from totemviz.analysis.history.ha_tracker import HaTracker
 from totemviz.analysis.history.history_data import HistoryData
 from totemviz.analysis.history.host_tracker import HostTracker
-from totemviz.analysis.history.membership_tracker import MembershipTracker
+from totemviz.analysis.history.membership_quorum_tracker import MembershipQuorumTracker
 from totemviz.analysis.history.network_tracker import NetworkTracker
 from totemviz.analysis.history.pmxcfs_tracker import PmxcfsTracker
 from totemviz.analysis.history.token_tracker import TokenTracker
@@ -51,7 +51,7 @@ class History(IncrementalIndex):
         self._handlers: dict[type, list[Callable[[Event, Any], None]]] = {}
         for tracker in (
             *(HostTracker(data), NetworkTracker(data), TokenTracker(data)),
-            *(MembershipTracker(data), PmxcfsTracker(data), self._ha),
+            *(MembershipQuorumTracker(data), PmxcfsTracker(data), self._ha),
         ):
             for body_type, handler in tracker.handlers.items():
                 self._handlers.setdefault(body_type, []).append(handler)
@@ -88,7 +88,10 @@ class History(IncrementalIndex):
     @property
     def has_problem(self) -> bool:
         """Whether anything has gone wrong."""
-        return any(domino.type.role in (Role.PROBLEM, Role.WARNING, Role.MEMBERSHIP) for domino in self.dominoes)
+        return any(
+            domino.type.role in (DominoRole.PROBLEM, DominoRole.WARNING, DominoRole.MEMBERSHIP)
+            for domino in self.dominoes
+        )
 
     def find_number(self, domino: Domino) -> int | None:
         """Return the position of a domino in the whole run, counted from 1, or None if it isn't a step of the run."""

@@ -6,8 +6,15 @@ from collections import defaultdict
 
 from totemviz.analysis.causal_chain import is_random_loss
 from totemviz.analysis.history.history_data import Handlers, HistoryData
-from totemviz.analysis.history.host_tracker import find_action
-from totemviz.analysis.history.lanes import QDEVICE_LANE, UNKNOWN_STATE, Component, LaneState, Severity, make_state
+from totemviz.analysis.history.host_tracker import find_causing_intervention
+from totemviz.analysis.history.state_lanes import (
+    QDEVICE_LANE,
+    UNKNOWN_STATE,
+    Component,
+    LaneSeverity,
+    LaneState,
+    make_lane_state,
+)
 from totemviz.narration.formatting import format_duration
 from totemviz.trace import events as ev
 from totemviz.units import MS
@@ -45,7 +52,7 @@ class NetworkTracker:
             self._note_report(event, body.source, body.target, ALL_LINKS, is_down=body.cut)
             return
         self._links[body.source][body.target] = body
-        if action := find_action(self._data, event):
+        if action := find_causing_intervention(self._data, event):
             if action.kind == "loss" and body.loss_percent:
                 action.detail = f"{body.loss_percent:g}% loss"
             elif action.kind == "delay":
@@ -93,9 +100,9 @@ class NetworkTracker:
             self._observed.update(body.nodes)
             self._request_update(event.time_ns)
         elif body.silence_kind == ev.STALLED:
-            kind, state = "node_stalled", make_state(Severity.FAULT, "stalled")
+            kind, state = "node_stalled", make_lane_state(LaneSeverity.FAULT, "stalled")
         else:
-            kind, state = "node_silent", make_state(Severity.FAULT, "silent")
+            kind, state = "node_silent", make_lane_state(LaneSeverity.FAULT, "silent")
         if cause is not None and (data.offline.issuperset(body.nodes) or cause.kind == "corosync_exited"):
             data.chain.by_event[event.id] = cause  # It goes without saying that a node without corosync is silent.
             return
@@ -140,20 +147,20 @@ class NetworkTracker:
         if failed := self._failed_nics[node]:
             problem = "hangs" if "hung" in failed.values() else "is down"
             names = f"NIC {problem} ({', '.join(failed)})".replace(" (?)", "")  # A log might not name the interface.
-            return make_state(Severity.FAULT, names, f"NIC {problem}", "NIC")
+            return make_lane_state(LaneSeverity.FAULT, names, f"NIC {problem}", "NIC")
         if node in isolated:
-            return make_state(Severity.FAULT, "isolated: no link works", "isolated")
+            return make_lane_state(LaneSeverity.FAULT, "isolated: no link works", "isolated")
         if cut := self._find_cut_peers(node) - isolated:
-            return make_state(Severity.FAULT, f"no link to {self._data.format_nodes(cut)}", "cut")
+            return make_lane_state(LaneSeverity.FAULT, f"no link to {self._data.format_nodes(cut)}", "cut")
         return None
 
     def _describe_degradation(self, node: int, isolated: set[int]) -> LaneState | None:
         links = self._links[node].values()
         if loss_percent := max((link.loss_percent for link in links), default=0):
-            return make_state(Severity.WARNING, f"{loss_percent:g}% packet loss", "loss")
+            return make_lane_state(LaneSeverity.WARNING, f"{loss_percent:g}% packet loss", "loss")
         if (delay_ns := max((link.delay_ns for link in links), default=0)) >= HIGH_LATENCY_NS:
-            return make_state(Severity.WARNING, f"{format_duration(delay_ns)} latency", "slow")
-        if self._data.get_state(node, Component.COROSYNC).severity is Severity.OFFLINE:
+            return make_lane_state(LaneSeverity.WARNING, f"{format_duration(delay_ns)} latency", "slow")
+        if self._data.get_state(node, Component.COROSYNC).severity is LaneSeverity.OFFLINE:
             return None
         # A node that has lost its own connection reports every peer as down, which says nothing about the peers.
         reports = [
@@ -165,4 +172,4 @@ class NetworkTracker:
             return None
         numbers = {link for _, link in reports}
         link = f"link {min(numbers)}" if len(numbers) == 1 and ALL_LINKS not in numbers else "link"
-        return make_state(Severity.WARNING, f"knet {link} down", f"{link} down", "down")
+        return make_lane_state(LaneSeverity.WARNING, f"knet {link} down", f"{link} down", "down")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData
-from totemviz.analysis.history.lanes import BRIEF_NS, Component, Mark, Severity, make_state
+from totemviz.analysis.history.state_lanes import BRIEF_NS, Component, LaneSeverity, SpecialLaneState, make_lane_state
 from totemviz.narration.formatting import format_duration
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
@@ -12,8 +12,8 @@ from totemviz.units import SECOND
 
 SLOW_WRITE_NS = 2 * SECOND
 
-_RESYNCING = make_state(Severity.WARNING, "resyncing: writes wait", "resyncing", "resync")
-_FAILED = make_state(Severity.FAULT, "failed: it left the cluster", "failed")
+_RESYNCING = make_lane_state(LaneSeverity.WARNING, "resyncing: writes wait", "resyncing", "resync")
+_FAILED = make_lane_state(LaneSeverity.FAULT, "failed: it left the cluster", "failed")
 
 
 class PmxcfsTracker:
@@ -64,7 +64,7 @@ class PmxcfsTracker:
 
     def _report_resync(self, event: ev.Event) -> None:
         state = self._data.get_state(event.node, Component.PMXCFS)
-        is_running = state.severity is Severity.HEALTHY and state.mark is not Mark.BLOCKED
+        is_running = state.severity is LaneSeverity.HEALTHY and state.mark is not SpecialLaneState.BLOCKED
         if self._resyncs.get(event.node) is event and is_running:
             self._data.set_state(event.node, Component.PMXCFS, event.time_ns, _RESYNCING)
 

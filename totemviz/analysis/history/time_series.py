@@ -67,7 +67,7 @@ class LevelSeries(PeakSeries):
         return max(super().get_peak(start_ns, end_ns), self._last_values[before] if before >= 0 else 0)
 
 
-class WaitSeries(PeakSeries):
+class LongestWaitSeries(PeakSeries):
     """The duration of the longest wait that is in progress, such as the time since the last token.
 
     Attributes:

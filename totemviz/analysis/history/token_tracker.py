@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from totemviz.analysis.history.dominoes import RECURRENCE_WINDOW_NS
-from totemviz.analysis.history.history_data import Handlers, HistoryData, Source
-from totemviz.analysis.history.lanes import (
+from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
+from totemviz.analysis.history.state_lanes import (
     Component,
-    Severity,
+    LaneSeverity,
 )
 from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
@@ -89,20 +89,22 @@ class TokenTracker:
         data.token_timeouts.add(event.time_ns)
         since_ns = event.time_ns - data.get_timeout_ns("token", event.time_ns)
         causes = data.chain.find_causes(event)
-        if not causes and data.source is Source.CAPTURE:  # A log can report a stall that the capture couldn't place.
+        if (
+            not causes and data.source is TimelineSource.CAPTURE
+        ):  # A log can report a stall that the capture couldn't place.
             states = {node: data.get_state(node, Component.COROSYNC) for node in data.names}
-            stalled = [node for node, state in states.items() if state.severity is Severity.FAULT]
+            stalled = [node for node, state in states.items() if state.severity is LaneSeverity.FAULT]
             causes = data.chain.find_recent(["node_stalled"], since_ns - SECOND, stalled) if stalled else []
         data.chain.add("token_timeout", event, causes=causes)
-        if data.source is Source.LOG:  # This is the only wait for the token that a log proves.
+        if data.source is TimelineSource.LOG:  # This is the only wait for the token that a log proves.
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
 
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         waits = self._data.token_waits
-        if self._data.source is Source.LOG:
+        if self._data.source is TimelineSource.LOG:
             waits.stop(event.node, event.time_ns)
-        elif self._data.source is Source.CAPTURE:
+        elif self._data.source is TimelineSource.CAPTURE:
             for node in set(body.left) - set(body.unannounced):
                 waits.open_waits.pop(node, None)
 

@@ -3,7 +3,8 @@
 - `finding`: the `Finding` and `FindingType` classes, and the registry of rules.
 - `kinds/`: TOML files that define each kind of finding: its category, causes, log messages, text, and advice.
 - `rules/`: functions that detect findings for which a single log message isn't enough. They contain no text.
-- `correlate`: links causes to effects and decides whether anything failed.
+- `diagnosis`: runs the rules, links causes to effects, and decides whether anything failed.
+- `failure_chain`: selects the main failure, with its causes and effects.
 - `evidence_gaps`: finds what the logs don't cover.
 - `timeline_events` and `timeline_causes`: turn findings into events with causes, for the timeline of a recording.
 - `templates`: fills a finding's values into its text.
@@ -12,7 +13,7 @@
 To change the wording, edit `kinds/`. To detect something new, define it in `kinds/`, and add a rule if needed.
 """
 
-from totemviz.diagnosis.incident.correlate import Diagnosis, diagnose
+from totemviz.diagnosis.incident.diagnosis import Diagnosis, diagnose
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 
 __all__ = ["Diagnosis", "Finding", "FindingCategory", "diagnose"]

@@ -15,9 +15,9 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.diagnosis.anonymize import Anonymizer
-from totemviz.diagnosis.incident.correlate import Diagnosis
+from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.rules.host_faults import extract_storage_names
-from totemviz.fileio.streams import InputWarning
+from totemviz.fileio.input_streams import InputWarning
 from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM, catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, CommandOutput

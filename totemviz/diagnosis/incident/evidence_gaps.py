@@ -16,7 +16,7 @@ from totemviz.logcatalog.matcher import (
 )
 from totemviz.replay.logs import CAPTURE_GAP, LAST_LINE_BEFORE_BOOT, NO_TIME, UNKNOWN_ERROR, LogEntry, MergedLogs
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL
-from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeBeforeEntry, UncleanReboot
+from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, UncleanReboot
 from totemviz.units import MS, SECOND
 
 MAX_SILENCE_NS = 70 * 60 * SECOND
@@ -129,7 +129,7 @@ def _ends_during_sync(host: HostLog) -> bool:
     return not done.has_any_within(ring.time_ns, 0, float("inf"))
 
 
-def find_log_end_without_shutdown(history: LogHistory, host: HostLog) -> TimeBeforeEntry | None:
+def find_log_end_without_shutdown(history: LogHistory, host: HostLog) -> TimeRelativeToEntry | None:
     """Return the time at which a node's log ends, if the node was still running then.
 
     Returns:
@@ -144,10 +144,10 @@ def find_log_end_without_shutdown(history: LogHistory, host: HostLog) -> TimeBef
         return None
     is_own_file = all(entry.node == host.name for entry in history.logs.entries if entry.file == last.file)
     end_ns = max(last.time_ns, history.logs.file_stats[last.file].last_ns if is_own_file else 0)
-    return TimeBeforeEntry(last, (last.time_ns - end_ns) / MS)
+    return TimeRelativeToEntry(last, (last.time_ns - end_ns) / MS)
 
 
-def is_deliberate_excerpt(history: LogHistory, end: TimeBeforeEntry) -> bool:
+def is_deliberate_excerpt(history: LogHistory, end: TimeRelativeToEntry) -> bool:
     """Return whether the user probably cut a log after some event, so that its end doesn't indicate a crash.
 
     `end` is the end of the log, as returned by `find_log_end_without_shutdown`.
@@ -162,7 +162,7 @@ def is_deliberate_excerpt(history: LogHistory, end: TimeBeforeEntry) -> bool:
     )
 
 
-def _find_unexplained_end(history: LogHistory) -> TimeBeforeEntry | None:
+def _find_unexplained_end(history: LogHistory) -> TimeRelativeToEntry | None:
     """Return the end of the only log if the node might have gone down then, or None.
 
     A log that was exported just after its last line is normal. With several logs, the others would show the failure.

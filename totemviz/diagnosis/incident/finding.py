@@ -20,7 +20,7 @@ import msgspec
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import STATUS_CHANNEL
-from totemviz.replay.logs.node_history import LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.units import MS
 
 
@@ -40,7 +40,7 @@ class FindingCategory(StrEnum):
     """Background information."""
 
 
-FindingValue: TypeAlias = str | int | float | LogEntry | TimeBeforeEntry | Collection[str]
+FindingValue: TypeAlias = str | int | float | LogEntry | TimeRelativeToEntry | Collection[str]
 """A value for a finding's text.
 
 A float is a duration in milliseconds, a log entry stands for its time of day, and a collection holds node names.
@@ -120,7 +120,7 @@ def make_finding(
 
 
 def _is_empty(value: FindingValue) -> bool:
-    return isinstance(value, Collection) and not isinstance(value, TimeBeforeEntry) and not value
+    return isinstance(value, Collection) and not isinstance(value, TimeRelativeToEntry) and not value
 
 
 Rule: TypeAlias = Callable[[LogHistory], Iterator[Finding]]
@@ -171,7 +171,7 @@ class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A regular expression that those messages must also match."""
 
 
-class FindingText(NamedTuple):
+class FindingTemplates(NamedTuple):
     """The Jinja2 templates for one kind of finding, or for one of its cases. A missing template is "".
 
     Attributes:
@@ -202,7 +202,9 @@ for _file in sorted(Path(__file__).with_name("kinds").glob("*.toml")):
 
 def _parse_finding_type(table: dict[str, Any]) -> FindingType:
     properties = {
-        key: value for key, value in table.items() if key not in FindingText._fields and not isinstance(value, dict)
+        key: value
+        for key, value in table.items()
+        if key not in FindingTemplates._fields and not isinstance(value, dict)
     }
     return msgspec.convert(properties, FindingType)
 

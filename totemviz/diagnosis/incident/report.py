@@ -9,7 +9,7 @@ from datetime import timedelta, timezone
 
 from msgspec.structs import replace
 
-from totemviz.diagnosis.incident.correlate import (
+from totemviz.diagnosis.incident.diagnosis import (
     CANNOT_TELL,
     CAUSE_NOT_LOGGED,
     EVENT_CATEGORIES,
@@ -32,12 +32,12 @@ from totemviz.diagnosis.incident.templates import (
     format_duration_ms,
     format_nodes,
     format_time,
-    get_texts,
+    get_finding_templates,
     render_finding,
     sort_nodes,
 )
-from totemviz.diagnosis.lint.general_rules import LintSeverity
 from totemviz.diagnosis.lint.report import lint_conf
+from totemviz.diagnosis.lint.warning import LintSeverity
 from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, match_line
 from totemviz.narration.formatting import format_count
@@ -125,7 +125,9 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
 
 
 def _describe_finding(diagnosis: Diagnosis, finding: Finding) -> str:
-    return finish_sentence(diagnosis.history, render_finding(get_texts(finding).template, finding, diagnosis.history))
+    return finish_sentence(
+        diagnosis.history, render_finding(get_finding_templates(finding).template, finding, diagnosis.history)
+    )
 
 
 def _build_json_fields(diagnosis: Diagnosis, summary: str) -> dict[str, object]:
@@ -136,7 +138,9 @@ def _build_json_fields(diagnosis: Diagnosis, summary: str) -> dict[str, object]:
         "verdict": diagnosis.health.name.lower(),
         "findings": findings,
         "recipes": [
-            name for finding in _select_actionable(diagnosis) for name in find_runbooks(get_texts(finding).advice)
+            name
+            for finding in _select_actionable(diagnosis)
+            for name in find_runbooks(get_finding_templates(finding).advice)
         ],
         "node_names": diagnosis.history.names,
         "lines": {
@@ -181,7 +185,7 @@ def _finding_to_json(diagnosis: Diagnosis, finding: Finding) -> dict[str, object
         at = format_iso_time(time_ns, entry.utc_offset_ns)
     nodes = sort_nodes(diagnosis.resolve_names(finding.nodes))
     return make_json_finding(
-        finding.kind, nodes, at, render_finding(get_texts(finding).template, finding, diagnosis.history)
+        finding.kind, nodes, at, render_finding(get_finding_templates(finding).template, finding, diagnosis.history)
     )
 
 
@@ -202,7 +206,10 @@ def explain_single_message(diagnosis: Diagnosis) -> tuple[str, str]:
     if has_more_input or len({entry.template for entry in logs.entries}) != 1:
         return "", ""
     match = match_line(logs.entries[0].process, logs.entries[0].text)
-    follows = next((get_texts(finding).next_lines for finding in events if get_texts(finding).next_lines), "")
+    follows = next(
+        (get_finding_templates(finding).next_lines for finding in events if get_finding_templates(finding).next_lines),
+        "",
+    )
     if match is None or any(FINDING_TYPES[finding.kind].category is not FindingCategory.HARMLESS for finding in events):
         return "", follows if match is not None else ""
     reassurance = " On its own, this message is harmless." if match.template.harmless else ""
@@ -330,7 +337,8 @@ def _build_evidence_item(diagnosis: Diagnosis, group: list[Finding], dates: bool
             f"{format_date(first) if dates else ''} {format_time(first, group[0].earlier_ms).partition('.')[0]}".strip()
         )
     text = finish_sentence(
-        diagnosis.history, render_finding(get_texts(finding).template, finding, diagnosis.history, dates=dates)
+        diagnosis.history,
+        render_finding(get_finding_templates(finding).template, finding, diagnosis.history, dates=dates),
     )
     return ReportItem(f"{text}{time_note}", time, tuple(_select_quoted_lines(group)))
 
@@ -390,9 +398,9 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
             f"In corosync.conf: {advice.text}" for advice in lint_conf(conf) if advice.severity is LintSeverity.DANGER
         )
     for finding in _select_actionable(diagnosis):
-        yield _render_paragraphs(diagnosis, get_texts(finding).advice, finding)
+        yield _render_paragraphs(diagnosis, get_finding_templates(finding).advice, finding)
     for gap in diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)[:1]:
-        if advice_text := _render_paragraphs(diagnosis, get_texts(gap).advice, gap):
+        if advice_text := _render_paragraphs(diagnosis, get_finding_templates(gap).advice, gap):
             yield advice_text
     for node, ahead_ns in diagnosis.history.logs.ahead_ns.items():
         if abs(ahead_ns) > CLEARLY_LATER_NS and not detect_time_zone_hours(ahead_ns):
@@ -402,7 +410,7 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
 def _collect_inferences(diagnosis: Diagnosis) -> Iterator[str]:
     """Yield what is likely but unproven about the findings that no other finding explains."""
     for finding in _select_actionable(diagnosis):
-        if text := _render_paragraphs(diagnosis, get_texts(finding).likely, finding):
+        if text := _render_paragraphs(diagnosis, get_finding_templates(finding).likely, finding):
             yield text
 
 
@@ -438,9 +446,11 @@ def _select_actionable(diagnosis: Diagnosis) -> list[Finding]:
         return not is_current, 0 if is_current else _CATEGORY_ORDER[kind.category], kind.rank
 
     combined = (merge_findings(diagnosis, group) for group in sorted(groups.values(), key=get_priority))
-    return [finding for finding in combined if render_finding(get_texts(finding).advice, finding, diagnosis.history)][
-        :MAX_ADVICE_ITEMS
-    ]
+    return [
+        finding
+        for finding in combined
+        if render_finding(get_finding_templates(finding).advice, finding, diagnosis.history)
+    ][:MAX_ADVICE_ITEMS]
 
 
 def _is_coincidence(diagnosis: Diagnosis, finding: Finding, failures: Sequence[Finding]) -> bool:
@@ -469,9 +479,9 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
             finding for finding in failures if not finding.is_explained and diagnosis.find_superseding(finding) is None
         ]
         yield from (
-            _render_paragraphs(diagnosis, get_texts(finding).more_evidence, finding)
+            _render_paragraphs(diagnosis, get_finding_templates(finding).more_evidence, finding)
             for finding in unexplained[:MAX_QUOTED_LINES]
-            if get_texts(finding).more_evidence and not has_all_logs
+            if get_finding_templates(finding).more_evidence and not has_all_logs
         )
     for node, skew in _describe_clock_skews(history).items():
         if history.logs.is_clock_ambiguous:

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from totemviz.diagnosis.incident.correlate import (
+from totemviz.diagnosis.incident.diagnosis import (
     CANNOT_TELL,
     NOTHING_BROKE,
     RECURRENCE_NS,
     SAME_EVENT_NS,
     Diagnosis,
-    IncidentChain,
-    build_incident_chain,
     is_same_incident,
 )
 from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutdown, is_deliberate_excerpt
+from totemviz.diagnosis.incident.failure_chain import IncidentChain, build_incident_chain
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.templates import (
     DAY_NS,
@@ -22,7 +21,7 @@ from totemviz.diagnosis.incident.templates import (
     format_duration_ms,
     format_nodes,
     format_time,
-    get_texts,
+    get_finding_templates,
     render_finding,
     sort_nodes,
     uses_variable,
@@ -32,7 +31,7 @@ from totemviz.narration.formatting import join_with_and
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
-from totemviz.replay.logs.node_history import LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.units import MS, SECOND
 
 CLEARLY_LATER_NS = 10 * SECOND
@@ -93,7 +92,11 @@ def merge_findings(diagnosis: Diagnosis, findings: Sequence[Finding]) -> Finding
 
 def _merge_values(value: FindingValue, other: FindingValue | None) -> FindingValue | None:
     """Return the union of two collections, or the value if both values are equal, or else None."""
-    if isinstance(value, Collection) and isinstance(other, Collection) and not isinstance(value, str | TimeBeforeEntry):
+    if (
+        isinstance(value, Collection)
+        and isinstance(other, Collection)
+        and not isinstance(value, str | TimeRelativeToEntry)
+    ):
         return sort_nodes({*value, *other})
     is_same = (
         isinstance(value, float) and isinstance(other, float) and format_duration_ms(value) == format_duration_ms(other)
@@ -107,7 +110,7 @@ def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
     The clause has no final period and isn't capitalized. See `finish_sentence`.
     """
     finding = merge_findings(diagnosis, findings)
-    text = get_texts(finding)
+    text = get_finding_templates(finding)
     return render_finding(
         text.summary or text.template, finding, diagnosis.history, dates=spans_multiple_days(diagnosis.events)
     )
@@ -209,7 +212,7 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         )
         is_calm &= bool(minor) or all(entry.template in HARMLESS_TEMPLATES for entry in history.logs.entries)
         reassurance = "None of these lines indicates a failure." if is_calm and history.logs.entries else ""
-        gap = finish_sentence(history, render_finding(get_texts(gaps[0]).template, gaps[0], history))
+        gap = finish_sentence(history, render_finding(get_finding_templates(gaps[0]).template, gaps[0], history))
         return " ".join(filter(None, [text, reassurance, gap]))
     if diagnosis.verdict == NOTHING_BROKE:
         return _describe_quiet_logs(diagnosis, text)
@@ -223,7 +226,7 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
     stated_ns = None
     for group in groups:
         first, merged = min(group, key=lambda finding: finding.began_ns), merge_findings(diagnosis, group)
-        states_own_time = uses_variable(get_texts(merged).summary, "since") and "since" in merged.values
+        states_own_time = uses_variable(get_finding_templates(merged).summary, "since") and "since" in merged.values
         when = ""
         if not states_own_time and (stated_ns is None or abs(first.began_ns - stated_ns) > SIMULTANEOUS_NS):
             is_minor = FINDING_TYPES[first.kind].category is FindingCategory.HARMLESS
@@ -251,7 +254,7 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
         end_time = format_time(end.entry, end.ms).partition(".")[0]
         return f"Nothing broke in the period that the logs cover, which ends at {end_time}. {events}".strip()
     gap = Finding((node,), (), "ends_without_shutdown", {"last_line": end}, kind="not_proven")
-    caveat = finish_sentence(history, render_finding(get_texts(gap).template, gap, history))
+    caveat = finish_sentence(history, render_finding(get_finding_templates(gap).template, gap, history))
     return " ".join(filter(None, ["No failure is logged.", events, caveat]))
 
 
@@ -302,7 +305,7 @@ def _describe_guest_downtime(diagnosis: Diagnosis) -> str:
     outages = [
         finding
         for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
-        if get_texts(finding).summary
+        if get_finding_templates(finding).summary
     ]
     if not outages:
         return ""
@@ -310,7 +313,9 @@ def _describe_guest_downtime(diagnosis: Diagnosis) -> str:
         id(finding): length for finding in outages if isinstance(length := finding.values.get("longest", 0.0), float)
     }
     worst = max(outages, key=lambda finding: ("longest" not in finding.values, lengths.get(id(finding), 0.0)))
-    return finish_sentence(diagnosis.history, render_finding(get_texts(worst).summary, worst, diagnosis.history))
+    return finish_sentence(
+        diagnosis.history, render_finding(get_finding_templates(worst).summary, worst, diagnosis.history)
+    )
 
 
 def _describe_recovery(diagnosis: Diagnosis) -> str:
@@ -345,7 +350,7 @@ def _describe_current_state(diagnosis: Diagnosis, happened: str) -> str:
         )
     )
     healthy = [
-        render_finding(get_texts(finding).template, finding, history)
+        render_finding(get_finding_templates(finding).template, finding, history)
         for finding in diagnosis.filter_by_category(FindingCategory.HEALTHY)
     ]
     if problems:

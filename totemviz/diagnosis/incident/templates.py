@@ -47,11 +47,11 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from totemviz.diagnosis.incident.finding import FINDING_TABLES, Finding, FindingText, FindingValue
+from totemviz.diagnosis.incident.finding import FINDING_TABLES, Finding, FindingTemplates, FindingValue
 from totemviz.diagnosis.runbooks import REMARK_LABELS, fill_placeholders, load_runbook
 from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.replay.logs import NO_TIME, LogEntry
-from totemviz.replay.logs.node_history import LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.templating import TemplateEngine
 from totemviz.units import SECOND
 
@@ -82,11 +82,11 @@ _PLURALS = {
 
 
 @cache
-def load_finding_texts() -> dict[tuple[str, str], FindingText]:
+def load_finding_templates() -> dict[tuple[str, str], FindingTemplates]:
     """Return the templates of all findings by `(kind, case)`. The default templates of a kind have the case ""."""
     texts = {}
     for kind, table in FINDING_TABLES.items():
-        defaults = {key: source for key, source in table.items() if key in FindingText._fields}
+        defaults = {key: source for key, source in table.items() if key in FindingTemplates._fields}
         texts[kind, ""] = _build_texts(defaults)
         for case, overrides in table.items():
             if isinstance(overrides, dict):
@@ -95,8 +95,8 @@ def load_finding_texts() -> dict[tuple[str, str], FindingText]:
     return texts
 
 
-def _build_texts(sources: Mapping[str, str]) -> FindingText:
-    return FindingText(**{key: _prepare_source(source) for key, source in sources.items()})
+def _build_texts(sources: Mapping[str, str]) -> FindingTemplates:
+    return FindingTemplates(**{key: _prepare_source(source) for key, source in sources.items()})
 
 
 @cache
@@ -113,9 +113,9 @@ def _prepare_source(source: str) -> str:
     return "\n".join(" ".join(block.split()) for block in _BLOCK_START.split(f"\n{source}"))
 
 
-def get_texts(finding: Finding) -> FindingText:
+def get_finding_templates(finding: Finding) -> FindingTemplates:
     """Return the templates for the case of a finding, or the default templates of its kind."""
-    texts = load_finding_texts()
+    texts = load_finding_templates()
     return texts.get((finding.kind, finding.case)) or texts[finding.kind, ""]
 
 
@@ -123,7 +123,7 @@ def render_finding(source: str, finding: Finding, history: LogHistory, *, dates:
     """Render one of the templates of a finding.
 
     Args:
-        source: A template from `get_texts`. Never pass text from a user's file.
+        source: A template from `get_finding_templates`. Never pass text from a user's file.
         finding: The finding that provides the values.
         history: The logs, which provide the host names of nodes.
         dates: Whether times include the date, which is needed if a report covers several days.
@@ -133,7 +133,7 @@ def render_finding(source: str, finding: Finding, history: LogHistory, *, dates:
         **dict.fromkeys(ENGINE.find_variables(source)),
         **finding.values,
         "nodes": finding.nodes,
-        "_is_plural": not isinstance(subject, str | int | float | LogEntry | TimeBeforeEntry) and len(subject) > 1,
+        "_is_plural": not isinstance(subject, str | int | float | LogEntry | TimeRelativeToEntry) and len(subject) > 1,
         "args": [finding.values.get(str(index)) for index in range(_MAX_ARGS)],
         "journal_command": _build_journal_command(finding, history),
         "has_redundant_link": history.conf is not None and len(history.conf.links) > 1,
@@ -180,8 +180,8 @@ def _format_value(variables: Mapping[str, Any], value: FindingValue | None) -> s
     """Format the result of a `{{ ... }}` expression according to its type."""
     if value is None:
         return "?"
-    if isinstance(value, LogEntry | TimeBeforeEntry):
-        entry, earlier_ms = value if isinstance(value, TimeBeforeEntry) else (value, 0.0)
+    if isinstance(value, LogEntry | TimeRelativeToEntry):
+        entry, earlier_ms = value if isinstance(value, TimeRelativeToEntry) else (value, 0.0)
         time_of_day = format_time(entry, earlier_ms)
         return f"{format_date(entry)} {time_of_day}" if variables["_dates"] else time_of_day
     if isinstance(value, float):
@@ -259,14 +259,14 @@ def format_duration_ms(duration_ms: float) -> str:
     return f"{minutes} min {seconds} s" if seconds and minutes < 10 else f"{round(duration_ms / 60_000)} min"
 
 
-def format_frequency(count: int) -> str:
+def format_occurrence_count(count: int) -> str:
     """Format a number of occurrences as "once" or "6 times"."""
     return "once" if count == 1 else f"{count} times"
 
 
 ENGINE = TemplateEngine(
     filters={
-        "frequency": lambda count: None if count is None else format_frequency(count),
+        "frequency": lambda count: None if count is None else format_occurrence_count(count),
         "quantity": lambda count, noun: None if count is None else format_count(count, noun),
     },
     context_filters={"agree": lambda variables, word: _PLURALS[word] if variables["_is_plural"] else word},

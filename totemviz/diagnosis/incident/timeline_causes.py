@@ -19,7 +19,7 @@ from pathlib import Path
 import msgspec
 
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.diagnosis.incident.correlate import Diagnosis
+from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
@@ -36,7 +36,7 @@ DETECTION_NS = 5 * SECOND
 BY_ORDER = attrgetter("order")
 
 
-class EpisodeType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class FindingEpisodeSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The settings for how one kind of finding appears in a timeline, loaded from `timeline_causes.toml`.
 
     Attributes:
@@ -55,14 +55,14 @@ class EpisodeType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 EPISODE_TYPES = defaultdict(
-    EpisodeType,
+    FindingEpisodeSpec,
     msgspec.convert(
-        tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")), dict[str, EpisodeType]
+        tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")), dict[str, FindingEpisodeSpec]
     ),
 )
 
 
-class EpisodeBuilder:
+class FindingEpisodeLinker:
     """A builder that adds the findings of a diagnosis to the events in its logs, and links causes to effects.
 
     Each finding becomes an *episode*, which is a short chain of events in which each led to the next. Call
@@ -96,7 +96,7 @@ class EpisodeBuilder:
                 effect.cause = effect.cause or cause
         self._first_events += [(kind, draft) for draft in drafts[:1]]
         for draft in drafts:
-            if draft not in select_drafts_between(self.by_kind[kind], draft.time_ns, draft.time_ns):
+            if draft not in select_draft_events_between(self.by_kind[kind], draft.time_ns, draft.time_ns):
                 insort(self.by_kind[kind], draft, key=BY_ORDER)
 
     def link_causes(self) -> None:
@@ -113,14 +113,14 @@ class EpisodeBuilder:
         since_ns = effect.time_ns - (EPISODE_TYPES[kind].max_delay_s + finding_type.extra_delay_s) * SECOND
         if _is_token_timeout(effect.body) or isinstance(effect.body, ev.NodeSilent):
             # A new membership with the node shows that any earlier failure was over for it.
-            earlier = select_drafts_between(self._memberships, since_ns, effect.time_ns - SECOND)
-            own = [draft for draft in earlier if effect.node in get_membership_body(draft).members]
+            earlier = select_draft_events_between(self._memberships, since_ns, effect.time_ns - SECOND)
+            own = [draft for draft in earlier if effect.node in get_membership_event_body(draft).members]
             since_ns = own[-1].time_ns if own else since_ns
         candidates = []
         for cause_kind in finding_type.caused_by:
             cause_type, drafts = FINDING_TYPES[cause_kind], self.by_kind[cause_kind]
             is_lasting = cause_type.category is FindingCategory.CAUSE and not cause_type.is_harmless_alone
-            for cause in select_drafts_between(drafts, NO_TIME if is_lasting else since_ns, effect.time_ns):
+            for cause in select_draft_events_between(drafts, NO_TIME if is_lasting else since_ns, effect.time_ns):
                 is_same_node = not nodes.isdisjoint(_get_nodes(cause))
                 is_nearby_peer = EPISODE_TYPES[cause_kind].affects_peers and cause.time_ns >= since_ns
                 if cause.order < effect.order and (is_same_node or is_nearby_peer) and _can_cause(cause, effect):
@@ -152,11 +152,11 @@ class EpisodeBuilder:
         Returns:
             The event, or None if there is none or the node rejoined before the end of the period.
         """
-        onsets = select_drafts_between(self.onsets[node], since_ns, until_ns)
+        onsets = select_draft_events_between(self.onsets[node], since_ns, until_ns)
         if not onsets:
             return None
-        later = select_drafts_between(self._memberships, onsets[-1].time_ns + 1, until_ns - 1)
-        return None if any(node in get_membership_body(draft).joined for draft in later) else onsets[-1]
+        later = select_draft_events_between(self._memberships, onsets[-1].time_ns + 1, until_ns - 1)
+        return None if any(node in get_membership_event_body(draft).joined for draft in later) else onsets[-1]
 
     def add_silence(self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind) -> DraftEvent:
         """Add and return a `NodeSilent` event at the estimated time at which some nodes stopped responding.
@@ -172,7 +172,7 @@ class EpisodeBuilder:
             since_ns, position = symptom.order
         # The estimate can be slightly earlier than the line with the cause, because a driver needs time to notice.
         for cause_kind in FINDING_TYPES[finding.kind].caused_by:
-            for cause in select_drafts_between(
+            for cause in select_draft_events_between(
                 self.by_kind[cause_kind], since_ns, min(logged_ns, since_ns + DETECTION_NS)
             ):
                 if cause.node in nodes:
@@ -190,7 +190,7 @@ class EpisodeBuilder:
         """Return the first failed link or token timeout that led to the removal of some nodes, or None."""
         symptoms = [self.find_token_timeout(membership_ns)]
         failed_links: dict[tuple[int, int], DraftEvent] = {}
-        for draft in select_drafts_between(self._links, membership_ns - SAME_ONSET_NS, membership_ns):
+        for draft in select_draft_events_between(self._links, membership_ns - SAME_ONSET_NS, membership_ns):
             assert isinstance(draft.body, ev.HostLinkChanged)
             if draft.body.change == "up":
                 failed_links.pop((draft.node, draft.body.host), None)
@@ -201,7 +201,7 @@ class EpisodeBuilder:
     def _find_rejoin(self, nodes: Sequence[int], since_ns: int) -> DraftEvent | None:
         """Return the first membership since a time that unites any of the nodes with other nodes."""
         for index in range(bisect_left(self._memberships, (since_ns, -1), key=BY_ORDER), len(self._memberships)):
-            body = get_membership_body(self._memberships[index])
+            body = get_membership_event_body(self._memberships[index])
             if body.joined and {*body.members} & {*nodes} and {*body.members} - {*nodes}:
                 return self._memberships[index]
         return None
@@ -211,9 +211,11 @@ class EpisodeBuilder:
 
         `membership_ns` is the time at which the membership formed, by the clock of the logs.
         """
-        earlier = select_drafts_between(self._memberships, membership_ns - 120 * SECOND, membership_ns - SECOND - 1)
+        earlier = select_draft_events_between(
+            self._memberships, membership_ns - 120 * SECOND, membership_ns - SECOND - 1
+        )
         since_ns = earlier[-1].time_ns + 1 if earlier else membership_ns - 120 * SECOND
-        return next(iter(select_drafts_between(self._timeouts, since_ns, membership_ns)), None)
+        return next(iter(select_draft_events_between(self._timeouts, since_ns, membership_ns)), None)
 
     # Findings without events of their own
 
@@ -246,7 +248,7 @@ class EpisodeBuilder:
                 self.add_episode(finding.kind, [card])
 
 
-def select_drafts_between(drafts: list[DraftEvent], since_ns: int, until_ns: int) -> list[DraftEvent]:
+def select_draft_events_between(drafts: list[DraftEvent], since_ns: int, until_ns: int) -> list[DraftEvent]:
     """Return the drafts from `since_ns` up to and including `until_ns`, from a list that is in time order."""
     get_time = attrgetter("time_ns")
     return drafts[bisect_left(drafts, since_ns, key=get_time) : bisect_left(drafts, until_ns + 1, key=get_time)]
@@ -256,7 +258,7 @@ def _get_nodes(draft: DraftEvent) -> set[int]:
     return set(draft.body.nodes) if isinstance(draft.body, ev.NodeSilent) else {draft.node}
 
 
-def get_membership_body(draft: DraftEvent) -> MembershipInstalled:
+def get_membership_event_body(draft: DraftEvent) -> MembershipInstalled:
     """Return the body of an event that the caller knows to be a `MembershipInstalled`, with that static type."""
     assert isinstance(draft.body, MembershipInstalled)
     return draft.body

@@ -10,16 +10,16 @@ from functools import partial
 from msgspec.structs import replace
 
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
-from totemviz.diagnosis.incident.correlate import SAME_INCIDENT_S, Diagnosis
+from totemviz.diagnosis.incident.diagnosis import SAME_INCIDENT_S, Diagnosis
 from totemviz.diagnosis.incident.finding import Finding
-from totemviz.diagnosis.incident.rules.ha import find_pmxcfs_block, was_shutdown_planned
+from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence, was_shutdown_planned
 from totemviz.diagnosis.incident.rules.membership import find_unclean_leavers
 from totemviz.diagnosis.incident.timeline_causes import (
     BY_ORDER,
     SAME_ONSET_NS,
-    EpisodeBuilder,
-    get_membership_body,
-    select_drafts_between,
+    FindingEpisodeLinker,
+    get_membership_event_body,
+    select_draft_events_between,
 )
 from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
@@ -49,12 +49,12 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
     The result has the events that the log lines state, and those that the findings of the diagnosis imply. Pass it to
     `build_log_timeline` or `merge_capture_with_logs`.
     """
-    episodes = EpisodeBuilder(diagnosis)
+    episodes = FindingEpisodeLinker(diagnosis)
     for host in diagnosis.history.hosts:
         _add_watchdog_episodes(episodes, host)
         _mark_unclean_leavers(episodes, host)
     # A finding comes before those that it can explain or supersede, because those reuse its first event.
-    handlers: dict[str, Callable[[EpisodeBuilder, Finding], None]] = {
+    handlers: dict[str, Callable[[FindingEpisodeLinker, Finding], None]] = {
         "nic_down": _add_nic_failures,
         "disk_fault": _add_disk_fault,
         "packet_loss": _add_packet_loss,
@@ -75,14 +75,14 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
     findings = [finding for finding in diagnosis.events if not finding.is_current]
     findings = findings or [*diagnosis.events]  # If only status output shows a problem, that is all there is to draw.
     for finding in sorted(findings, key=lambda finding: (ranks.get(finding.kind, len(ranks)), finding.began_ns)):
-        handlers.get(finding.kind, EpisodeBuilder.add_card)(episodes, finding)
+        handlers.get(finding.kind, FindingEpisodeLinker.add_card)(episodes, finding)
     episodes.link_causes()
     _add_guest_outages(episodes)
     _add_missing_recoveries(episodes)
     return episodes.events
 
 
-def _add_stated(episodes: EpisodeBuilder, finding: Finding, body_type: type[ev.Body]) -> None:
+def _add_stated(episodes: FindingEpisodeLinker, finding: Finding, body_type: type[ev.Body]) -> None:
     drafts = episodes.events.find_stated(finding.evidence, body_type)
     for draft in drafts:
         episodes.add_episode(finding.kind, [draft])
@@ -93,7 +93,7 @@ def _add_stated(episodes: EpisodeBuilder, finding: Finding, body_type: type[ev.B
 # Hosts
 
 
-def _add_nic_failures(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_nic_failures(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     host = episodes.history.find_host(finding.evidence[0].node)
     assert host is not None
     node, failed = episodes.events.node_ids[host.name], set[str]()
@@ -112,7 +112,7 @@ def _add_nic_failures(episodes: EpisodeBuilder, finding: Finding) -> None:
             episodes.add_episode(finding.kind, [episodes.events.add(entry, node, body)])
 
 
-def _add_packet_loss(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_packet_loss(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     """Add a period of packet loss as the cause of the lost tokens and retransmissions in it."""
     (card,) = episodes.create_cards(finding)
     card.time_ns -= 1  # It must precede its first sign, even if a capture shows that.
@@ -126,7 +126,7 @@ def _add_packet_loss(episodes: EpisodeBuilder, finding: Finding) -> None:
         sign.cause = card
 
 
-def _add_disk_fault(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_disk_fault(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     errors = [entry for entry in finding.evidence if entry.template not in catalog.HUNG_TASK]
     if not errors:  # A task can hang for other reasons than its disk.
         episodes.add_card(finding)
@@ -136,7 +136,7 @@ def _add_disk_fault(episodes: EpisodeBuilder, finding: Finding) -> None:
     episodes.add_episode(finding.kind, [episodes.events.add(errors[0], episodes.events.node_ids[errors[0].node], body)])
 
 
-def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_shutdown(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     host = episodes.history.find_host(finding.evidence[0].node)
     if host is None or not any(entry is finding.evidence[0] for entry in host.stops):
         for membership in episodes.events.find_stated(finding.evidence, MembershipInstalled):
@@ -158,7 +158,7 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
             episodes.events.add_at(time_ns, position + 0.5, node, ev.NodePoweredOff()).cause = card
 
 
-def _add_corosync_exit(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_corosync_exit(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     for node in episodes.find_node_ids(finding):
         logged_ns, position = episodes.events.locate(finding.first_entry)
         time_ns = logged_ns - round(finding.earlier_ms * MS) - bool(finding.earlier_ms)  # It precedes its effects.
@@ -166,7 +166,7 @@ def _add_corosync_exit(episodes: EpisodeBuilder, finding: Finding) -> None:
         episodes.add_episode(finding.kind, [episodes.note_onset(exited)])
 
 
-def _add_power_off(episodes: EpisodeBuilder, last: LogEntry, boot: LogEntry | None) -> DraftEvent:
+def _add_power_off(episodes: FindingEpisodeLinker, last: LogEntry, boot: LogEntry | None) -> DraftEvent:
     """Add the moment at which a node went down: after its last line, and when its peers last heard it."""
     node, (time_ns, position) = episodes.events.node_ids[last.node], episodes.events.locate(last)
     if boot is not None:
@@ -175,15 +175,15 @@ def _add_power_off(episodes: EpisodeBuilder, last: LogEntry, boot: LogEntry | No
     return episodes.note_onset(episodes.events.add_at(time_ns, position + 0.25, node, ev.NodePoweredOff()))
 
 
-def _add_crash(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_crash(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     last, boot = finding.evidence[:2]
     since_ns, until_ns = episodes.events.locate(last)[0] - SAME_ONSET_NS, episodes.events.locate(boot)[0]
-    onsets = select_drafts_between(episodes.onsets[episodes.events.node_ids[last.node]], since_ns, until_ns)
+    onsets = select_draft_events_between(episodes.onsets[episodes.events.node_ids[last.node]], since_ns, until_ns)
     if not any(isinstance(onset.body, ev.NodeFenced | ev.NodePoweredOff) for onset in onsets):
         episodes.add_episode(finding.kind, [_add_power_off(episodes, last, boot)])
 
 
-def _add_power_failure(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_power_failure(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     first = min(finding.evidence, key=episodes.events.locate)
     cards = episodes.create_cards(replace(finding, nodes=()), first)
     for last in finding.evidence:
@@ -193,16 +193,16 @@ def _add_power_failure(episodes: EpisodeBuilder, finding: Finding) -> None:
 # The membership
 
 
-def _mark_unclean_leavers(episodes: EpisodeBuilder, host: HostLog) -> None:
+def _mark_unclean_leavers(episodes: FindingEpisodeLinker, host: HostLog) -> None:
     """Correct the memberships for which the line about missing leave messages isn't in the log."""
     for ring in host.rings:
         if ring.unannounced is None and (gone := find_unclean_leavers(episodes.history, host, ring)):
             for draft in episodes.events.find_stated(ring.entries, MembershipInstalled):
                 unannounced = tuple(sorted(map(episodes.events.find_node_id, gone)))
-                draft.body = replace(get_membership_body(draft), unannounced=unannounced)
+                draft.body = replace(get_membership_event_body(draft), unannounced=unannounced)
 
 
-def _add_pause(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_pause(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     nodes = episodes.find_node_ids(finding)
     if not nodes or not (finding.earlier_ms or finding.evidence[0].template == TOKEN_DELAYED):
         episodes.add_card(finding)  # The log doesn't show when the pause began.
@@ -212,7 +212,7 @@ def _add_pause(episodes: EpisodeBuilder, finding: Finding) -> None:
     episodes.add_episode(finding.kind, [onset or episodes.add_silence(finding, nodes, ev.STALLED)])
 
 
-def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_removal(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     """Add the episode of nodes that fell silent or were isolated: the onset, the timeout, and the membership."""
     memberships = episodes.events.find_stated(finding.evidence, MembershipInstalled)
     nodes = episodes.find_node_ids(finding)
@@ -233,29 +233,29 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         episodes.add_episode(finding.kind, [timeout, *memberships])
 
 
-def _is_superseded_by_split(episodes: EpisodeBuilder, finding: Finding) -> bool:
+def _is_superseded_by_split(episodes: FindingEpisodeLinker, finding: Finding) -> bool:
     superseding = episodes.diagnosis.find_superseding(finding)
     return superseding is not None and superseding.kind == "split"
 
 
-def _add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_unreachable_node(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     time_ns = episodes.events.locate(finding.first_entry)[0]
     since_ns, until_ns = time_ns - SAME_ONSET_NS, time_ns + SAME_ONSET_NS
     nodes = episodes.find_node_ids(finding)
-    if not any(select_drafts_between(episodes.onsets[node], since_ns, until_ns) for node in nodes):
+    if not any(select_draft_events_between(episodes.onsets[node], since_ns, until_ns) for node in nodes):
         episodes.add_card(finding)
 
 
 # pmxcfs
 
 
-def _add_block(episodes: EpisodeBuilder, entry: LogEntry) -> DraftEvent:
+def _add_block(episodes: FindingEpisodeLinker, entry: LogEntry) -> DraftEvent:
     """Add a block of pmxcfs that a capture shows. In the timeline, the capture's own event takes its place."""
     body = ev.ProcessBlocked((PMXCFS,), "")
     return episodes.events.add(entry, episodes.events.node_ids[entry.node], body, inferred=True)
 
 
-def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_blocked_pmxcfs(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     if finding.evidence[0].template == PMXCFS_SILENT:
         episodes.add_episode(finding.kind, [_add_block(episodes, finding.evidence[0])])
     else:
@@ -267,7 +267,7 @@ def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
 # High availability
 
 
-def _add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
+def _add_watchdog_episodes(episodes: FindingEpisodeLinker, host: HostLog) -> None:
     """Add each countdown of a node's watchdog, and the reset in which it ended."""
     node = episodes.events.node_ids[host.name]
     lost_locks = [entry for entry in host.iter_entries(*catalog.HA_STATUS) if entry.values[1] == "lost_agent_lock"]
@@ -279,7 +279,7 @@ def _add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
             logged_ns, position = episodes.events.locate(reset.entries[0])
             fenced = [episodes.events.add_at(logged_ns + reset.delay_ns, position + 0.25, node, ev.NodeFenced())]
         steps.append(episodes.note_onset(fenced[0]))
-        if (block := find_pmxcfs_block(host, reset.time_ns)) is not None:
+        if (block := find_blocked_pmxcfs_evidence(host, reset.time_ns)) is not None:
             steps.append(_add_block(episodes, block))
     countdowns: list[list[DraftEvent]] = []
     for step in sorted(steps, key=BY_ORDER):
@@ -290,7 +290,7 @@ def _add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
         episodes.add_episode("fenced_by_watchdog", countdown)
 
 
-def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
+def _add_lock_takeover(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     """Add the expiry of a failed node's HA lock, and the failure if nothing else shows it."""
     name = finding.nodes[0]
     node = episodes.events.find_node_id(name)
@@ -305,7 +305,7 @@ def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
             episodes.add_episode(finding.kind, [onset, expired])
 
 
-def _add_guest_outages(episodes: EpisodeBuilder) -> None:
+def _add_guest_outages(episodes: FindingEpisodeLinker) -> None:
     """Add the ends of each guest outage that no line states, which are the times that the report uses."""
     events = episodes.events
     for outage in find_guest_outages(episodes.history):
@@ -318,7 +318,9 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             events.add_at(time_ns, position + 0.1, node, ev.GuestStopped(outage.guest, reason)).cause = onset
         for change in events.find_stated(outage.evidence, ev.HaStateChanged):
             if isinstance(change.body, ev.HaStateChanged) and change.body.new == "recovery":
-                takeovers = select_drafts_between(episodes.by_kind["node_fenced"], outage.since_ns, change.time_ns)
+                takeovers = select_draft_events_between(
+                    episodes.by_kind["node_fenced"], outage.since_ns, change.time_ns
+                )
                 locks = [draft for draft in takeovers if isinstance(draft.body, LockExpired)]
                 change.cause = locks[-1] if locks else onset
         target = events.find_node_id(outage.node)
@@ -327,7 +329,7 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))
 
 
-def _add_missing_recoveries(episodes: EpisodeBuilder) -> None:
+def _add_missing_recoveries(episodes: FindingEpisodeLinker) -> None:
     """Add the boots and repairs that aren't logged, but that must have happened before a node rejoined."""
     offline: set[int] = set()
     hung_nics: defaultdict[int, set[str]] = defaultdict(set)

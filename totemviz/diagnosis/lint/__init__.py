@@ -2,6 +2,7 @@
 
 - `report`: builds the report, including effective timeouts and votes.
 - `general_rules`, `quorum_rules`, and `link_rules`: each rule checks for one common mistake.
+- `warning`: the result of a rule.
 - `fixes`: suggested edits, which can be both described and applied.
 - `fault_tolerance`: simulates the cluster to find out which failures it survives.
 """

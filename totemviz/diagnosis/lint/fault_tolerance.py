@@ -21,7 +21,7 @@ from totemviz.sim.world import World
 from totemviz.units import MS, SECOND, Duration
 
 QDEVICE_ID = 0
-"""The ID that represents the QDevice in `FailureTrial.isolated`."""
+"""The ID that represents the QDevice in `NodeFailureTrialResult.isolated`."""
 
 MAX_SIMULATION_COST = 30_000
 """The cost above which a simulation would take too long.
@@ -45,7 +45,7 @@ class _BudgetExceededError(Exception):
     """The simulation needs more events than its budget allows."""
 
 
-class FailureTrial(msgspec.Struct, frozen=True):
+class NodeFailureTrialResult(msgspec.Struct, frozen=True):
     """The result of a simulation in which some nodes were isolated from the rest: which side had quorum.
 
     Attributes:
@@ -94,7 +94,7 @@ def _describe_failure(failed: int, total: int) -> str:
     return f"any one of its {total} nodes fails" if failed == 1 else f"any {failed} of its {total} nodes fail"
 
 
-def _describe_from_trials(names: dict[int, str], trials: Sequence[FailureTrial]) -> Iterator[str]:
+def _describe_from_trials(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
     baseline = next(trial for trial in trials if not trial.isolated)
     if not baseline.others_quorate:
         yield "The cluster is never quorate, because the nodes don't have enough votes even if all are online."
@@ -117,7 +117,7 @@ def _describe_from_trials(names: dict[int, str], trials: Sequence[FailureTrial])
 
 
 def _describe_tolerated_failures(
-    names: dict[int, str], single: Sequence[FailureTrial], trials: Sequence[FailureTrial]
+    names: dict[int, str], single: Sequence[NodeFailureTrialResult], trials: Sequence[NodeFailureTrialResult]
 ) -> Iterator[str]:
     fatal = [names[trial.isolated[0]] for trial in single if not trial.others_quorate]
     harmless = [names[trial.isolated[0]] for trial in single if trial.others_quorate]
@@ -144,7 +144,7 @@ def _describe_tolerated_failures(
             yield "If the cluster splits in half, neither partition is quorate."
 
 
-def simulate_failures(conf: CorosyncConf) -> tuple[FailureTrial, ...]:
+def simulate_failures(conf: CorosyncConf) -> tuple[NodeFailureTrialResult, ...]:
     """Simulate the loss of each node, of growing groups of nodes, and of the QDevice.
 
     The first trial is a baseline with all nodes online. The result is empty if the file has no quorum provider or the
@@ -179,11 +179,11 @@ class _FailureSimulator:
         self.conf = world.conf
         self.settle_ns = _estimate_settle_time_ns(self.conf)
 
-    def run_trials(self) -> Iterator[FailureTrial]:
+    def run_trials(self) -> Iterator[NodeFailureTrialResult]:
         """Yield the result of each trial. All trials run one after another in the same simulation."""
         all_nodes = tuple(self.world.hosts)
         self._wait()
-        yield FailureTrial((), False, self._has_quorum(all_nodes))
+        yield NodeFailureTrialResult((), False, self._has_quorum(all_nodes))
         # Only a cluster with a QDevice can survive the loss of more than half of its nodes.
         order = self._sort_by_importance()
         group_sizes = range(2, len(order) if self.conf.quorum.device else len(order) // 2 + 1)
@@ -193,7 +193,7 @@ class _FailureSimulator:
         if self.conf.quorum.device:
             self.world.intervene(SetQdevicePower())
             self._wait()
-            yield FailureTrial((QDEVICE_ID,), False, self._has_quorum(all_nodes))
+            yield NodeFailureTrialResult((QDEVICE_ID,), False, self._has_quorum(all_nodes))
             max_failures = max((len(trial.isolated) for trial in trials if trial.others_quorate), default=1)
             yield msgspec.structs.replace(
                 self._isolate(order[:max_failures]), isolated=(QDEVICE_ID, *order[:max_failures])
@@ -213,11 +213,11 @@ class _FailureSimulator:
         )
         return tuple(node.nodeid for node in order)
 
-    def _isolate(self, isolated: tuple[int, ...]) -> FailureTrial:
+    def _isolate(self, isolated: tuple[int, ...]) -> NodeFailureTrialResult:
         world, others = self.world, [node for node in self.world.hosts if node not in isolated]
         world.intervene(CutLinks(nodes=isolated))  # The QDevice stays connected to the remaining nodes.
         self._wait()
-        trial = FailureTrial(isolated, self._has_quorum(isolated), self._has_quorum(others))
+        trial = NodeFailureTrialResult(isolated, self._has_quorum(isolated), self._has_quorum(others))
         world.intervene(RestoreLinks())
         self._wait()
         return trial

@@ -1,4 +1,4 @@
-"""The general lint rules for corosync.conf, and the types that all rules share.
+"""Lint rules for misspelled keys, timeouts, redundant links, and encryption in a corosync.conf.
 
 A rule is a function that takes a parsed file and returns a `LintWarning` or None. Each rule checks for one common
 mistake, and its text in `rules.toml` explains the consequence and the fix. More rules are in `quorum_rules` and
@@ -8,74 +8,20 @@ mistake, and its text in `rules.toml` explains the consequence and the fix. More
 from __future__ import annotations
 
 import re
-import tomllib
 from collections import Counter
 from collections.abc import Iterator
 from difflib import get_close_matches
-from enum import StrEnum
-from pathlib import Path
-
-import msgspec
 
 from totemviz.corosync.conf import CONF_SCHEMA, CorosyncConf
 from totemviz.corosync.conf_parser import ConfSection
 from totemviz.diagnosis.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits
-from totemviz.diagnosis.runbooks import render_advice
+from totemviz.diagnosis.lint.warning import LintWarning, make_warning
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.replay.logs.forum_post_splitter import FILLER_NODE_PREFIX
 from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, get_default_consensus_ms
 
 WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
 """How long a node with active HA resources can fail to renew its lock before it is fenced."""
-
-
-class LintSeverity(StrEnum):
-    """How serious a lint warning is."""
-
-    DANGER = "danger"
-    WARNING = "warning"
-    NOTE = "note"
-
-
-class LintWarning(msgspec.Struct, frozen=True):
-    """A problem that a lint rule found in a corosync.conf.
-
-    Attributes:
-        topic: A stable identifier for JSON output.
-        text: An explanation of the consequence and the fix.
-        line: The line number in the file, or 0 if no single line is concerned.
-        edits: The fix, in a form that can be applied to the file.
-        runbook: The name of a runbook that the warning refers to, or "".
-    """
-
-    topic: str
-    severity: LintSeverity
-    text: str
-    line: int = 0
-    edits: tuple[ConfEdit, ...] = ()
-    runbook: str = ""
-
-
-_WARNING_TEXTS = tomllib.loads(Path(__file__).with_name("rules.toml").read_text(encoding="utf-8"))
-
-
-def make_warning(conf: CorosyncConf, name: str, line: int = 0, *edits: ConfEdit, **values: object) -> LintWarning:
-    """Create a lint warning, with the text and severity that `rules.toml` defines for it.
-
-    Args:
-        conf: The file that is being checked.
-        name: The name of the table in `rules.toml`, such as `two_node` or `two_node.many`.
-        line: The number of the line that the warning is about, or 0 for none.
-        *edits: The suggested fix.
-        **values: The variables of the text's Jinja2 template.
-    """
-    topic, _, case = name.partition(".")
-    table = _WARNING_TEXTS[topic][case] if case else _WARNING_TEXTS[topic]
-    values["changes"] = describe_edits(conf, edits)
-    text = render_advice(table["template"], values)
-    return LintWarning(
-        topic, LintSeverity(table["severity"]), " ".join(text.split()), line, edits, table.get("runbook", "")
-    )
 
 
 def is_proxmox(conf: CorosyncConf) -> bool:

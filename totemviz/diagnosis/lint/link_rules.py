@@ -10,7 +10,8 @@ import msgspec
 from totemviz.corosync.conf import CorosyncConf, count_address_only_nodes
 from totemviz.corosync.log_messages import PORT
 from totemviz.diagnosis.lint.fixes import ConfEdit
-from totemviz.diagnosis.lint.general_rules import LintWarning, is_proxmox, make_warning, suggest_node_id_edits
+from totemviz.diagnosis.lint.general_rules import is_proxmox, suggest_node_id_edits
+from totemviz.diagnosis.lint.warning import LintWarning, make_warning
 from totemviz.totem.config import Transport
 
 _ASSUMED_PREFIX_LENGTH = {4: 24, 6: 64}

@@ -11,7 +11,8 @@ from totemviz.corosync.conf import CorosyncConf
 from totemviz.corosync.conf_parser import ConfSection
 from totemviz.corosync.vote_table import compute_majority
 from totemviz.diagnosis.lint.fixes import QDEVICE_SECTION, ConfEdit, can_apply_edits, describe_edits
-from totemviz.diagnosis.lint.general_rules import LintWarning, is_proxmox, make_warning
+from totemviz.diagnosis.lint.general_rules import is_proxmox
+from totemviz.diagnosis.lint.warning import LintWarning, make_warning
 
 
 class VoteSummary(msgspec.Struct, frozen=True):

@@ -14,15 +14,10 @@ import msgspec
 from totemviz.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes
 from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.diagnosis.lint.fixes import flatten_edits
-from totemviz.diagnosis.lint.general_rules import (
-    WATCHDOG_MS,
-    LintSeverity,
-    LintWarning,
-    check_general_rules,
-    is_proxmox,
-)
+from totemviz.diagnosis.lint.general_rules import WATCHDOG_MS, check_general_rules, is_proxmox
 from totemviz.diagnosis.lint.link_rules import check_links, list_link_settings
 from totemviz.diagnosis.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
+from totemviz.diagnosis.lint.warning import LintSeverity, LintWarning
 from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
 from totemviz.diagnosis.runbooks import load_runbook
 from totemviz.narration.formatting import format_count

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.narration.guest_status import explain_guest_wait
+from totemviz.narration.guest_down_reasons import explain_why_guest_is_down
 from totemviz.narration.statements import Statement
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import GuestSnapshot
@@ -49,7 +49,7 @@ class GuestsRecovered(Statement, frozen=True):
     downtime_ns: int
 
 
-class GuestChanged(Statement, frozen=True):
+class GuestStartedOrStopped(Statement, frozen=True):
     """A statement that a guest has just started or stopped.
 
     Attributes:
@@ -66,9 +66,9 @@ class GuestChanged(Statement, frozen=True):
 def report_guest_event(event: ev.Event) -> Iterator[Statement]:
     """Yield a statement if an event starts or stops a guest."""
     if isinstance(event.body, ev.GuestStarted):
-        yield GuestChanged(event.body.guest, event.node, "arrived" if event.body.source else "started")
+        yield GuestStartedOrStopped(event.body.guest, event.node, "arrived" if event.body.source else "started")
     elif isinstance(event.body, ev.GuestStopped):
-        yield GuestChanged(event.body.guest, event.node, event.body.reason)
+        yield GuestStartedOrStopped(event.body.guest, event.node, event.body.reason)
 
 
 def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -77,7 +77,7 @@ def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
         return  # The intervention hasn't had any effect yet.
     waiting: dict[tuple[str, str], list[GuestSnapshot]] = {}
     for guest in state.guests.values():
-        if wait := explain_guest_wait(state, guest, now_ns):
+        if wait := explain_why_guest_is_down(state, guest, now_ns):
             waiting.setdefault((wait.reason, wait.outlook), []).append(guest)
     for (reason, outlook), guests in waiting.items():
         stop_times = [guest.down_since_ns for guest in guests]

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from itertools import accumulate
 
 from totemviz.corosync.vote_table import QDEVICE_NODEID
-from totemviz.narration.guest_status import count_qdevice_votes, count_reachable_votes, is_awaiting_qdevice_vote
+from totemviz.narration.guest_down_reasons import count_qdevice_votes, count_reachable_votes, is_awaiting_qdevice_vote
 from totemviz.narration.statements import Statement
-from totemviz.narration.statements.ring import find_peers_listing_node, is_corosync_running
+from totemviz.narration.statements.ring import find_peers_with_node_as_member, is_corosync_running
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.node import NodeSnapshot
@@ -75,7 +75,9 @@ def is_blocked_and_removed(state: ClusterState, nodeid: int) -> bool:
     memberships = [
         peer.members for other, peer in state.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"
     ]
-    is_removed = not find_peers_listing_node(state, nodeid) or any(nodeid not in members for members in memberships)
+    is_removed = not find_peers_with_node_as_member(state, nodeid) or any(
+        nodeid not in members for members in memberships
+    )
     return state.nodes[nodeid].is_blocked and is_removed
 
 
@@ -114,7 +116,7 @@ def report_blocked_node(state: ClusterState, now_ns: int) -> Iterator[Statement]
         return
 
 
-def report_removed_blocked_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+def report_blocked_node_outside_membership(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement about the first blocked node that was removed from the membership, if any."""
     removed = (nodeid for nodeid in state.nodes if is_blocked_and_removed(state, nodeid))
     yield from (BlockedNodeRemoved(*_get_blocked_fields(state, nodeid, now_ns), "left") for nodeid in [*removed][:1])
@@ -164,9 +166,9 @@ def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]
             cause = "old_conf"
         elif node.is_fenced:
             cause, since_ns = "reset_on_hung_disk" if node.is_disk_hung(now_ns) else "reset", node.fenced_ns
-        elif node.state == "DOWN" and len(find_peers_listing_node(state, nodeid)) == len(running) > 0:
+        elif node.state == "DOWN" and len(find_peers_with_node_as_member(state, nodeid)) == len(running) > 0:
             cause = _classify_unnoticed_exit(node)
-        elif node.state == "DOWN" and running and not find_peers_listing_node(state, nodeid):
+        elif node.state == "DOWN" and running and not find_peers_with_node_as_member(state, nodeid):
             cause = "removed"
         elif not node.state:
             cause = {REMOVED: "out", LEFT_CLEANLY: "left_cleanly"}.get(node.state_text, "")
@@ -432,7 +434,7 @@ class QdeviceKeepsQuorum(Statement, frozen=True):
     nodes: tuple[int, ...]
 
 
-def report_deciding_qdevice(state: ClusterState) -> Iterator[Statement]:
+def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
     """Yield a statement if some nodes have quorum only because of the QDevice's vote."""
     nodes = state.nodes.items()
     if dependent := tuple(

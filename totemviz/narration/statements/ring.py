@@ -138,10 +138,10 @@ def report_gathering_node(state: ClusterState, now_ns: int, nodeids: list[int]) 
     if nodeids:
         nodeid = max(nodeids, key=lambda nodeid: (len(state.nodes[nodeid].answered), -nodeid))
         yield from report_membership_phase(state, nodeid, now_ns)
-        yield from report_silence(state, now_ns)
+        yield from report_silent_nodes(state, now_ns)
 
 
-def report_silence(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+def report_silent_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """If the token has stopped in a recording, yield a statement about the silent nodes or where it stopped."""
     event = state.silence_event
     if silent := tuple(nodeid for nodeid, node in state.nodes.items() if measure_silence_ns(state, node, now_ns)):
@@ -213,11 +213,11 @@ def report_lost_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
         yield TokenLost(position.node, 0, now_ns - position.since_ns)
 
 
-class TokenStatement(Statement, frozen=True):
+class RoutineActivityStatement(Statement, frozen=True):
     """The base class for statements about routine activity, such as the token's movement, as opposed to problems."""
 
 
-class TokenLocated(TokenStatement, frozen=True):
+class TokenLocated(RoutineActivityStatement, frozen=True):
     """A statement about the token's current position.
 
     Attributes:
@@ -231,7 +231,7 @@ class TokenLocated(TokenStatement, frozen=True):
     is_basic: bool = False
 
 
-class MembershipLogged(TokenStatement, frozen=True):
+class MembershipLogged(RoutineActivityStatement, frozen=True):
     """A statement about the most recent membership in logs, which don't show the token. `members` has its node IDs."""
 
     members: tuple[int, ...]
@@ -244,11 +244,11 @@ def report_logged_membership(state: ClusterState) -> Iterator[Statement]:
         yield MembershipLogged(max(nodes, key=lambda node: node.state_since_ns).members)
 
 
-class TokenCirculating(TokenStatement, frozen=True):
+class TokenCirculating(RoutineActivityStatement, frozen=True):
     """A statement that the token is circulating normally, so it isn't overdue on any node."""
 
 
-class AruExplained(TokenStatement, frozen=True):
+class AruExplained(RoutineActivityStatement, frozen=True):
     """A statement that explains why the token's aru (all received up to) has its current value.
 
     Attributes:
@@ -261,13 +261,13 @@ class AruExplained(TokenStatement, frozen=True):
     lowered_by: int
 
 
-class TokenHoldRemaining(TokenStatement, frozen=True):
+class TokenHoldRemaining(RoutineActivityStatement, frozen=True):
     """A statement that the node that holds the token of an idle ring will pass it on in `left_ns`."""
 
     left_ns: int
 
 
-class MessagesReceived(TokenStatement, frozen=True):
+class MessagesReceived(RoutineActivityStatement, frozen=True):
     """A statement about the messages that all running members have received.
 
     Attributes:
@@ -281,7 +281,7 @@ class MessagesReceived(TokenStatement, frozen=True):
     requested: tuple[int, ...]
 
 
-class TokenStageCompleted(TokenStatement, frozen=True):
+class TokenStageCompleted(RoutineActivityStatement, frozen=True):
     """A statement that a node has completed one of the four stages of a token visit.
 
     Attributes:
@@ -322,7 +322,7 @@ def report_token_position(state: ClusterState, *, is_basic: bool = False) -> Ite
         yield TokenLocated(position, is_new=has_arrived and last.node == position.target)
         yield from () if is_basic else _report_received_messages(state)
     else:
-        is_new = position.status == "waiting" and not find_peers_listing_node(state, position.node)
+        is_new = position.status == "waiting" and not find_peers_with_node_as_member(state, position.node)
         yield TokenLocated(position, is_new, is_basic)
 
 
@@ -342,7 +342,7 @@ def _report_received_messages(state: ClusterState) -> Iterator[Statement]:
     yield MessagesReceived(seq, tuple(range(aru + 1, seq + 1)), visit.passed.rtr)
 
 
-def find_peers_listing_node(state: ClusterState, nodeid: int) -> list[int]:
+def find_peers_with_node_as_member(state: ClusterState, nodeid: int) -> list[int]:
     """Return the IDs of the other running nodes whose membership still includes the given node."""
     others = ((other, node) for other, node in state.nodes.items() if other != nodeid)
     return [other for other, node in others if is_corosync_running(node) and nodeid in node.members]

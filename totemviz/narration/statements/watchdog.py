@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.narration.statements import Statement
-from totemviz.narration.statements.ring import find_peers_listing_node
+from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
-from totemviz.state.stall_detection import FenceCause, find_fence_threat
+from totemviz.state.fence_threat import FenceCause, find_fence_threat
 
 
 class GuestsRunningTwice(Statement, frozen=True):
@@ -69,5 +69,5 @@ def report_fencing(state: ClusterState, now_ns: int) -> Iterator[Statement]:
         yield FencingPredicted(min(nodes)[0], tuple(nodeid for _, nodeid in nodes), cause)
         yield from (IdleNodeHoldsLock(nodeid) for _, nodeid in nodes if state.guests and nodeid not in ha_nodes)
     fenced = [nodeid for nodeid, node in state.nodes.items() if node.is_fenced]
-    if unnoticed := tuple(nodeid for nodeid in fenced if find_peers_listing_node(state, nodeid)):
+    if unnoticed := tuple(nodeid for nodeid in fenced if find_peers_with_node_as_member(state, nodeid)):
         yield NodesFenced(unnoticed)

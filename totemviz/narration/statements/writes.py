@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.narration.statements import Statement
-from totemviz.narration.statements.ring import TokenStatement
+from totemviz.narration.statements.ring import RoutineActivityStatement
 from totemviz.state.cluster import ClusterState
 from totemviz.state.writes import WriteProgress, WriteStage
 from totemviz.trace import events as ev
 
 
-class WriteAdvanced(Statement, frozen=True):
+class WriteStageReached(Statement, frozen=True):
     """A statement that one operation of a write to /etc/pve has just reached a stage on a node.
 
     Attributes:
@@ -65,7 +65,7 @@ class WriteSucceeded(Statement, frozen=True):
     is_safe_everywhere: bool
 
 
-class WriteSafe(Statement, frozen=True):
+class WriteBecameDurable(Statement, frozen=True):
     """A statement that a completed write to /etc/pve has just become durable on all nodes.
 
     Attributes:
@@ -116,7 +116,7 @@ class SendWindowFull(Statement, frozen=True):
     count: int
 
 
-class WritePending(TokenStatement, frozen=True):
+class WritePending(RoutineActivityStatement, frozen=True):
     """A statement that the latest write to /etc/pve is waiting for the token, or isn't on any disk yet.
 
     Attributes:
@@ -152,9 +152,9 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         return
     is_complete = write.finished_ns >= 0 and not write.failed and change is write.changes[-1]
     if step.stage is WriteStage.DURABLE and is_complete and is_on_every_disk:
-        yield WriteSafe(step.node, _get_file_name(write), age_ns)
+        yield WriteBecameDurable(step.node, _get_file_name(write), age_ns)
         return
-    yield WriteAdvanced(
+    yield WriteStageReached(
         stage=step.stage,
         node=step.node,
         origin=write.node,

@@ -14,7 +14,7 @@ from itertools import pairwise
 from typing import NamedTuple
 from zlib import crc32
 
-from totemviz.fileio.streams import InputSource, InputWarning
+from totemviz.fileio.input_streams import InputSource, InputWarning
 from totemviz.narration.formatting import format_time_of_day
 from totemviz.replay.capture.pcap import Capture, ClockOffset
 from totemviz.units import MS, SECOND, US

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from totemviz.export.pcapng import describe_totem_message, encode_packet_block
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.input_streams import InputSource
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.clock_sync import synchronize_clocks
 from totemviz.replay.capture.crypto import Keyring

@@ -22,7 +22,7 @@ import msgspec
 
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import detect_file_type
-from totemviz.fileio.streams import DecompressionError, InputSource, InputWarning
+from totemviz.fileio.input_streams import DecompressionError, InputSource, InputWarning
 from totemviz.replay.capture.udp_extraction import FrameDecoder
 from totemviz.units import SECOND
 

@@ -52,7 +52,7 @@ None for the packets that it receives.
 """
 
 
-class FlowRoute(msgspec.Struct, frozen=True):
+class FlowEndpointNodes(msgspec.Struct, frozen=True):
     """The nodes that send and receive the packets between two IP addresses, and what the capture proves about them.
 
     Attributes:
@@ -81,7 +81,7 @@ class FlowRoute(msgspec.Struct, frozen=True):
     viewpoints: tuple[Viewpoint, ...]
 
 
-def find_route_at(routes: Sequence[FlowRoute], time_ns: int) -> FlowRoute:
+def find_route_at(routes: Sequence[FlowEndpointNodes], time_ns: int) -> FlowEndpointNodes:
     """Return the route that was in effect at the Unix time `time_ns`, from one flow's routes in time order."""
     return routes[0] if len(routes) == 1 else next(route for route in reversed(routes) if route.since_ns <= time_ns)
 
@@ -156,7 +156,7 @@ class TokenDelayDetector:
         self._restart_times_ns: defaultdict[int, list[int]] = defaultdict(list)
         self._own_rings: defaultdict[int, list[tuple[int, RingId]]] = defaultdict(list)
 
-    def scan(self, messages: MessageTable, routes: Sequence[Sequence[FlowRoute]]) -> None:
+    def scan(self, messages: MessageTable, routes: Sequence[Sequence[FlowEndpointNodes]]) -> None:
         """Read the messages that are newer than those of the last scan, for `collect_anomalies` to evaluate.
 
         Args:
@@ -181,7 +181,7 @@ class TokenDelayDetector:
             elif data[3] != wire.MCAST:
                 self._handle_membership_message(time_ns, route, wire.decode(data))
 
-    def _handle_heartbeat(self, time_ns: int, route: FlowRoute, data: bytes) -> None:
+    def _handle_heartbeat(self, time_ns: int, route: FlowEndpointNodes, data: bytes) -> None:
         """Process a ping or pong.
 
         A pong echoes the timestamp of its ping, and a ping carries the sender's latest knet sequence number.
@@ -204,7 +204,7 @@ class TokenDelayDetector:
         elif sent <= MAX_PACKETS_WHILE_HUNG and route.captured_at_source and pinged_ns <= self._gap_candidates[-1][0]:
             self._gap_candidates.pop()  # The node sent nothing in that time, so it was hung and the capture has no gap.
 
-    def _handle_token(self, time_ns: int, route: FlowRoute, data: bytes) -> None:
+    def _handle_token(self, time_ns: int, route: FlowEndpointNodes, data: bytes) -> None:
         token_seq, ring = wire.peek_token_identity(data)
         last = self._last_hops.get(ring)
         if last is not None:
@@ -231,12 +231,12 @@ class TokenDelayDetector:
                 )
         self._last_hops[ring] = _TokenHop(ring, token_seq, time_ns, route.target, route.captured_at_target)
 
-    def _expect_reply(self, time_ns: int, route: FlowRoute) -> None:
+    def _expect_reply(self, time_ns: int, route: FlowEndpointNodes) -> None:
         self._asked.setdefault((route.target, route.captured_at_target), time_ns)
         if route.captured_at_source:
             self._asked.setdefault((route.source, None), time_ns)
 
-    def _handle_membership_message(self, time_ns: int, route: FlowRoute, message: wire.TotemMessage) -> None:
+    def _handle_membership_message(self, time_ns: int, route: FlowEndpointNodes, message: wire.TotemMessage) -> None:
         """Process a join, merge detect, commit token, or hold cancel message.
 
         These messages name previous rings, and a join can mark the end of a ring.

@@ -11,7 +11,7 @@ from copy import deepcopy
 
 import msgspec
 
-from totemviz.fileio.streams import InputWarning
+from totemviz.fileio.input_streams import InputWarning
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError

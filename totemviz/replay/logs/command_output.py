@@ -520,14 +520,14 @@ class CommandErrorOutput(CommandOutput):
         return True
 
 
-class TypedRemovalCommand(CommandOutput):
+class TypedNodeDeletionCommand(CommandOutput):
     """A command line after a shell prompt that deleted a node's directory: `rm -r /etc/pve/nodes/NODE`.
 
     `get_last_value("deleted")` returns the name of that node.
     """
 
 
-class JoinOutput(CommandOutput):
+class JoinCommandOutput(CommandOutput):
     """The output of `pvecm add`."""
 
     @property
@@ -573,7 +573,7 @@ def parse_command_outputs(text: Iterable[str]) -> list[CommandOutput]:
         if (prompt := SHELL_PROMPT.match(line)) is not None:
             host, prompt_line, line, current = prompt["host"], number, line[prompt.end() :], None
             command = line
-            if (typed := TypedRemovalCommand(host, command)).feed(line):
+            if (typed := TypedNodeDeletionCommand(host, command)).feed(line):
                 typed.line_numbers.append(number)
                 outputs.append(typed)
         if not line or _SEPARATOR_LINE.fullmatch(line):

@@ -301,7 +301,7 @@ def find_last_contact_ns(history: LogHistory, name: str, after_ns: int, before_n
     return silences[0].time_ns if silences else contact_ns
 
 
-def measure_time_to_failure_ms(history: LogHistory, last: LogEntry, restart: LogEntry) -> float:
+def measure_uptime_after_last_line_ms(history: LogHistory, last: LogEntry, restart: LogEntry) -> float:
     """Return how long a node kept running after its last log line, judging by when the other nodes lost it.
 
     Args:

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 
 from totemviz.errors import UserError
-from totemviz.fileio.streams import DecompressionError, InputSource, InputWarning
+from totemviz.fileio.input_streams import DecompressionError, InputSource, InputWarning
 
 JOURNALCTL_COMMAND = "journalctl --since yesterday -o short-iso-precise"
 """The command that exports all boots and programs, with the year, time zone, and microseconds.

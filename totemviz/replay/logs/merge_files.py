@@ -15,7 +15,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.input_streams import InputSource
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND, LogError
 from totemviz.replay.logs.parser import LogEntry, LogFileParser, ParseStats
@@ -92,7 +92,7 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
         file_stats.append(parser.stats)
     names = ", ".join(stats.path for stats in file_stats)
     if not entries and not any(stats.is_empty_journal or stats.first_ns != NO_TIME for stats in file_stats):
-        raise LogError(f"{names}: {explain_missing_entries(file_stats)}")
+        raise LogError(f"{names}: {explain_why_logs_are_unusable(file_stats)}")
     _fill_node_names(entries, file_stats)
     if (count := len({entry.node for entry in entries})) > MAX_LOGGED_NODES:
         raise LogError(
@@ -114,7 +114,7 @@ def _is_newest_first(entries: list[LogEntry]) -> bool:
     return sum((after > before) - (after < before) for before, after in steps) < 0
 
 
-def explain_missing_entries(file_stats: Sequence[ParseStats]) -> str:
+def explain_why_logs_are_unusable(file_stats: Sequence[ParseStats]) -> str:
     """Return an error message that says why log files contain no usable lines, and how to export a proper log.
 
     `file_stats` has the parse statistics of each file.

@@ -189,7 +189,7 @@ class NodeRejoin(NamedTuple):
     has_restarted: bool
 
 
-class TimeBeforeEntry(NamedTuple):
+class TimeRelativeToEntry(NamedTuple):
     """A point in time that is `ms` milliseconds before the log entry `entry`, or after it if `ms` is negative."""
 
     entry: LogEntry

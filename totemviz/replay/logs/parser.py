@@ -15,7 +15,7 @@ from itertools import chain
 
 import msgspec
 
-from totemviz.fileio.streams import InputSource, InputWarning
+from totemviz.fileio.input_streams import InputSource, InputWarning
 from totemviz.logcatalog.matcher import (
     COROSYNC,
     PMXCFS,

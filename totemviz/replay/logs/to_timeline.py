@@ -20,7 +20,7 @@ from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents, to_ring_id
 from totemviz.replay.logs.line_reader import LogError
-from totemviz.replay.logs.merge_files import explain_missing_entries
+from totemviz.replay.logs.merge_files import explain_why_logs_are_unusable
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids, infer_timeouts_ms
 from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
@@ -47,7 +47,7 @@ def build_log_timeline(events: LogEvents) -> Timeline:
     """
     history, file_stats = events.history, events.history.logs.file_stats
     if not history.logs.entries:
-        raise LogError(f"{', '.join(stats.path for stats in file_stats)}: {explain_missing_entries(file_stats)}")
+        raise LogError(f"{', '.join(stats.path for stats in file_stats)}: {explain_why_logs_are_unusable(file_stats)}")
     names = dict.fromkeys(events.node_ids.values(), UNNAMED_NODE)
     names |= {number: name for name, number in events.node_ids.items() if name}
     drafts = sorted(events.drafts, key=attrgetter("order"))

@@ -160,7 +160,7 @@ class FuseClients:
                     return
                 cause, client.result = failure_event, -Errno.ENOTCONN
                 continue
-            if isinstance(step, pve_commands.Sleep):
+            if isinstance(step, pve_commands.SleepStep):
                 host.scheduler.after(step.delay_ns, self._resume, client, cause)
                 return
             self._write_cluster_log(client, host, step, cause)

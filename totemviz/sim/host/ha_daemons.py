@@ -178,11 +178,11 @@ class HaDaemons:
 
     def _handle_call(self, task: HaTask, call: syscalls.Syscall) -> Any:
         match call:
-            case syscalls.Sleep(seconds):
+            case syscalls.SleepCall(seconds):
                 return self._set_alarm(task, seconds)
-            case syscalls.SleepUntil(time_s):
+            case syscalls.SleepUntilCall(time_s):
                 return self._sleep_until(task, time_s)
-            case syscalls.GuestOperation():
+            case syscalls.GuestOperationCall():
                 return self._call_resource_agent(task, call)
             case syscalls.ForkProcess(program):
                 return self._fork(task.process, program)
@@ -218,7 +218,9 @@ class HaDaemons:
         if process.tasks and (main := process.tasks[-1]).is_sleeping:
             self._wake(main, main.alarm_id)
 
-    def _fork(self, parent: HaProcess, program: Callable[[syscalls.HaHost], syscalls.HaCoroutine[Any]]) -> int:
+    def _fork(
+        self, parent: HaProcess, program: Callable[[syscalls.DaemonProcessApi], syscalls.HaCoroutine[Any]]
+    ) -> int:
         """Create a worker process and return its PID. The worker starts when its parent next waits."""
         child = HaProcess(self.processes, self.record_state_change, parent.daemon, parent.last_event, parent)
         boot = self.processes.reset_count
@@ -231,7 +233,7 @@ class HaDaemons:
         self.processes.scheduler.after(0, begin)
         return child.pid
 
-    def _call_resource_agent(self, task: HaTask, call: syscalls.GuestOperation) -> Any:
+    def _call_resource_agent(self, task: HaTask, call: syscalls.GuestOperationCall) -> Any:
         node = self.processes.info.nodeid
         if call.action == "running":
             return self._guests.is_running(call.service, node)

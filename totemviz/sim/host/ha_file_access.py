@@ -67,7 +67,7 @@ class HaFileAccess:
                 program = pve_commands.file_set_contents(process, call.path, call.content)
                 format_error = partial(pve_commands.format_write_error, process.pid, call.path)
                 return self._run_program(task, call.path, program, format_error, len(call.content))
-            case syscalls.FileOperation():
+            case syscalls.FileOperationCall():
                 return self._run_file_operation(task, call)
         return self._when_responsive(task, self._get_cluster_status)
 
@@ -113,7 +113,7 @@ class HaFileAccess:
             else self._processes.read_file(path)
         )
 
-    def _run_file_operation(self, task: HaTask, call: syscalls.FileOperation) -> Any:
+    def _run_file_operation(self, task: HaTask, call: syscalls.FileOperationCall) -> Any:
         read_file, path = self._processes.read_file, call.path
         lock = f"{LOCK_DIRECTORY}/{path}"
         match call.operation:
@@ -179,7 +179,7 @@ class HaFileAccess:
 
         return self._when_responsive(task, begin)
 
-    def _is_futile(self, call: syscalls.FileOperation) -> bool:
+    def _is_futile(self, call: syscalls.FileOperationCall) -> bool:
         """Return whether a call is a request to expire the manager lock that would have no effect.
 
         Every CRM that isn't the master sends this request once per second, and the node with the lowest ID ignores it

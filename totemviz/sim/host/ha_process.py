@@ -23,7 +23,7 @@ StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str], Non
 
 
 class HaProcess:
-    """The simulated process of an HA daemon or one of its workers. It implements the `syscalls.HaHost` protocol.
+    """The simulated process of an HA daemon or one of its workers. It implements `syscalls.DaemonProcessApi`.
 
     Attributes:
         last_event: The ID of the event that caused the process's current activity.

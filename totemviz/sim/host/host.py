@@ -14,12 +14,12 @@ from typing import NamedTuple, Protocol
 from totemviz.corosync import effects as corosync
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.corosync.daemon import CorosyncDaemon
-from totemviz.pmxcfs.corosync_conf import HOST_PATH, HostConf
+from totemviz.pmxcfs.corosync_conf import HOST_PATH, LocalCorosyncConfFile
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import CorosyncReload, DfsmModeChanged, FuseReply, LockExpired, PmxcfsExited
-from totemviz.pmxcfs.locks import LOCK_TIMEOUT_S
+from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.pmxcfs.process_context import PmxcfsQuirks
 from totemviz.pmxcfs.status import ClusterInfo, ClusterNode
 from totemviz.sim.conf_edits import apply_if_valid, copy_quirks
@@ -147,7 +147,7 @@ class Host:
         self._killed_event = self._gather_event = -1
         self._is_boot_stalled = False
         self._exit_callbacks: dict[str, Callable[[EventId], None]] = {}
-        self.host_conf = HostConf(world.conf_text)
+        self.host_conf = LocalCorosyncConfFile(world.conf_text)
         self.recorded_totem_config = world.conf.totem
         """The Totem settings that were last recorded in the timeline for this node."""
         self.processes = processes = HostProcesses(

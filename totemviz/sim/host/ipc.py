@@ -21,7 +21,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.sim.host.processes import IPC_NS, HostProcesses
 from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, ObservationListeners, ThreadTask
 from totemviz.totem.effects import Log, LogLevel
-from totemviz.totem.multicast_cache import shared_by_receivers
+from totemviz.totem.shared_decode_cache import shared_by_receivers
 from totemviz.trace.events import EventId
 
 ClientEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
@@ -39,7 +39,7 @@ EVENT_BYTES, MEMBER_BYTES = 184, 24
 _MIN_OMITTED_ZEROS, _KEPT_ZEROS = 1 << 16, 64
 
 
-def get_event_size(event: ClientEvent) -> int:
+def get_cpg_event_size(event: ClientEvent) -> int:
     """Return the number of bytes that a CPG event occupies in a connection's shared memory."""
     if isinstance(event, corosync.CpgDelivered):
         return EVENT_BYTES + len(event.payload)
@@ -201,7 +201,7 @@ class _CpgConnection:
     def deliver(self, body: ClientEvent, event: EventId) -> None:
         if self._is_open:
             self._events.append((body, event))
-            self._unread_bytes += get_event_size(body)
+            self._unread_bytes += get_cpg_event_size(body)
             self._queued += self._queued > 0 or self._unread_bytes > RING_BUFFER_BYTES
             if not self._reading:
                 self._reading = True
@@ -212,7 +212,7 @@ class _CpgConnection:
         processes, machine = self._processes, self._processes.pmxcfs
         self._reading = False
         body, event = self._events.popleft()
-        self._unread_bytes -= get_event_size(body)
+        self._unread_bytes -= get_cpg_event_size(body)
         if self._queued and self._unread_bytes <= RING_BUFFER_BYTES:
             text = f"Q empty, queued:0 sent:{self._queued}."
             processes.record(event, Log(LogLevel.INFO, "MAIN", text))

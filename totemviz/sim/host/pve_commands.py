@@ -1,8 +1,8 @@
 """Shell and Proxmox VE commands, modeled as sequences of system calls on /etc/pve.
 
-A command is a generator that yields `SystemCall`, `Sleep`, and `ClusterLogWrite` steps, and receives the result of each
-system call. It returns a negative errno on failure. Reads go directly to the node's tree and never block, just as the
-kernel returns EEXIST or ENOENT without asking pmxcfs.
+A command is a generator that yields `SystemCall`, `SleepStep`, and `ClusterLogWrite` steps, and receives the result of
+each system call. It returns a negative errno on failure. Reads go directly to the node's tree and never block, just as
+the kernel returns EEXIST or ENOENT without asking pmxcfs.
 
 The sources, as of 2026, are `PVE/File.pm: file_set_contents` (in `PVE/Tools.pm` before 9.1),
 `PVE/Cluster.pm: $cfs_lock, log_msg`, and `PVE/RESTEnvironment.pm: fork_worker`. Guest commands follow
@@ -51,7 +51,7 @@ class SystemCall(NamedTuple):
     truncate: bool = False
 
 
-class Sleep(NamedTuple):
+class SleepStep(NamedTuple):
     """A step that suspends the command for `delay_ns`."""
 
     delay_ns: int
@@ -67,7 +67,7 @@ class ClusterLogWrite(NamedTuple):
     message: str
 
 
-ClientProgram: TypeAlias = Generator[SystemCall | Sleep | ClusterLogWrite, int, int]
+ClientProgram: TypeAlias = Generator[SystemCall | SleepStep | ClusterLogWrite, int, int]
 ReadFile: TypeAlias = Callable[[str], bytes | None]
 """Function that returns a file's content in /etc/pve: None if it is missing, empty for a directory."""
 
@@ -199,7 +199,7 @@ def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
             return -Errno.ETIMEDOUT if result == -Errno.EEXIST else result
         if read_file(path) is not None:
             yield SystemCall("mtime", path, offset=0)
-        yield Sleep(sleep_ns)
+        yield SleepStep(sleep_ns)
         slept_ns += sleep_ns
 
 
@@ -282,7 +282,7 @@ def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, dur
         result = yield from file_set_contents(process, guest.path, locked)
     error_text = "migration aborted"
     if result >= 0:
-        yield Sleep(duration_ns)
+        yield SleepStep(duration_ns)
         result = yield SystemCall("rename", guest.path, to=guest._replace(node_name=target_name).path)
         error_text = "migration problems"
     return (yield from _end_task(task, result, error_text))
@@ -341,5 +341,5 @@ def _end_task(task: str, result: int, error_text: str) -> ClientProgram:
 
 def _wait(delay_ns: int) -> ClientProgram:
     if delay_ns:
-        yield Sleep(delay_ns)
+        yield SleepStep(delay_ns)
     return 0

@@ -24,7 +24,7 @@ FieldError: TypeAlias = tuple[str, str] | None
 """The name of an invalid field and an error message, or None if there is no error."""
 
 
-def find_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
+def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
     """Return an error message if `conf` has no node with this ID, or "" if the node exists."""
     known = [str(node.nodeid) for node in conf.nodes]
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
@@ -101,7 +101,7 @@ class Intervention(
             value = getattr(self, field, ())
             allows_zero = self.zero_means_all_nodes or (self.zero_means_qdevice and conf.quorum.device is not None)
             for nodeid in value if isinstance(value, tuple) else (value,):
-                if not (allows_zero and nodeid == 0) and (error := find_node_error(nodeid, conf)):
+                if not (allows_zero and nodeid == 0) and (error := find_unknown_node_error(nodeid, conf)):
                     return field, error
         process = getattr(self, "process", "")
         if process and process not in self.valid_processes:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Literal
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.ha import formats
+from totemviz.ha import file_formats
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
 from totemviz.sim.interventions.base import FieldError, Intervention
@@ -56,13 +56,13 @@ class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
     def apply(self, world: SimulationApi, event: EventId) -> None:
         assert self._command_match is not None
         arguments = self._command_match.groupdict()
-        path, transform = formats.CRM_COMMANDS_PATH, _make_line_appender(arguments.get("queued") or "")
+        path, transform = file_formats.CRM_COMMANDS_PATH, _make_line_appender(arguments.get("queued") or "")
         if arguments.get("switch"):
             transform = _make_line_appender(f"{arguments['switch']}-node-maintenance {arguments['node']}")
         elif verb := arguments.get("verb"):
             sid = arguments["sid"] if ":" in arguments["sid"] else f"vm:{arguments['sid']}"
             path, transform = (
-                formats.RESOURCES_PATH,
+                file_formats.RESOURCES_PATH,
                 _make_resource_editor(verb, sid, arguments.get("state") or "started"),
             )
         program = pve_commands.edit_ha_file(world.hosts[self.node].processes.make_client_process(), path, transform)
@@ -76,9 +76,9 @@ def _make_line_appender(line: str) -> Callable[[bytes], bytes]:
 
 def _make_resource_editor(verb: str, sid: str, state: str) -> Callable[[bytes], bytes]:
     def edit(content: bytes) -> bytes:
-        if verb == "add" and sid not in formats.parse_resources(content):
+        if verb == "add" and sid not in file_formats.parse_resources(content):
             content += f"{sid.replace(':', ': ')}\n\n".encode()
-        return formats.set_resource_state(content, sid, "" if verb == "remove" else state)
+        return file_formats.set_resource_state(content, sid, "" if verb == "remove" else state)
 
     return edit
 
@@ -133,11 +133,11 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
             shut_down(0, event)
             return
         process = host.processes.make_client_process()
-        content = process.read_file(formats.DATACENTER_PATH) or b""
+        content = process.read_file(file_formats.DATACENTER_PATH) or b""
         option = f"shutdown_policy={self.policy}"
         changed = pve_commands.set_config_option(content, "ha", option)
-        program = pve_commands.file_set_contents(process, formats.DATACENTER_PATH, changed)
-        clients.run(self.node, formats.DATACENTER_PATH, program, event, on_done=shut_down)
+        program = pve_commands.file_set_contents(process, file_formats.DATACENTER_PATH, changed)
+        clients.run(self.node, file_formats.DATACENTER_PATH, program, event, on_done=shut_down)
 
 
 class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_service"):

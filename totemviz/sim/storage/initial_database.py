@@ -14,7 +14,7 @@ from random import Random
 import apsw
 
 from totemviz.corosync.conf import CorosyncConf, dump
-from totemviz.ha.formats import RESOURCES_PATH, get_guest_config_path
+from totemviz.ha.file_formats import RESOURCES_PATH, get_guest_config_path
 from totemviz.pmxcfs.database import Database, DatabaseError
 from totemviz.pmxcfs.memdb import Memdb
 from totemviz.sim.host.pve_commands import DEFAULT_GUEST_CONFIG

@@ -16,7 +16,7 @@ from totemviz.narration.formatting import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus
-from totemviz.state.stall_detection import STALL_NS, find_stall, measure_silence_ns, measure_token_wait_ns
+from totemviz.state.stall_detection import STALL_NS, find_process_stall, measure_silence_ns, measure_token_wait_ns
 from totemviz.state.token import TokenVisit
 from totemviz.totem.effects import RingId
 from totemviz.tui.cluster.host_labels import label_unrecorded
@@ -137,7 +137,7 @@ class CorosyncLabels:
             return create_label("corosync_silent", Tone.PROBLEM, "silent", solid=True), silence
         if not node.state:
             return NO_LABEL if self._state.is_simulated else label_unrecorded(self._state), NO_LABEL
-        if stall := find_stall(node, "corosync", self._now_ns):
+        if stall := find_process_stall(node, "corosync", self._now_ns):
             duration = format_countdown(self._now_ns - stall.since_ns)
             word = "blocked" if stall.is_for_disk else "paused"
             wordings = [f"{word} for {duration}", f"{word} {duration}", word]

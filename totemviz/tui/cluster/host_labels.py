@@ -5,11 +5,12 @@ from __future__ import annotations
 from functools import cached_property
 
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node
-from totemviz.narration.guest_status import classify_guest
+from totemviz.narration.guest_down_reasons import classify_guest
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
+from totemviz.state.fence_threat import FenceCause, find_fence_threat
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.stall_detection import FenceCause, find_fence_threat, find_stall
+from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.watchdog_countdown import WATCHDOG_RESET_NS, get_time_until_reset_ns
 from totemviz.state.writes import ChangeProgress, WriteProgress, WriteStage
 from totemviz.tui.cluster.scene import NO_LABEL, Label, LayerLabels, WriteChecklist, create_label, format_countdown
@@ -59,7 +60,7 @@ class HostLabels:
         self._state, self._node, self._now_ns, self._write = state, node, now_ns, write
         self._nodeid = node.info.nodeid
         self._threat = find_fence_threat(node, now_ns)
-        self._pmxcfs_stall = find_stall(node, "pmxcfs", now_ns)
+        self._pmxcfs_stall = find_process_stall(node, "pmxcfs", now_ns)
         step = state.write_step
         self._step = step if step and step.node == self._nodeid and now_ns == state.time_ns else None
         self._stage = self._step.stage if self._step else None
@@ -316,7 +317,7 @@ class HostLabels:
 
     def label_cpg(self) -> Label:
         """Return the label for the CPG line, which connects pmxcfs to corosync."""
-        stall = find_stall(self._node, "corosync", self._now_ns)
+        stall = find_process_stall(self._node, "corosync", self._now_ns)
         if self._node.is_powered_off:
             return NO_LABEL
         if stall and stall.is_for_disk:

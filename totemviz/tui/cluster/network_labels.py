@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import pairwise, product
 
 from totemviz.narration.formatting import format_count, format_duration, format_nodes, format_seqs
-from totemviz.narration.guest_status import count_qdevice_votes
+from totemviz.narration.guest_down_reasons import count_qdevice_votes
 from totemviz.sim.net.links import NetworkSpec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import MulticastProgress

@@ -9,7 +9,7 @@ from itertools import zip_longest
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs
-from totemviz.analysis.focus_event import find_focus_event
+from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.narration.event_text import describe_event, describe_intervention
 from totemviz.session.branches import Branch
 from totemviz.sim.host.threads import HostModel
@@ -71,7 +71,7 @@ class BranchController:
         """
         workspace, session = self.workspace, self.workspace.simulation
         workspace.pause()
-        event = find_focus_event(session.timeline, workspace.state, workspace.picked_event_id)
+        event = find_event_to_explain(session.timeline, workspace.state, workspace.picked_event_id)
         chain = build_causal_chain(CausalGraph(session.timeline), event)
         if chain.root_kind != "done":
             workspace.show_notice("No fault or write caused this event, so there is no cause to remove.")

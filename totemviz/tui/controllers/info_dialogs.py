@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from totemviz.analysis.provenance import find_node_origins, iter_cluster_origins
+from totemviz.analysis.value_origins import find_node_value_origins, iter_cluster_wide_value_origins
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_duration, format_node
 from totemviz.state.cluster import ClusterState
@@ -21,11 +21,11 @@ def show_origins(workspace: Workspace, nodeid: int) -> None:
     workspace.refresh()
     node_origins = [
         origin._replace(name=f"{format_node(state, nodeid)}: {origin.name}")
-        for origin in find_node_origins(session.cursor, nodeid)
+        for origin in find_node_value_origins(session.cursor, nodeid)
     ]
     items = []
     for name, value, event in (
-        (o.name, o.value, o.event) for o in (*node_origins, *iter_cluster_origins(session.cursor))
+        (o.name, o.value, o.event) for o in (*node_origins, *iter_cluster_wide_value_origins(session.cursor))
     ):
         detail = "Unchanged since the start"
         if event is not None:

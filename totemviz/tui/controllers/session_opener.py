@@ -15,7 +15,7 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.fileio.filetypes import FileType
-from totemviz.session.autosave import Autosave, list_autosaves
+from totemviz.session.autosave import AutosaveSummary, list_autosaves
 from totemviz.session.jobs import Job
 from totemviz.session.serialize import prepare_session, restore_session
 from totemviz.session.session import Session, Simulation
@@ -148,7 +148,7 @@ class SessionOpener:
         else:
             self.workspace.show_dialog(TextDialog("Resume a session", ["There is no other saved session."]))
 
-    def _open_autosave(self, autosave: Autosave) -> None:
+    def _open_autosave(self, autosave: AutosaveSummary) -> None:
         try:
             session, job = prepare_session(*load_scenario(autosave.path), autosave.path.name)
         except (OSError, ValueError) as error:
@@ -212,7 +212,7 @@ def _parse_inputs(text: str) -> list[str]:
     return [text]
 
 
-def _describe_autosave(autosave: Autosave) -> MenuItem[Autosave]:
+def _describe_autosave(autosave: AutosaveSummary) -> MenuItem[AutosaveSummary]:
     """Return a menu item with an autosave's date, title, virtual time, and last intervention."""
     nodes = (NodeSnapshot(info, 0) for info in autosave.nodes)
     last = f", after “{replace_node_ids(autosave.interventions[0], nodes)}”" if autosave.interventions else ""

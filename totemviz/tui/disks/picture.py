@@ -16,7 +16,7 @@ from totemviz.session.disk_comparison import (
     LOOP_DURATION_NS,
     SLOW_WRITE_NS,
     DiskComparison,
-    FsyncLoop,
+    FsyncBenchmark,
     TrialOutcome,
     get_latency_bucket,
 )
@@ -144,7 +144,7 @@ class _TablePainter:
                 is_late = buckets >> get_latency_bucket(timeout_ns) > 1
                 self._canvas.put(area.x + x, top + y, character, Tone.PROBLEM if is_late else Tone.DATA)
 
-    def _shade_plot(self, loop: FsyncLoop, area: Region, axis: _LatencyAxis, background: Tone) -> None:
+    def _shade_plot(self, loop: FsyncBenchmark, area: Region, axis: _LatencyAxis, background: Tone) -> None:
         """Tint the rows in which most fsyncs lie, because overlapping dots don't show their number."""
         if self._canvas.flat or not loop.count:
             return
@@ -223,7 +223,7 @@ class _LatencyAxis:
         return self._get_dot(bucket) // 4
 
 
-def _plot_dots(loop: FsyncLoop, width: int, axis: _LatencyAxis) -> Iterator[tuple[int, int, str, int]]:
+def _plot_dots(loop: FsyncBenchmark, width: int, axis: _LatencyAxis) -> Iterator[tuple[int, int, str, int]]:
     """Yield the column, the row, the Braille character, and the latency buckets of each cell that has dots."""
     intervals, dot_count = loop.buckets_by_interval, 2 * width
     columns = [

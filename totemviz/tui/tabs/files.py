@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 
 from totemviz.narration.formatting import format_count, format_node
-from totemviz.pmxcfs.tree_index import TreeEntry
+from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.state.file_trees import FileTree, FileTreeIndex
 from totemviz.trace.timeline import detect_recording_source
 from totemviz.tui.render import glyphs

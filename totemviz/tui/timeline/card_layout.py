@@ -11,9 +11,9 @@ from statistics import fmean
 
 from rich.cells import cell_len
 
-from totemviz.analysis.history.domino_graph import link_dominoes
+from totemviz.analysis.history.domino_graph import find_nearest_causes
 from totemviz.analysis.history.dominoes import Domino
-from totemviz.analysis.history.history_data import Source
+from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.tui.cluster.scene import format_countdown
 from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.run_canvas import ROLE_TONES, RunCanvas
@@ -136,7 +136,7 @@ def _measure_named_causes(card: Card, height: int) -> int:
 def _confirm_no_timeout(surface: RunCanvas, dominoes: list[Domino]) -> list[Domino]:
     """Return a card that says that the token hasn't timed out, if that was to be feared."""
     kinds = {domino.kind for domino in dominoes}
-    is_known = surface.data.source is not Source.LOG and surface.scene.explanation is None
+    is_known = surface.data.source is not TimelineSource.LOG and surface.scene.explanation is None
     if not is_known or not kinds & _TOKEN_THREATS or kinds & {"token_timeout", "watchdog_due", "fenced"}:
         return []
     return [Domino("no_timeout", max(dominoes[-1].time_ns, surface.edges_ns[-1] - 1))]
@@ -157,7 +157,7 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> Card:
     elif domino.kind == "watchdog_due":  # The narration and the Cluster view show the same countdown.
         time = f"in {format_countdown(domino.time_ns - surface.cursor_ns)}"
         verb += f" {time}" if height < 3 else ""
-    elif surface.data.source is Source.LOG and not surface.data.start.epoch_ns and not domino.time_ns:
+    elif surface.data.source is TimelineSource.LOG and not surface.data.start.epoch_ns and not domino.time_ns:
         time = ""  # The log has no timestamps.
     elif domino.kind == "note":
         time = "not recorded"
@@ -181,8 +181,8 @@ def _find_cause_indexes(dominoes: list[Domino]) -> list[list[int]]:
 
 @lru_cache(maxsize=32)
 def _link_cached(dominoes: tuple[Domino, ...], _cause_counts: tuple[int, ...]) -> dict[Domino, list[Domino]]:
-    """Return the result of `link_dominoes`. The counts make the cache notice a new cause."""
-    return link_dominoes(list(dominoes))
+    """Return the result of `find_nearest_causes`. The counts make the cache notice a new cause."""
+    return find_nearest_causes(list(dominoes))
 
 
 def _link_cards(cards: list[Card], *, has_arrow_row: bool) -> None:

@@ -7,7 +7,7 @@ from itertools import pairwise
 from rich.cells import cell_len
 from textual.geometry import Region
 
-from totemviz.analysis.history.dominoes import Role
+from totemviz.analysis.history.dominoes import DominoRole
 from totemviz.narration.formatting import format_duration
 from totemviz.tui.color_palette import Paint, Tone
 from totemviz.tui.timeline.card_layout import Card
@@ -52,7 +52,7 @@ def _get_arrow_color(effect: Card) -> Tone:
 def _draw_card(surface: RunCanvas, top: int, height: int, card: Card) -> None:
     canvas, x, role = surface.canvas, card.x, card.domino.type.role
     text_x = x + len(card.badge) + 1
-    share = 0.15 if role in (Role.WARNING, Role.ACTION, Role.NEUTRAL) else 0.26
+    share = 0.15 if role in (DominoRole.WARNING, DominoRole.ACTION, DominoRole.NEUTRAL) else 0.26
     share += 0.16 if card.is_selected else 0
     region = Region(x, top, card.width, height)
     canvas.fill(region, tint(card.tone, share * surface.faded_share if card.is_ahead else share))

@@ -8,12 +8,12 @@ from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.analysis.history.ha_tracker import EXPIRY_NS, UPDATE_INTERVAL_NS
-from totemviz.analysis.history.lanes import BEGINNING_NS, Component, LaneKey, Mark, Severity
+from totemviz.analysis.history.state_lanes import BEGINNING_NS, Component, LaneKey, LaneSeverity, SpecialLaneState
 from totemviz.tui.color_palette import Blend, Paint, Tone
 from totemviz.tui.timeline.lane_rows import Row, Span
 from totemviz.tui.timeline.run_canvas import RunCanvas, Target, choose_label
 
-_FLAT_FILLS = {Severity.FAULT: "█", Severity.WARNING: "▒"}
+_FLAT_FILLS = {LaneSeverity.FAULT: "█", LaneSeverity.WARNING: "▒"}
 """The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
 
 _GLOSSARY_TERMS = {Component.HOST: "fencing", Component.GUEST: "guests"}
@@ -60,11 +60,11 @@ class LanePainter:
         self._row_count += 1
         for span in row.spans:
             state = span.state
-            if state.is_problem or state.mark is Mark.HOST_OFFLINE:
+            if state.is_problem or state.mark is SpecialLaneState.HOST_OFFLINE:
                 self._draw_bar(y, row, span)
-                if fill_above and state.mark is Mark.HOST_OFFLINE:
+                if fill_above and state.mark is SpecialLaneState.HOST_OFFLINE:
                     self._fill(y - 1, span, Tone.DIM, 0.16)
-            elif state.severity is Severity.HEALTHY:
+            elif state.severity is LaneSeverity.HEALTHY:
                 self._draw_line(y, row, span)
             else:
                 self._labels.append(_Label(span, y, state.labels, Tone.FAINT))
@@ -77,34 +77,38 @@ class LanePainter:
         surface = self._surface
         for start, end in surface.split_at_cursor(span.start, span.end):
             surface.put(start, y, "─" * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
-        labels = ("running",) if span.state.mark is Mark.RUNNING and len(row.keys) > 1 else span.state.labels
+        labels = (
+            ("running",) if span.state.mark is SpecialLaneState.RUNNING and len(row.keys) > 1 else span.state.labels
+        )
         color: Paint = surface.shade(Tone.SUCCESS, 0.8, span.start)
         self._labels.append(_Label(span, y, labels, color))
 
     @staticmethod
     def _get_tone(row: Row, span: Span) -> Tone:
-        if span.state.severity <= Severity.OFFLINE:
+        if span.state.severity <= LaneSeverity.OFFLINE:
             return Tone.DIM
-        is_membership_change = row.keys[0].component is Component.MEMBERSHIP and span.state.severity is Severity.WARNING
+        is_membership_change = (
+            row.keys[0].component is Component.MEMBERSHIP and span.state.severity is LaneSeverity.WARNING
+        )
         return Tone.MEMBERSHIP if is_membership_change else Tone.PROBLEM
 
     def _draw_bar(self, y: int, row: Row, span: Span) -> None:
         surface, state, tone = self._surface, span.state, self._get_tone(row, span)
-        if state.mark is Mark.COUNTDOWN:  # The bar gets stronger as the deadline approaches.
+        if state.mark is SpecialLaneState.COUNTDOWN:  # The bar gets stronger as the deadline approaches.
             for column in range(span.start, span.end):
                 progress = (surface.edges_ns[column] - span.since_ns) / (EXPIRY_NS - UPDATE_INTERVAL_NS)
                 share = 0.1 + 0.2 * round(min(1, max(0, progress)), 1)
                 self._fill(y, span._replace(start=column, end=column + 1), tone, share)
-        elif state.severity <= Severity.OFFLINE:
+        elif state.severity <= LaneSeverity.OFFLINE:
             self._fill(y, span, tone, 0.16)
         else:
-            share = 0.4 if state.severity is Severity.FAULT or state.mark is Mark.FORMING else 0.22
+            share = 0.4 if state.severity is LaneSeverity.FAULT or state.mark is SpecialLaneState.FORMING else 0.22
             self._fill(y, span, tone, share - 0.05 * (self._row_count % 2))  # Alternate, to tell adjacent bars apart.
-        if state.severity > Severity.OFFLINE and not surface.canvas.flat and span.since_ns >= surface.edges_ns[0]:
+        if state.severity > LaneSeverity.OFFLINE and not surface.canvas.flat and span.since_ns >= surface.edges_ns[0]:
             surface.put(span.start, y, "▏", surface.shade(tone, 1, span.start))
-        if state.severity is not Severity.INACTIVE or row.is_last:
+        if state.severity is not LaneSeverity.INACTIVE or row.is_last:
             labels = tuple(f"≈ {label}" for label in state.labels) if state.inferred else state.labels
-            color: Paint = Tone.HEAD if state.severity is Severity.FAULT else Blend(Tone.HEAD, tone, 0.45)
+            color: Paint = Tone.HEAD if state.severity is LaneSeverity.FAULT else Blend(Tone.HEAD, tone, 0.45)
             color = Tone.FAINT if span.start > surface.cursor_column else color
             self._labels.append(_Label(span, y, labels, color, tone if state.is_problem else None))
 
@@ -120,7 +124,7 @@ class LanePainter:
         unlabeled: _Label | None = None
         for label in self._labels:
             span, y, choices, color, _ = label
-            is_line = span.state.severity is Severity.HEALTHY
+            is_line = span.state.severity is LaneSeverity.HEALTHY
             if is_line and unlabeled and unlabeled.tone and (unlabeled.y, unlabeled.span.end) == (y, span.start):
                 # The bar before this line is too short for its label.
                 choices = tuple(f"◂ {choice}" for choice in unlabeled.choices if len(choice) <= 16)

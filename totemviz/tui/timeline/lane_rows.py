@@ -9,8 +9,8 @@ from typing import NamedTuple, TypeAlias
 
 from rich.cells import cell_len
 
-from totemviz.analysis.history.history_data import HistoryData, Source
-from totemviz.analysis.history.lanes import (
+from totemviz.analysis.history.history_data import HistoryData, TimelineSource
+from totemviz.analysis.history.state_lanes import (
     BEGINNING_NS,
     MEMBERSHIP_LANE,
     NODE_COMPONENTS,
@@ -18,9 +18,9 @@ from totemviz.analysis.history.lanes import (
     Component,
     Lane,
     LaneKey,
+    LaneSeverity,
     LaneState,
-    Severity,
-    make_state,
+    make_lane_state,
 )
 from totemviz.narration.formatting import format_count, format_guest
 from totemviz.tui.timeline.run_canvas import choose_label
@@ -28,7 +28,11 @@ from totemviz.tui.timeline.run_canvas import choose_label
 _STORAGE_STACK = frozenset({Component.DISK, Component.PMXCFS, Component.COROSYNC})
 """If one of these has a problem, it is instructive to see whether the others have one too."""
 
-_HEALTHY_LABELS = {Source.SIMULATION: "healthy", Source.CAPTURE: "no problem captured", Source.LOG: "no change logged"}
+_HEALTHY_LABELS = {
+    TimelineSource.SIMULATION: "healthy",
+    TimelineSource.CAPTURE: "no problem captured",
+    TimelineSource.LOG: "no change logged",
+}
 
 _Shape: TypeAlias = list[tuple[tuple[object, ...], int]]
 """The appearance of a lane, as (what is wrong, first column) pairs."""
@@ -107,7 +111,7 @@ class LaneRows:
         rows: dict[LaneKey, Row] = {}
         for key, lane in data.lanes.items():
             spans = sample_lane(lane, edges_ns)
-            if any(span.state.severity > Severity.INACTIVE for span in spans):
+            if any(span.state.severity > LaneSeverity.INACTIVE for span in spans):
                 rows[key] = Row([key], spans, key.component)
         self.membership, self._qdevice = rows.get(MEMBERSHIP_LANE), rows.get(QDEVICE_LANE)
         self.components = {key.component for key in rows}
@@ -161,7 +165,7 @@ class LaneRows:
         shows_guests = guests and len(nodes) == len(self._data.names)
         labels = (f"{label} · {format_count(guests, 'guest')} running", label) if shows_guests else (label,)
         lane = Lane()
-        lane.append(0, make_state(Severity.HEALTHY, *labels))
+        lane.append(0, make_lane_state(LaneSeverity.HEALTHY, *labels))
         spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
         return Row([], spans, owners=self._format_owners(nodes, self._owner_width + 8))
 

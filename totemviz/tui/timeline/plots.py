@@ -9,8 +9,8 @@ from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from totemviz.analysis.history.dominoes import Domino
-from totemviz.analysis.history.history_data import HistoryData, Source
-from totemviz.analysis.history.lanes import MEMBERSHIP_LANE, Lane, Severity
+from totemviz.analysis.history.history_data import HistoryData, TimelineSource
+from totemviz.analysis.history.state_lanes import MEMBERSHIP_LANE, Lane, LaneSeverity
 from totemviz.analysis.history.time_series import CountSeries, PeakSeries
 from totemviz.narration.formatting import format_duration
 from totemviz.tui.color_palette import Blend, Paint, Tone
@@ -226,7 +226,7 @@ class TokenPlot:
 
     def _describe_calm_periods(self, verdicts: list[_Wait]) -> None:
         surface, bottom = self._surface, self._top + self._height - 1
-        if surface.data.source is Source.LOG:
+        if surface.data.source is TimelineSource.LOG:
             labels = ["logs show only the waits that time out"]
             _annotate(surface, bottom, [not wait_ns for wait_ns in self._waits_ns], labels, Tone.FAINT)
             return
@@ -239,12 +239,12 @@ class TokenPlot:
             membership.get_state(start_ns).severity if wait_ns and verdict is _Wait.NORMAL else None
             for wait_ns, verdict, (start_ns, _) in zip(self._waits_ns, verdicts, self._columns, strict=True)
         ]
-        whole = [severity in (Severity.HEALTHY, Severity.UNKNOWN) for severity in severities]
+        whole = [severity in (LaneSeverity.HEALTHY, LaneSeverity.UNKNOWN) for severity in severities]
         longest_ns = max((wait_ns for wait_ns, ok in zip(self._waits_ns, whole, strict=True) if ok), default=0)
         text = "the token keeps circulating"
         labels = [f"{text}: no node waits longer than {format_duration(longest_ns)}", text]
         _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
-        reduced = [severity is Severity.WARNING for severity in severities]
+        reduced = [severity is LaneSeverity.WARNING for severity in severities]
         _annotate(surface, y, reduced, ["the new membership has its own token"], Tone.DIM)
-        split = [severity is Severity.FAULT for severity in severities]
+        split = [severity is LaneSeverity.FAULT for severity in severities]
         _annotate(surface, y, split, ["a token circulates without a majority"], Tone.DIM)

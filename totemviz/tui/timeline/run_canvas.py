@@ -10,7 +10,7 @@ from typing import NamedTuple
 from rich.cells import cell_len
 from textual.geometry import Region
 
-from totemviz.analysis.history.dominoes import Role
+from totemviz.analysis.history.dominoes import DominoRole
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Blend, Paint, Tone
 from totemviz.tui.timeline.scene import Run, Scene
@@ -20,14 +20,14 @@ FADED_SHARE, RECORDED_FADED_SHARE = 0.4, 0.7
 """The share of its color that something keeps after the cursor. A recording opens at its start, so it fades less."""
 
 ROLE_TONES = {
-    Role.ACTION: Tone.HEAD,
-    Role.TOKEN: Tone.TOKEN,
-    Role.DATA: Tone.DATA,
-    Role.MEMBERSHIP: Tone.MEMBERSHIP,
-    Role.WARNING: Tone.PROBLEM,
-    Role.PROBLEM: Tone.PROBLEM,
-    Role.SUCCESS: Tone.SUCCESS,
-    Role.NEUTRAL: Tone.DIM,
+    DominoRole.ACTION: Tone.HEAD,
+    DominoRole.TOKEN: Tone.TOKEN,
+    DominoRole.DATA: Tone.DATA,
+    DominoRole.MEMBERSHIP: Tone.MEMBERSHIP,
+    DominoRole.WARNING: Tone.PROBLEM,
+    DominoRole.PROBLEM: Tone.PROBLEM,
+    DominoRole.SUCCESS: Tone.SUCCESS,
+    DominoRole.NEUTRAL: Tone.DIM,
 }
 
 _NON_TEXT = frozenset(" ─╌┄┊│▏▁▂▃▄▅▆▇█▒░")

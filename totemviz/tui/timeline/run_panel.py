@@ -8,8 +8,8 @@ from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.analysis.history.dominoes import Domino
-from totemviz.analysis.history.history_data import Source
-from totemviz.analysis.history.lanes import NODE_COMPONENTS, Component
+from totemviz.analysis.history.history_data import TimelineSource
+from totemviz.analysis.history.state_lanes import NODE_COMPONENTS, Component
 from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.card_layout import Card, arrange_cards, has_side_chains
 from totemviz.tui.timeline.connector_lines import Connector, draw_connectors
@@ -21,7 +21,7 @@ from totemviz.tui.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot
 from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label
 from totemviz.units import SECOND
 
-_RECORDING_CHIPS = {Source.CAPTURE: "REAL CAPTURE", Source.LOG: "REAL LOGS"}
+_RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
 _EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.PMXCFS, Component.QUORUM, Component.WATCHDOG)
 """The components that the legend of a recording lists if nothing is known about them."""
 
@@ -42,7 +42,7 @@ class RunPanel:
         self._rows = LaneRows(surface.data, surface.edges_ns, owner_width)
         self._row_cache: dict[tuple[bool, ...], tuple[list[Row], list[Row]]] = {}
         self._plots = choose_plots(surface, dominoes)
-        is_log, edges_ns = surface.data.source is Source.LOG, surface.edges_ns
+        is_log, edges_ns = surface.data.source is TimelineSource.LOG, surface.edges_ns
         self._has_token_plot = not is_log or bool(surface.data.token_waits.get_peak(edges_ns[0], edges_ns[-1]))
         self._painter = LanePainter(surface)
         self._token_plot: TokenPlot | None = None
@@ -179,7 +179,7 @@ class RunPanel:
         unknown = [component for component in _EXPECTED_COMPONENTS if component not in self._rows.components]
         if unknown and not data.is_simulation:
             parts.append(f"Not recorded: {', '.join(unknown)}.")
-        if data.source is Source.LOG:
+        if data.source is TimelineSource.LOG:
             parts.append("≈ means inferred.")
         if any(card.causes for card in cards) and self.surface.run is self.surface.scene.runs[-1]:
             parts.append("Each arrow leads from a cause to its effect.")

@@ -9,7 +9,7 @@ from functools import cached_property
 from itertools import pairwise
 from typing import NamedTuple
 
-from totemviz.analysis.history.lanes import Component
+from totemviz.analysis.history.state_lanes import Component
 from totemviz.analysis.history.time_series import RESOLUTION_NS
 from totemviz.tui.timeline.scene import Run, Scene
 from totemviz.units import SECOND

@@ -9,7 +9,7 @@ from textual.reactive import var
 from textual.strip import Strip
 
 from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
-from totemviz.analysis.focus_event import find_focus_event
+from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.sanitize import escape_controls
@@ -169,7 +169,7 @@ class TimelineView(FastRenderWidget, Navigable):
         is_same_run = self._scene is not None and self._scene.runs[0].history is history
         if known is not None and is_same_run and context.position in self._list_stops(known):
             return known
-        event_id = find_focus_event(context.timeline, context.state, context.picked_event_id)
+        event_id = find_event_to_explain(context.timeline, context.state, context.picked_event_id)
         if known is not None and is_same_run and known.steps[-1].event_id == event_id:
             return known
         chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)

@@ -19,7 +19,7 @@ onmessage = async ({ data: { files, sharedChart } }) => {
         const python = await pythonReady;
         const json = files
             ? analyzeFiles(python, files)
-            : python.pyimport("totemviz.web.log_analyzer").render_shared_chart(sharedChart);
+            : python.pyimport("totemviz.web.log_analyzer").render_shared_timeline_picture(sharedChart);
         postMessage(JSON.parse(json));
     } catch (error) {
         const lastLine = String(error.message ?? error).trim().split("\n").at(-1);

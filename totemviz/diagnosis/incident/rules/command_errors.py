@@ -14,7 +14,7 @@ from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS
 from totemviz.replay.logs.command_output import (
     CommandErrorOutput,
     DiskFreeOutput,
-    JoinOutput,
+    JoinCommandOutput,
     QuorumStatus,
     SystemdUnitStatus,
 )
@@ -48,7 +48,7 @@ def _detect_join_on_wrong_network(history: LogHistory) -> Iterator[Finding]:
     """Detect that a joining node can't reach the cluster because an address is in a different network."""
     if not any(output.error_name == "join_refused.unreachable" for output in history.get_outputs(CommandErrorOutput)):
         return
-    for join in history.get_outputs(JoinOutput):
+    for join in history.get_outputs(JoinCommandOutput):
         link0_addresses = {name: addresses[0] for name, addresses in history.addresses.items() if addresses}
         own_address, lines = join.local_address or link0_addresses.get(join.host, ""), join.to_entries(*join.lines)
         outliers = {

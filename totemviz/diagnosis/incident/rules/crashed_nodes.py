@@ -11,12 +11,12 @@ from totemviz.diagnosis.incident.finding import Finding, make_finding, register_
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, UNKNOWN_ERROR
 from totemviz.replay.logs.command_output import RECORD_CHANNEL
-from totemviz.replay.logs.guest_outages import measure_time_to_failure_ms
+from totemviz.replay.logs.guest_outages import measure_uptime_after_last_line_ms
 from totemviz.replay.logs.node_history import (
     IMMINENT_RESET_TEMPLATES,
     HostLog,
     LogHistory,
-    TimeBeforeEntry,
+    TimeRelativeToEntry,
     UncleanReboot,
 )
 from totemviz.units import SECOND
@@ -71,7 +71,7 @@ def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
         )
         message = last_errors[-1].text if last_errors else None
         since = None if _is_end_unknown(end) else end.last
-        later_ms = measure_time_to_failure_ms(
+        later_ms = measure_uptime_after_last_line_ms(
             history, end.last, host.starts.find_first_since(end.last.time_ns + 1) or end.boot
         )
         yield make_finding(
@@ -81,7 +81,7 @@ def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
             earlier_ms=-later_ms,
             since=since,
             until=end.boot,
-            lost_at=TimeBeforeEntry(end.last, -later_ms) if later_ms else None,
+            lost_at=TimeRelativeToEntry(end.last, -later_ms) if later_ms else None,
             last_error=message,
         )
 

@@ -11,7 +11,7 @@ from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, LogEntry
 from totemviz.replay.logs.command_output import HaManagerStatus, QuorumStatus, SystemdUnitStatus
 from totemviz.replay.logs.guest_outages import find_last_contact_ns
-from totemviz.replay.logs.node_history import WATCHDOG_TIMEOUT_MS, HostLog, LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.node_history import WATCHDOG_TIMEOUT_MS, HostLog, LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.replay.logs.watchdog_resets import EXPIRY_TO_RESET_NS, WatchdogReset, find_watchdog_resets
 from totemviz.units import MS, SECOND
@@ -47,7 +47,7 @@ def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
 
 def _make_reset_finding(host: HostLog, reset: WatchdogReset) -> Finding:
     """Create the finding for a reset after an expiry. Its time is that of the reset, which follows its lines."""
-    first, block = reset.entries[0], find_pmxcfs_block(host, reset.time_ns)
+    first, block = reset.entries[0], find_blocked_pmxcfs_evidence(host, reset.time_ns)
     case = "pmxcfs_blocked" if block is not None else _classify_watchdog_expiry(host, first)
     return make_finding(
         [host.name],
@@ -55,13 +55,13 @@ def _make_reset_finding(host: HostLog, reset: WatchdogReset) -> Finding:
         case,
         earlier_ms=-reset.delay_ns / MS,
         is_explained=case == "clock_jumped",
-        last_update=TimeBeforeEntry(first, reset.last_update_ms),
+        last_update=TimeRelativeToEntry(first, reset.last_update_ms),
         blocked_at=block,
         blocked_for=(reset.time_ns - block.time_ns) / MS if block is not None else None,
     )
 
 
-def find_pmxcfs_block(host: HostLog, reset_ns: int) -> LogEntry | None:
+def find_blocked_pmxcfs_evidence(host: HostLog, reset_ns: int) -> LogEntry | None:
     """Find the evidence in a packet capture that a blocked pmxcfs caused a node's watchdog reset.
 
     Args:
@@ -234,7 +234,7 @@ def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
 
 
 @register_rule("ha_waits")
-def detect_ha_waiting(history: LogHistory) -> Iterator[Finding]:
+def detect_temporary_ha_states(history: LogHistory) -> Iterator[Finding]:
     """Detect temporary or intended states in `ha-manager status`, such as maintenance mode or stopped guests.
 
     The rule yields one finding for each such state, with the affected nodes and guests.

@@ -140,7 +140,7 @@ def _select_affected_nodes(history: LogHistory, host: HostLog, peers: Iterable[s
 # Unreachable nodes
 
 
-def find_link_losses(host: HostLog, links: LinkHistory) -> list[LogEntry]:
+def find_unreachable_peer_entries(host: HostLog, links: LinkHistory) -> list[LogEntry]:
     """Return the entries in which a node reports that it can't reach a peer on any link.
 
     Entries are left out if a start, a clean shutdown, or a pause of corosync explains them.
@@ -167,7 +167,7 @@ def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
     """
     for host in history.hosts:
         links = LinkHistory(history, host)
-        losses = [entry for entry in find_link_losses(host, links) if not links.has_survived(entry)]
+        losses = [entry for entry in find_unreachable_peer_entries(host, links) if not links.has_survived(entry)]
         reported: set[str] = set()
         while new := [entry for entry in losses if entry.values[0] not in reported]:
             first_ns = min(entry.time_ns for entry in new)

@@ -8,9 +8,9 @@ from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_find
 from totemviz.diagnosis.incident.rules.ring_instability import PAUSE_MESSAGES, TOKEN_LOSS_MESSAGES
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.replay.logs import BOOT_MARKER, NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, TypedRemovalCommand
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, TypedNodeDeletionCommand
 from totemviz.replay.logs.membership_changes import RingChange
-from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeBeforeEntry, parse_number
+from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, parse_number
 from totemviz.units import SECOND
 
 PARTITION_WINDOW_S = 90.0
@@ -211,7 +211,7 @@ def detect_deleted_guest_configs(history: LogHistory) -> Iterator[Finding]:
 
     The rule yields one finding for each such `rm` command in a pasted shell session.
     """
-    for typed in history.get_outputs(TypedRemovalCommand):
+    for typed in history.get_outputs(TypedNodeDeletionCommand):
         yield make_finding([typed.get_last_value("deleted")], typed.to_entries("command"))
 
 
@@ -334,7 +334,7 @@ def _make_partition_finding(
     since_ms = _estimate_detection_delay_ms(history, host, ring, gone)
     stalls = [entry for node in sorted(alive) for entry in _find_token_stalls(history, node, ring)]
     if stalls:
-        values |= {"since": stalls[0], "until": TimeBeforeEntry(stalls[0], -float(stalls[0].values[3]))}
+        values |= {"since": stalls[0], "until": TimeRelativeToEntry(stalls[0], -float(stalls[0].values[3]))}
     if is_in_minority(history, host, ring, gone):
         alone = [host.name] if ring.size in (None, 1) else sorted(ring.members or ())
         # Without logs from the other nodes, it is unknown whether they kept running.

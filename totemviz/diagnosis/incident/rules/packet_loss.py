@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
-from totemviz.diagnosis.incident.rules.links import LinkHistory, find_link_losses
+from totemviz.diagnosis.incident.rules.links import LinkHistory, find_unreachable_peer_entries
 from totemviz.diagnosis.incident.rules.ring_instability import PAUSE_MESSAGES
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
@@ -40,7 +40,7 @@ def _find_brief_outages(history: LogHistory) -> list[_BriefOutage]:
     outages = []
     for host in history.hosts:
         links = LinkHistory(history, host)
-        for entry in find_link_losses(host, links):
+        for entry in find_unreachable_peer_entries(host, links):
             if (duration_ms := links.measure_brief_outage_ms(entry)) is not None:
                 ends = frozenset((host.name, history.names.get(entry.values[0], entry.values[0])))
                 outages.append(_BriefOutage(entry, ends, duration_ms, links.has_survived(entry)))

@@ -184,7 +184,7 @@ def detect_data_mismatch(history: LogHistory) -> Iterator[Finding]:
 
 
 @register_rule("pmxcfs_missing")
-def detect_missing_pmxcfs(history: LogHistory) -> Iterator[Finding]:
+def detect_unavailable_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs crashed or that other services can't reach it, except briefly at startup.
 
     The rule yields one finding for each node whose log shows this.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
-from totemviz.diagnosis.incident.rules.ha import find_pmxcfs_block
+from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import FILE_WRITTEN, PMXCFS_SILENT
 from totemviz.replay.logs.node_history import LogHistory, parse_number
@@ -25,7 +25,9 @@ def detect_silent_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         for entry in host.iter_entries(PMXCFS_SILENT):
             # The finding about the reset has the same advice.
-            is_fatal = any(find_pmxcfs_block(host, reset.time_ns) is entry for reset in find_watchdog_resets(host))
+            is_fatal = any(
+                find_blocked_pmxcfs_evidence(host, reset.time_ns) is entry for reset in find_watchdog_resets(host)
+            )
             duration_ms, has_resumed = float(entry.values[0]), bool(entry.values[1]) or None
             yield make_finding(
                 [host.name], [entry], "silent", is_resolved=is_fatal, duration=duration_ms, has_resumed=has_resumed
@@ -33,7 +35,7 @@ def detect_silent_pmxcfs(history: LogHistory) -> Iterator[Finding]:
 
 
 @register_rule("caught_up")
-def detect_missed_changes(history: LogHistory) -> Iterator[Finding]:
+def detect_resync_of_missed_changes(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node received the changes that it had missed while it was offline or isolated."""
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.UPDATE_RECEIVED):

@@ -10,7 +10,7 @@ from totemviz.diagnosis.incident.rules.pmxcfs import find_sync_blocked_by_retran
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.membership_changes import SEQ_STEP, RingChange
-from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeBeforeEntry, parse_number
+from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, parse_number
 from totemviz.replay.logs.node_ids_and_timeouts import PAUSE_THRESHOLD_FRACTION, TOKEN_WARNING_FRACTION
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.trace.events import STALLED
@@ -132,7 +132,7 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
                 earlier_ms=pause_ms,
                 pause=pause_ms,
                 token_ms=round(threshold_ms / PAUSE_THRESHOLD_FRACTION),
-                since=TimeBeforeEntry(entry, pause_ms) if entry.time_ns != NO_TIME else None,
+                since=TimeRelativeToEntry(entry, pause_ms) if entry.time_ns != NO_TIME else None,
                 until=entry,
             )
         for entry in host.iter_entries(*catalog.PAUSED):
@@ -168,7 +168,7 @@ def detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
             if cause == STALLED:
                 reports = host.iter_entries(*catalog.NOT_SCHEDULED)
                 lines = [entry, *(report for report in reports if find_captured_pause(host, report) is entry)]
-                back = TimeBeforeEntry(entry, -float(until_ms))
+                back = TimeRelativeToEntry(entry, -float(until_ms))
                 yield make_finding([host.name], lines, "held_token", pause=float(lasted_ms), since=entry, until=back)
 
 

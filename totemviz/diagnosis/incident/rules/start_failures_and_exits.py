@@ -11,7 +11,7 @@ from totemviz.diagnosis.incident.rules.host_faults import RING_ID_EXIT
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, LogEntry
 from totemviz.replay.logs.command_output import QuorumStatus, SystemdUnitStatus
-from totemviz.replay.logs.guest_outages import measure_time_to_failure_ms
+from totemviz.replay.logs.guest_outages import measure_uptime_after_last_line_ms
 from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.units import MS, SECOND
 
@@ -130,12 +130,12 @@ def _detect_unplanned_restarts(history: LogHistory, host: HostLog) -> Iterator[F
     for last, restart in _find_unplanned_restarts(host):
         has_booted = host.find_pmxcfs_start(last.time_ns, restart) is not None
         # If other nodes saw the node drop out, the finding about that has the right time.
-        if not (has_booted and measure_time_to_failure_ms(history, last, restart)):
+        if not (has_booted and measure_uptime_after_last_line_ms(history, last, restart)):
             by_case.setdefault("all_new_processes" if has_booted else "new_process", []).append((last, restart))
     for case, restarts in by_case.items():
         last, restart = restarts[0]
         # A quiet node's last line can be hours old. Without other logs, only the time of the restart is known.
-        exit_ms = measure_time_to_failure_ms(history, last, restart)
+        exit_ms = measure_uptime_after_last_line_ms(history, last, restart)
         yield make_finding(
             [host.name],
             [*chain(*restarts)],

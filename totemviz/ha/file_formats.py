@@ -51,7 +51,7 @@ class ServiceStatus(msgspec.Struct, omit_defaults=True):
     cmd: list[str | int] = []
 
 
-class NodeRequest(msgspec.Struct, omit_defaults=True):
+class NodeMaintenanceRequest(msgspec.Struct, omit_defaults=True):
     """An administrator's request for a node. `maintenance` is 1 to request maintenance mode."""
 
     maintenance: int = 0
@@ -85,7 +85,7 @@ class ManagerStatus(msgspec.Struct, omit_defaults=True):
     timestamp: int = 0
     node_status: dict[str, HaNodeState] = {}
     service_status: dict[str, ServiceStatus] = {}
-    node_request: dict[str, NodeRequest] = {}
+    node_request: dict[str, NodeMaintenanceRequest] = {}
     disarm: DisarmStatus | None = None
 
 

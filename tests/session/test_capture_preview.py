@@ -27,8 +27,8 @@ def test_partial_capture_opens_at_the_anomaly_and_keeps_its_position(
     noise = [(began_s - 1 + index / 1000, first[:42] + bytes(len(first) - 42)) for index in range(noise_count)]
     path = write_frames(tmp_path / "kill.pcap", [*noise, *frames])
     full_session = _open_session(path)
-    monkeypatch.setattr("totemviz.session.partial_capture.LARGE_CAPTURE_BYTES", 0)
-    monkeypatch.setattr("totemviz.session.partial_capture.ANOMALY_CONTEXT_NS", 0)
+    monkeypatch.setattr("totemviz.session.capture_preview.LARGE_CAPTURE_BYTES", 0)
+    monkeypatch.setattr("totemviz.session.capture_preview.ANOMALY_CONTEXT_NS", 0)
     monkeypatch.setattr("totemviz.replay.capture_loader._BATCH_SIZE", 50)
     monkeypatch.setattr("totemviz.replay.capture.pcap._PROGRESS_INTERVAL_FRAMES", 10)
     assert _open_session(path, load_fully=True).timeline.digest() == full_session.timeline.digest()

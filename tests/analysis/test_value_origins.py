@@ -1,7 +1,7 @@
 """Tests that each displayed value is traced to the event that last changed it."""
 
 from tests.sim.runs import run_cluster, seconds
-from totemviz.analysis.provenance import find_node_origins, iter_cluster_origins
+from totemviz.analysis.value_origins import find_node_value_origins, iter_cluster_wide_value_origins
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim.interventions import CutLinks, WriteFile
 from totemviz.trace.events import get_event_kind
@@ -11,7 +11,7 @@ def test_values_of_isolated_node_are_traced_to_events():
     world = run_cluster(14, WriteFile(node=1, at=seconds(3)), CutLinks(nodes=(3,), at=seconds(4)))
     cursor = Cursor(world.timeline)
     cursor.move_to(len(world.timeline) - 1)
-    value_origins = {origin.name: origin for origin in find_node_origins(cursor, 3)}
+    value_origins = {origin.name: origin for origin in find_node_value_origins(cursor, 3)}
     assert value_origins["quorum"].value == "1 vote, 2 needed ✖"
     assert get_event_kind(value_origins["quorum"].event.body) == "quorum_changed"
     assert value_origins["quorum"].event.time_ns > 10 * 10**9
@@ -27,7 +27,7 @@ def test_write_stages_and_links_are_traced_to_events():
     )
     cursor = Cursor(world.timeline)
     cursor.move_to(len(world.timeline) - 1)
-    value_origins = [*iter_cluster_origins(cursor)]
+    value_origins = [*iter_cluster_wide_value_origins(cursor)]
     assert all(origin.event is not None for origin in value_origins)
     kinds = {(origin.name, origin.value): get_event_kind(origin.event.body) for origin in value_origins}
     assert kinds["w1 ordered", "seq 43"] == "message_ordered"

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from threading import Thread
 
 from totemviz.errors import UserError
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.input_streams import InputSource
 from totemviz.replay.capture_loader import CaptureLoader, Recording
 from totemviz.replay.logs.to_timeline import find_first_anomaly
 from totemviz.session.session import Session
@@ -27,7 +27,7 @@ ANOMALY_CONTEXT_NS = 20 * SECOND
 """How much traffic after an anomaly must be loaded before the anomaly is shown."""
 
 
-class PartialCaptureSession(Session):
+class CapturePreviewSession(Session):
     """A session that shows the beginning of a large capture while a background thread reads the rest.
 
     Call `grow` regularly, to start the thread and to switch to the full timeline when it is ready.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.corosync import effects as corosync
-from totemviz.debugger.idle_rotations import is_idle
+from totemviz.debugger.idle_rotations import is_idle_rotation_event
 from totemviz.narration.event_text import EVENT_TEXTS, is_milestone
 from totemviz.narration.headline import MERGE_DETECT, is_headline_event, select_statements
 from totemviz.narration.statements import Statement, guests, nodes, ring
@@ -26,7 +26,7 @@ For all other statements, the latest notable event is used.
 """
 
 
-def find_focus_event(timeline: Timeline, state: ClusterState, picked: int = -1) -> int:
+def find_event_to_explain(timeline: Timeline, state: ClusterState, picked: int = -1) -> int:
     """Return the ID of the event to explain at the cursor.
 
     If the current event is routine, the result is the event that the headline refers to, or the latest notable event.
@@ -36,7 +36,7 @@ def find_focus_event(timeline: Timeline, state: ClusterState, picked: int = -1) 
     current_id, now_ns = state.event_id, state.time_ns
     if state.last_event is None or current_id == picked or is_headline_event(state.last_event):
         return current_id
-    is_routine = is_idle(state.last_event) or getattr(state.last_event.body, "kind", "") == MERGE_DETECT
+    is_routine = is_idle_rotation_event(state.last_event) or getattr(state.last_event.body, "kind", "") == MERGE_DETECT
     is_routine = (
         is_routine
         or isinstance(state.last_event.body, ev.DiskWrittenBack)
@@ -46,7 +46,7 @@ def find_focus_event(timeline: Timeline, state: ClusterState, picked: int = -1) 
     if not is_routine and not any(ring.report_new_ring(state, now_ns)):
         return current_id
     statements = [statement for statement in select_statements(state) if not _is_settled(statement)]
-    if all(isinstance(statement, ring.TokenStatement) for statement in statements):
+    if all(isinstance(statement, ring.RoutineActivityStatement) for statement in statements):
         return state.milestone_event_id if state.milestone_event_id >= 0 else current_id
     facing_reset = {nodeid for nodeid, node in state.nodes.items() if get_watchdog_countdown(node, now_ns)}
     statement_types = {type(statement) for statement in statements}

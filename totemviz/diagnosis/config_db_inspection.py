@@ -19,7 +19,7 @@ from totemviz.fileio.filetypes import SQL_DUMP_PATTERN
 from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.pmxcfs.database import DatabaseError
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.tree_index import TreeEntry
+from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.sim.storage.initial_database import CONFIG_DB, load_memdb, make_scratch_disk
 

@@ -8,8 +8,8 @@ from typing import NamedTuple
 from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.narration.formatting import format_node
 from totemviz.state.cluster import ClusterState
+from totemviz.state.fence_threat import find_fence_threat
 from totemviz.state.node import STOPPED_STATES, GuestSnapshot, NodeSnapshot
-from totemviz.state.stall_detection import find_fence_threat
 from totemviz.units import SECOND
 
 LOCK_EXPIRY_NS = 121 * SECOND
@@ -28,7 +28,7 @@ CONFIG_LOST_REASON = "The guest configuration wasn't on any disk when the power 
 MIGRATING_STATES = ("migrate", "relocate")
 
 
-class GuestWait(NamedTuple):
+class GuestDownReason(NamedTuple):
     """The reason why a guest is still down, and the expected delay.
 
     Attributes:
@@ -63,7 +63,7 @@ def classify_guest(guest: GuestSnapshot) -> str:
     return "starting" if guest.home not in (0, guest.previous_node) and guest.state == "started" else "waits"
 
 
-def explain_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> GuestWait | None:
+def explain_why_guest_is_down(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> GuestDownReason | None:
     """Return why a guest is down, or None if it is running or was stopped on purpose.
 
     To start the guest, a node needs the HA lock of the node that the guest ran on. This applies even to that same node
@@ -75,12 +75,12 @@ def explain_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -
     name = format_node(state, guest.home)
     if guest.state == "ignored" and home.state == "DOWN":
         alternative = "move the configuration to a quorate node that can access the guest's disks"
-        return GuestWait(f"HA isn't managing the guest, so start {name}, or {alternative}.")
+        return GuestDownReason(f"HA isn't managing the guest, so start {name}, or {alternative}.")
     if guest.state == "ignored":
         condition = "" if home.quorate else f" when {name} has quorum"
-        return GuestWait(f"HA isn't managing the guest, so start it manually{condition}.")
+        return GuestDownReason(f"HA isn't managing the guest, so start it manually{condition}.")
     if guest.is_config_lost or guest.state == "error":
-        return GuestWait(
+        return GuestDownReason(
             CONFIG_LOST_REASON if guest.is_config_lost else "No node could start the guest, so HA has given up."
         )
     quorate = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and node.state != "DOWN"]
@@ -94,15 +94,15 @@ def explain_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -
     ]
     if not staying_quorate:
         is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in state.nodes)
-        return GuestWait(
+        return GuestDownReason(
             "HA is waiting for the QDevice's vote." if is_vote_pending else "HA can't start guests without quorum."
         )
     if guest.state == "freeze":
-        return GuestWait(f"The guest is frozen until the HA manager on {name} is active again.")
+        return GuestDownReason(f"The guest is frozen until the HA manager on {name} is active again.")
     if guest.state in MIGRATING_STATES:
-        return GuestWait("HA is moving the guest to another node.")
+        return GuestDownReason("HA is moving the guest to another node.")
     if home.lrm_state == "active" and home.state != "DOWN":
-        return GuestWait(f"The HA manager on {name} starts guests every 10 s.")
+        return GuestDownReason(f"The HA manager on {name} starts guests every 10 s.")
     return _estimate_lock_wait(state, guest, home, now_ns, min(staying_quorate))
 
 
@@ -154,7 +154,7 @@ def _find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:
 
 def _estimate_lock_wait(
     state: ClusterState, guest: GuestSnapshot, home: NodeSnapshot, now_ns: int, lock_timer_node: int
-) -> GuestWait:
+) -> GuestDownReason:
     """Estimate the wait for the HA lock of the node that a guest ran on.
 
     `lock_timer_node` is the node whose pmxcfs measures the age of the lock.
@@ -173,7 +173,7 @@ def _estimate_lock_wait(
         else ""
     )
     if home.quorate and guest.state != "fence":
-        return GuestWait(
+        return GuestDownReason(
             f"{name} must wait until its own old HA lock expires.",
             max(lock_free_ns - now_ns + LRM_ROUND_NS, 0),
             condition,
@@ -191,4 +191,4 @@ def _estimate_lock_wait(
         if steps
         else f"The HA master is about to take {name}'s lock."
     )
-    return GuestWait(reason, max(max(lock_free_ns, fence_ns) - now_ns + FAILOVER_ROUNDS_NS, 0), condition)
+    return GuestDownReason(reason, max(max(lock_free_ns, fence_ns) - now_ns + FAILOVER_ROUNDS_NS, 0), condition)

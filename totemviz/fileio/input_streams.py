@@ -55,7 +55,7 @@ def read_small_text(path: Path | str, errors: str = "strict") -> str:
         raise UserError(f"{path}: The file isn't valid UTF-8. Save it with UTF-8 encoding.") from None
 
 
-def is_inline_text(argument: str) -> bool:
+def is_literal_text_argument(argument: str) -> bool:
     """Return whether a command-line argument is literal text, such as a log line, and not a path.
 
     An argument is text if it has several words or ends with a newline, and no file has that name.

@@ -71,7 +71,7 @@ class ValueOrigin(NamedTuple):
     event: ev.Event | None
 
 
-def find_node_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
+def find_node_value_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
     """Return each value of a node at the cursor, with the event that last changed it."""
     timeline, position = cursor.timeline, cursor.position
     values = {name: format_value(cursor.state.nodes[nodeid]) for name, format_value in NODE_VALUE_FORMATTERS.items()}
@@ -99,7 +99,7 @@ def find_node_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
     ]
 
 
-def iter_cluster_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
+def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
     """Yield the origins of the values that belong to no node: the token, recent writes, and links."""
     yield from _iter_token_origins(cursor)
     cluster = cursor.state

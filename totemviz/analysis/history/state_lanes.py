@@ -45,7 +45,7 @@ MEMBERSHIP_LANE = LaneKey(0, Component.MEMBERSHIP)
 QDEVICE_LANE = LaneKey(0, Component.QDEVICE)
 
 
-class Severity(IntEnum):
+class LaneSeverity(IntEnum):
     """How bad a state is. An `INACTIVE` component has no state, for example because its node is offline."""
 
     UNKNOWN = auto()
@@ -56,7 +56,7 @@ class Severity(IntEnum):
     FAULT = auto()
 
 
-class Mark(Enum):
+class SpecialLaneState(Enum):
     """A state that trackers or drawings treat specially."""
 
     NONE = auto()
@@ -76,31 +76,33 @@ class LaneState(NamedTuple):
         inferred: Whether a recording only implies the state.
     """
 
-    severity: Severity
+    severity: LaneSeverity
     labels: tuple[str, ...] = ()
-    mark: Mark = Mark.NONE
+    mark: SpecialLaneState = SpecialLaneState.NONE
     inferred: bool = False
 
     @property
     def is_problem(self) -> bool:
-        return self.severity > Severity.HEALTHY
+        return self.severity > LaneSeverity.HEALTHY
 
 
-def make_state(severity: Severity, *labels: str, mark: Mark = Mark.NONE, inferred: bool = False) -> LaneState:
+def make_lane_state(
+    severity: LaneSeverity, *labels: str, mark: SpecialLaneState = SpecialLaneState.NONE, inferred: bool = False
+) -> LaneState:
     """Return a state with the given labels, from the longest to the shortest."""
     return LaneState(severity, labels, mark, inferred)
 
 
-UNKNOWN_STATE = LaneState(Severity.UNKNOWN)
-INACTIVE_STATE = LaneState(Severity.INACTIVE)
+UNKNOWN_STATE = LaneState(LaneSeverity.UNKNOWN)
+INACTIVE_STATE = LaneState(LaneSeverity.INACTIVE)
 HEALTHY_STATES = {
-    Component.NETWORK: make_state(Severity.HEALTHY, "links up"),
-    Component.DISK: make_state(Severity.HEALTHY, "responds"),
-    Component.PMXCFS: make_state(Severity.HEALTHY, "running"),
-    Component.COROSYNC: make_state(Severity.HEALTHY, "running"),
-    Component.QUORUM: make_state(Severity.HEALTHY, "quorate"),
-    Component.WATCHDOG: make_state(Severity.HEALTHY, "armed"),
-    Component.HOST: make_state(Severity.HEALTHY, "online"),
+    Component.NETWORK: make_lane_state(LaneSeverity.HEALTHY, "links up"),
+    Component.DISK: make_lane_state(LaneSeverity.HEALTHY, "responds"),
+    Component.PMXCFS: make_lane_state(LaneSeverity.HEALTHY, "running"),
+    Component.COROSYNC: make_lane_state(LaneSeverity.HEALTHY, "running"),
+    Component.QUORUM: make_lane_state(LaneSeverity.HEALTHY, "quorate"),
+    Component.WATCHDOG: make_lane_state(LaneSeverity.HEALTHY, "armed"),
+    Component.HOST: make_lane_state(LaneSeverity.HEALTHY, "online"),
 }
 
 
@@ -115,7 +117,7 @@ class Lane:
     def __init__(self) -> None:
         self.times_ns = [BEGINNING_NS]
         self.states = [UNKNOWN_STATE]
-        self._indexes: dict[Severity, list[int]] = {severity: [] for severity in Severity}
+        self._indexes: dict[LaneSeverity, list[int]] = {severity: [] for severity in LaneSeverity}
 
     @property
     def current(self) -> LaneState:
@@ -147,7 +149,7 @@ class Lane:
         """Return the index of the state at the end of a period, unless a worse state began within the period."""
         first, last = bisect_left(self.times_ns, start_ns), bisect_left(self.times_ns, end_ns) - 1
         if first < last:
-            for severity in (Severity.FAULT, Severity.WARNING, Severity.OFFLINE):
+            for severity in (LaneSeverity.FAULT, LaneSeverity.WARNING, LaneSeverity.OFFLINE):
                 indexes = self._indexes[severity]
                 position = bisect_left(indexes, first)
                 if severity > self.states[last].severity and position < len(indexes) and indexes[position] <= last:

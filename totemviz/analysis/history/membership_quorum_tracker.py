@@ -5,26 +5,26 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from totemviz.analysis.history.domino_graph import trace_ancestors
-from totemviz.analysis.history.dominoes import Domino, Role
-from totemviz.analysis.history.history_data import STARTUP_NS, Handlers, HistoryData, Source
-from totemviz.analysis.history.host_tracker import find_action
-from totemviz.analysis.history.lanes import (
+from totemviz.analysis.history.dominoes import Domino, DominoRole
+from totemviz.analysis.history.history_data import STARTUP_NS, Handlers, HistoryData, TimelineSource
+from totemviz.analysis.history.host_tracker import find_causing_intervention
+from totemviz.analysis.history.state_lanes import (
     BRIEF_NS,
     INACTIVE_STATE,
     MEMBERSHIP_LANE,
     QDEVICE_LANE,
     Component,
+    LaneSeverity,
     LaneState,
-    Mark,
-    Severity,
-    make_state,
+    SpecialLaneState,
+    make_lane_state,
 )
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
-_RECOVERY_ROLES = (Role.ACTION, Role.SUCCESS, Role.NEUTRAL)
+_RECOVERY_ROLES = (DominoRole.ACTION, DominoRole.SUCCESS, DominoRole.NEUTRAL)
 _TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
 _STOP_KINDS = ("corosync_exited", "stop_services", "shutdown", "finding:node_left_in_order")
 """The dominoes after which a node sends a leave message."""
@@ -32,11 +32,11 @@ _STOP_KINDS = ("corosync_exited", "stop_services", "shutdown", "finding:node_lef
 STOP_DELAY_NS = 30 * SECOND
 """The longest time from such a domino to the new membership."""
 
-_FORMING = make_state(Severity.WARNING, "forming a new membership", "forming", mark=Mark.FORMING)
-_NO_QUORUM = make_state(Severity.FAULT, "no quorum: /etc/pve is read-only", "no quorum")
+_FORMING = make_lane_state(LaneSeverity.WARNING, "forming a new membership", "forming", mark=SpecialLaneState.FORMING)
+_NO_QUORUM = make_lane_state(LaneSeverity.FAULT, "no quorum: /etc/pve is read-only", "no quorum")
 
 
-class MembershipTracker:
+class MembershipQuorumTracker:
     """Writes the membership lane, the QDevice lane, and the quorum lane of each node."""
 
     def __init__(self, data: HistoryData) -> None:
@@ -72,7 +72,7 @@ class MembershipTracker:
         if not members:
             return
         before = (members | set(body.left)) - set(body.joined)
-        if data.source is Source.CAPTURE and lane.states[1:] == [_FORMING] and before:
+        if data.source is TimelineSource.CAPTURE and lane.states[1:] == [_FORMING] and before:
             # The first change in a capture reveals the membership that the capture began with.
             forming_ns = lane.pop()
             lane.append(0, self._describe_memberships([before]))
@@ -83,7 +83,7 @@ class MembershipTracker:
         if not data.is_starting(event.time_ns):  # Memberships come and go while a cluster starts.
             self._add_membership_dominoes(event, body)
         elif state.is_problem:
-            state = make_state(Severity.HEALTHY, "starting")
+            state = make_lane_state(LaneSeverity.HEALTHY, "starting")
             self._check_startup_at(STARTUP_NS)
         was_brief = lane.current == _FORMING and event.time_ns - lane.times_ns[-1] < BRIEF_NS
         lane.append(lane.pop() if was_brief else event.time_ns, state)
@@ -107,8 +107,8 @@ class MembershipTracker:
         if left := [node for node in gone if node not in failed]:
             causes = chain.find_recent(_STOP_KINDS, event.time_ns - STOP_DELAY_NS, left)
             chain.add("left", event, left, causes=causes or self._find_recovery_causes(event))
-            for node in left if data.source is Source.CAPTURE else ():
-                stopped = make_state(Severity.OFFLINE, "stopped", inferred=True)
+            for node in left if data.source is TimelineSource.CAPTURE else ():
+                stopped = make_lane_state(LaneSeverity.OFFLINE, "stopped", inferred=True)
                 data.set_state(node, Component.COROSYNC, event.time_ns, stopped)
         if removed:
             domino = chain.add("removed", event, removed, causes=chain.find_causes(event) or self._find_timeout())
@@ -155,7 +155,7 @@ class MembershipTracker:
     def _is_outnumbered(self, body: totem.MembershipInstalled) -> bool:
         """Return whether a new membership has lost more running nodes than it has kept."""
         states = (self._data.get_state(node, Component.COROSYNC) for node in body.unannounced)
-        running = sum(state.severity in (Severity.HEALTHY, Severity.UNKNOWN) for state in states)
+        running = sum(state.severity in (LaneSeverity.HEALTHY, LaneSeverity.UNKNOWN) for state in states)
         # In a tie, only a simulation knows that the other half is still running.
         return running > len(body.members) or (running == len(body.members) and self._data.is_simulation)
 
@@ -164,23 +164,23 @@ class MembershipTracker:
 
     def _describe_memberships(self, memberships: Collection[Collection[int]]) -> LaneState:
         if not memberships:
-            return make_state(Severity.OFFLINE, "no node is running", "none")
+            return make_lane_state(LaneSeverity.OFFLINE, "no node is running", "none")
         data, rings = self._data, sorted(memberships, key=lambda ring: (-len(ring), min(ring)))
         size, total = len(rings[0]), len(data.names)
         if size >= total:
             everyone = {1: "1 node", 2: "both nodes"}.get(size, f"all {size} nodes")
-            return make_state(Severity.HEALTHY, everyone, f"{size}/{total}")
+            return make_lane_state(LaneSeverity.HEALTHY, everyone, f"{size}/{total}")
         # Half of the nodes can be quorate, for example with a QDevice. The quorum lanes show whether they are.
-        severity = Severity.WARNING if 2 * size >= total else Severity.FAULT
+        severity = LaneSeverity.WARNING if 2 * size >= total else LaneSeverity.FAULT
         if len(rings) > 1:
             partitions = " │ ".join(data.format_nodes(ring) for ring in rings)
-            return make_state(severity, f"split: {partitions}", "split", f"{size}/{total}")
-        if total - size > 2 and data.source is Source.LOG:  # The logs might not mention every node.
-            return make_state(severity, f"only {data.format_nodes(rings[0])}", f"only {size}")
+            return make_lane_state(severity, f"split: {partitions}", "split", f"{size}/{total}")
+        if total - size > 2 and data.source is TimelineSource.LOG:  # The logs might not mention every node.
+            return make_lane_state(severity, f"only {data.format_nodes(rings[0])}", f"only {size}")
         if total - size > 2:
-            return make_state(severity, f"{size} of {total} nodes", f"{size}/{total}")
+            return make_lane_state(severity, f"{size} of {total} nodes", f"{size}/{total}")
         without = f"without {data.format_nodes(set(data.names) - set(rings[0]))}"
-        return make_state(severity, f"{size} of {total} nodes, {without}", without, f"{size}/{total}")
+        return make_lane_state(severity, f"{size} of {total} nodes, {without}", without, f"{size}/{total}")
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         if body.process == Component.COROSYNC:
@@ -192,7 +192,7 @@ class MembershipTracker:
             return
         self._is_quorate.pop(event.node, None)
         self._qdevice_votes.pop(event.node, None)
-        if self._data.get_state(event.node, Component.QUORUM).severity > Severity.UNKNOWN:
+        if self._data.get_state(event.node, Component.QUORUM).severity > LaneSeverity.UNKNOWN:
             self._data.set_state(event.node, Component.QUORUM, event.time_ns, INACTIVE_STATE)
         ring = self._memberships.pop(event.node, None)
         if ring is not None and ring not in self._memberships.values() and self._data.is_simulation:
@@ -231,7 +231,7 @@ class MembershipTracker:
 
     def _on_qnetd_changed(self, event: ev.Event, body: ev.QnetdConnectionsChanged) -> None:
         self._is_qnetd_powered = body.powered
-        if action := find_action(self._data, event):
+        if action := find_causing_intervention(self._data, event):
             action.detail = "powered on" if body.powered else "powered off"
         self._update_qdevice_lane(event.time_ns)
 
@@ -239,13 +239,13 @@ class MembershipTracker:
         granted = [node for node, vote in self._qdevice_votes.items() if vote == "granted"]
         supported = self._data.format_nodes(granted)
         if not self._is_qnetd_powered:
-            state = make_state(Severity.FAULT, "the QNetd host is offline", "offline")
+            state = make_lane_state(LaneSeverity.FAULT, "the QNetd host is offline", "offline")
         elif len(granted) == len(self._qdevice_votes):
-            state = make_state(Severity.HEALTHY, "votes")
+            state = make_lane_state(LaneSeverity.HEALTHY, "votes")
         elif granted:
-            state = make_state(Severity.WARNING, f"votes only for {supported}", f"only {supported}")
+            state = make_lane_state(LaneSeverity.WARNING, f"votes only for {supported}", f"only {supported}")
         elif time_ns < STARTUP_NS:
             return
         else:
-            state = make_state(Severity.FAULT, "no node has its vote", "no vote")
+            state = make_lane_state(LaneSeverity.FAULT, "no node has its vote", "no vote")
         self._data.lanes[QDEVICE_LANE].append(time_ns, state)
