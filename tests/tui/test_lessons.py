@@ -11,6 +11,7 @@ from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.tui.harness import User, drive
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.challenges import CHALLENGE_LESSON
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import LessonRun, Phase
@@ -73,6 +74,8 @@ async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
             assert_prompt_is_visible(user)
             assert "{" not in "".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
             assert_labels_are_visible(user, list_mentioned_labels(user.workspace.lesson))
+            if name != CHALLENGE_LESSON:  # The chain of events in a challenge is too long for a small screen.
+                assert not user.simulator.lesson_panel.can_scroll, user.text
             await finish_phase(user)
         assert "finished" in user.text
     assert ProgressStore().records[name].ever_finished
