@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from totemviz.lessons.schema import LessonStep
 from totemviz.sim.interventions import Intervention
 
-LAST_HINT = "To have the task done for you, press {key:lesson.hint} again."
+LAST_HINT = "To let the simulator complete the task for you, press {key:lesson.hint} again."
 
 
 def find_performed_actions(step: LessonStep, applied: Iterable[Intervention]) -> set[str]:

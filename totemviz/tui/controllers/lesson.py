@@ -250,7 +250,7 @@ class LessonController:
             workspace.refresh()
         else:
             workspace.pause()
-            workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice(""), "Doing the task")
+            workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice(""), "Completing the task")
 
     def toggle_free_play(self) -> None:
         """Leave the lesson to experiment with its cluster (free play), or return to the lesson where it was left.

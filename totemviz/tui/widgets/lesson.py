@@ -131,6 +131,8 @@ class LessonPanel(Container):
             return
         if text.body != self._body.paragraphs:
             self._body.paragraphs = text.body
+            # The previous text's scrollbar would narrow this text, which could then need a scrollbar for that reason.
+            self._scroller.show_vertical_scrollbar = False
             has_hint = any(paragraph.kind == "hint" for paragraph in text.body)
             self._scroller.anchor(has_hint)
             if not has_hint:
