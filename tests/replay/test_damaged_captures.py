@@ -126,6 +126,14 @@ def test_old_corosync_is_named(header: bytes, trailer: bytes, tmp_path: Path) ->
             load_recording([write_frames(tmp_path / "old", frames, link_type=101)], keys)
 
 
+@pytest.mark.parametrize("start", [b"\x01\x81", b"\x70\xc0\x03"], ids=["knet ping", "totemsrp"])
+def test_truncated_headers_are_rejected_with_a_message(start: bytes, tmp_path: Path) -> None:
+    payloads = [(start + bytes(8))[:size] for size in range(9)]
+    frames = [(float(index), build_udp_packet(1, 2, payload)) for index, payload in enumerate(payloads)]
+    with pytest.raises(UserError):
+        load_recording([write_frames(tmp_path / "short", frames, link_type=101)])
+
+
 def load_with_extra_capture(example: str, extra: str) -> Recording:
     """Load a bundled recording together with the capture of another node from the same run."""
     directory = RECORDINGS / example

@@ -99,8 +99,9 @@ def detect_signature_size(payload: bytes) -> int:
 
     Such packets occur with `crypto_cipher: none`. The result is 0 for any other UDP payload.
     """
-    ping = payload[:1] == bytes([VERSION]) and payload[1:2] in (b"\x81", b"\x82") and not payload[5]
-    return len(payload) - _PING_SIZE if ping and len(payload) - _PING_SIZE in HASH_SIZES.values() else 0
+    size = len(payload) - _PING_SIZE
+    is_signed = size in HASH_SIZES.values() and payload[1] in _HEARTBEAT_TYPES and is_knet_packet(payload[:_PING_SIZE])
+    return size if is_signed else 0
 
 
 def decompress(data: bytes, model: int) -> bytes:
@@ -140,7 +141,10 @@ def decompress(data: bytes, model: int) -> bytes:
 
 
 class KnetReassembler:
-    """A reassembler for the knet fragments that one node sent to one address."""
+    """A reassembler for the knet fragments that one node sent to one address.
+
+    Create one without arguments for each sender and address, and pass each data packet to `add`.
+    """
 
     def __init__(self) -> None:
         self._incomplete: dict[int, dict[int, bytes]] = {}

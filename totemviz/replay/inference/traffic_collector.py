@@ -115,7 +115,7 @@ class Flow(msgspec.Struct):
 
     @property
     def is_captured_twice(self) -> bool:
-        """Whether most datagrams are repeated, which means that the repeats are capture artifacts."""
+        """Whether most datagrams of this flow appear more than once, because the capture saw them on two interfaces."""
         return 2 * self.duplicated_count > self.distinct_count
 
     def check_duplicate(self, payload: bytes, time_ns: int) -> bool:
@@ -344,7 +344,7 @@ class TrafficCollector:
 
     @property
     def cluster_ports(self) -> dict[int, PortStats]:
-        """The ports that carry totemsrp messages or belong to a standby knet link, by port number."""
+        """The statistics of the UDP ports that carry totemsrp messages or knet pings, by port number."""
         return {number: port for number, port in self.ports.items() if port.messages or port.link != UNKNOWN}
 
     def check_has_messages(self, captures: list[Capture]) -> None:
@@ -396,4 +396,5 @@ def _is_bare_totem_message(data: bytes) -> bool:
 
     The magic number alone isn't enough, because 1 in 32,768 encrypted datagrams starts with it.
     """
-    return data[:3] in _TOTEM_MAGIC_PREFIXES and data[3] < len(wire.TYPE_NAMES) and data[4] <= wire.ORDINARY
+    has_header = data[:3] in _TOTEM_MAGIC_PREFIXES and len(data) > 4
+    return has_header and data[3] < len(wire.TYPE_NAMES) and data[4] <= wire.ORDINARY
