@@ -83,7 +83,8 @@ def _load_conf_words() -> frozenset[str]:
 class Anonymizer:
     """A filter that replaces private words in text with pseudonyms such as `node-a`.
 
-    The same word always gets the same pseudonym. Register known names with `add_names`, and then call `mask`.
+    The same word always gets the same pseudonym. Create one without arguments, register all known names with
+    `add_names`, and then call `mask`.
     """
 
     def __init__(self) -> None:
@@ -117,11 +118,18 @@ class Anonymizer:
                 self._pseudonyms[node] = str(100_000 + self._counts["id"])
 
     def allow(self, words: Iterable[str]) -> None:
-        """Register words that the caller knows to be harmless, so that `mask` leaves them unchanged."""
+        """Register words that the caller knows to be harmless, so that `mask` leaves them unchanged.
+
+        A word that already has a pseudonym, such as a name from `add_names`, is still replaced.
+        """
         self._allowed.update(words)
 
     def mask(self, text: str) -> str:
-        """Return the text with a pseudonym for each word that isn't known to be harmless."""
+        """Return the text with a pseudonym for each word that isn't known to be harmless.
+
+        Harmless words include the words of known log messages, small numbers, times, and standard device names. An IP
+        address is replaced by one from a documentation range.
+        """
         if text in self._pseudonyms:
             return self._pseudonyms[text]
         if text not in self._masked_texts:

@@ -34,7 +34,11 @@ _COLUMN_COUNT = 8
 
 
 def is_wal_complete(wal: bytes) -> bool:
-    """Return whether the contents of an SQLite write-ahead log are empty, or have a header and only whole frames."""
+    """Return whether an SQLite write-ahead log isn't truncated, given the bytes of the file.
+
+    An empty file counts as complete. Any other file needs a valid header and only whole frames. Checksums aren't
+    verified.
+    """
     if len(wal) < _WAL_HEADER.size:
         return not wal
     magic, page_size, _ = _WAL_HEADER.unpack_from(wal)

@@ -95,7 +95,11 @@ def make_bullet_section(title: str, texts: Iterable[str], key: str = "") -> Repo
 
 
 class ReportLineType(StrEnum):
-    """The role of a line in a rendered report, which determines its style."""
+    """The role of a line in a rendered report, which determines its style.
+
+    `HEADLINE` is the opening summary, `TITLE` is a section heading or the blank line before one, `EVIDENCE` is a line
+    that is quoted from the input, and `BODY` is everything else.
+    """
 
     HEADLINE = "headline"
     TITLE = "title"
@@ -145,7 +149,10 @@ def _wrap_text(text: str, width: int, prefix: str = "", indent: str = "") -> lis
 
 
 def render_markdown(report: Report) -> Iterator[str]:
-    """Yield the lines of the abridged report as Markdown, with quoted lines in code blocks."""
+    """Yield the lines of a report as Markdown, with quoted lines in code blocks.
+
+    If the report has an abridged form (`short_sections`), that form is used.
+    """
     yield report.headline if report.short_sections else f"**{report.headline}**"
     for section in report.iter_sections(short=True):
         yield from ("", f"**{section.title}**", "") if section.title else ("",)

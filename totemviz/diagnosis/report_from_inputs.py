@@ -71,7 +71,8 @@ def _read_text(source: InputSource, errors: str = "replace") -> str:
 class DiagnosisInputs:
     """The inputs for one cluster, grouped by file type, and the report that is built from them on demand.
 
-    Properties and methods that parse an input can raise `UserError` or `OSError`.
+    A new instance is empty. Add the inputs to `sources`, or use `InputOpener.open_inputs`, and then call
+    `build_report`. Properties and methods that parse an input can raise `UserError` or `OSError`.
 
     Attributes:
         sources: The inputs, by file type.
@@ -106,7 +107,11 @@ class DiagnosisInputs:
 
     @cached_property
     def conf(self) -> CorosyncConf | None:
-        """The corosync.conf with the highest `config_version`, or None if there is none."""
+        """The corosync.conf with the highest `config_version`, or None if there is none.
+
+        If logs accompany a file that corosync would reject, the error is added to `conf_errors` instead of being
+        raised.
+        """
         return self._parse_confs(self.conf_errors)
 
     def _parse_confs(self, errors: list[str], anonymizer: Anonymizer | None = None) -> CorosyncConf | None:
@@ -144,7 +149,10 @@ class DiagnosisInputs:
 
     @cached_property
     def diagnosis(self) -> Diagnosis:
-        """The diagnosis of the incident, based on the logs, captures, and command output."""
+        """The diagnosis of the incident, based on the logs, captures, and command output.
+
+        The first access reads the files, and raises `UserError` if the inputs include none of these.
+        """
         if not (self.sources[FileType.LOG] or self.sources[FileType.STATUS] or self._is_capture_only):
             self._raise_unsupported()
         statuses = self._parse_statuses()
@@ -206,7 +214,7 @@ class DiagnosisInputs:
 
     @cached_property
     def recording(self) -> Recording:
-        """The decoded packet captures."""
+        """The decoded packet captures. The first access reads them, and raises `CaptureError` if there are none."""
         return load_recording(self.sources[FileType.CAPTURE], self.keys, self.conf)
 
     def build_report(self, *, anonymous: bool = False) -> Report:
@@ -227,5 +235,5 @@ class DiagnosisInputs:
         return replace(report, warnings=_format_warnings(self.warnings, anonymizer))
 
     def format_report(self, width: int) -> Iterator[str]:
-        """Return the report as lines of text that are wrapped to `width` columns."""
+        """Build the report with `build_report`, and yield its lines as plain text, wrapped to `width` columns."""
         return render_text(self.build_report(), width)

@@ -148,7 +148,7 @@ class CaptureLoader:
     def synchronize_clocks(self) -> None:
         """Correct the clock differences between captures from several nodes. Call this before reading any datagrams.
 
-        This reads the files an extra time.
+        This reads the files an extra time. It does nothing if there is only one capture, or if any input is a pipe.
         """
         self._clock_warnings = [*synchronize_clocks(self._captures)]
 
@@ -160,7 +160,9 @@ class CaptureLoader:
         return merge_captures(self._captures)
 
     def read_batch(self) -> bool:
-        """Read and collect the next batch of datagrams, and return False if the input is exhausted.
+        """Read and store the next batch of datagrams. Return True if more might follow, or False if the input ended.
+
+        No events are created until you call `build_events` or `finish`.
 
         Raises:
             CaptureError: A file can't be read, or isn't a capture.
@@ -190,7 +192,10 @@ class CaptureLoader:
         return self._traffic.last_token_ns
 
     def get_last_heard_ns(self) -> dict[int, int]:
-        """Return the Unix time of each node's last packet, including knet pings and pongs, by node ID."""
+        """Return the Unix time of each node's last packet, including knet pings and pongs, by node ID.
+
+        Senders that aren't identified yet share the key `UNKNOWN`. Nodes are identified by `build_events`.
+        """
         last_heard_ns: dict[int, int] = {}
         for flow in self._traffic.flows:
             node = self._traffic.facts.node_at(flow.source_ip, flow.heard_ns)

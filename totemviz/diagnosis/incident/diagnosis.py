@@ -48,7 +48,7 @@ class HealthStatus(IntEnum):
 
 
 class Diagnosis(msgspec.Struct, dict=True):
-    """The findings in a cluster's history, and the relations between them.
+    """The findings in a cluster's history, and the relations between them. `diagnose` creates one.
 
     Attributes:
         history: The logs and command output that were analyzed.
@@ -75,7 +75,7 @@ class Diagnosis(msgspec.Struct, dict=True):
 
     @property
     def health(self) -> HealthStatus:
-        """The overall result, for scripts and monitoring."""
+        """The overall result as a monitoring status, from `QUIET` to `SOMETHING_BROKE`, or `CANNOT_TELL`."""
         if self.verdict == CANNOT_TELL:
             return HealthStatus.CANNOT_TELL
         if self.verdict != NOTHING_BROKE:
@@ -177,7 +177,7 @@ class Diagnosis(msgspec.Struct, dict=True):
     def find_root_causes(self, finding: Finding) -> list[Finding]:
         """Return the findings of the category `CAUSE` that can explain `finding`, or an empty list.
 
-        A cause that is itself the result of another one in the list is left out.
+        A cause is left out if it is itself the result of another one in the list, or if it comes from command output.
         """
         causes = [
             cause

@@ -133,8 +133,8 @@ def find_log_end_without_shutdown(history: LogHistory, host: HostLog) -> TimeRel
     """Return the time at which a node's log ends, if the node was still running then.
 
     Returns:
-        The time of the last line from any program, relative to the host's last relevant entry. The result is None if
-        the log ends with a shutdown or has no timestamps, or if the last entry doesn't come from a log.
+        The time of the last line from any program, which is available as the result's `time_ns`. The result is None if
+        the log ends with a shutdown or has no timestamps, or if the last entry comes from a capture or a list of boots.
     """
     last = host.entries[-1]
     if last.time_ns == NO_TIME or last.channel in (CAPTURE_CHANNEL, RECORD_CHANNEL):

@@ -15,7 +15,7 @@ class IncidentChain(NamedTuple):
     """The main failure of an incident with its causes and effects, which the summary describes.
 
     Attributes:
-        worst: The most severe failure.
+        worst: The most severe failure. If nothing failed, this is the first fault that isn't harmless.
         causes: The findings that led to the failure, in groups of one kind each.
         effects: The most severe failures of the incident, in groups of one kind each.
         is_explained: Whether the logs show why the failure happened.
@@ -30,7 +30,10 @@ class IncidentChain(NamedTuple):
 
 
 def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
-    """Return the worst failure in a diagnosis with its causes and effects, or None if nothing serious happened."""
+    """Return the worst failure in a diagnosis with its causes and effects, or None if nothing serious happened.
+
+    Only past events count. Findings from command output, which describe the current state, are ignored.
+    """
     events = [finding for finding in diagnosis.events if not finding.is_current]
     failures = [finding for finding in events if FINDING_TYPES[finding.kind].category is FindingCategory.FAILURE]
     causes = [finding for finding in events if FINDING_TYPES[finding.kind].category is FindingCategory.CAUSE]

@@ -25,7 +25,12 @@ from totemviz.units import MS
 
 
 class FindingCategory(StrEnum):
-    """What a kind of finding means for the cluster, such as a failure, a cause, or a note."""
+    """What a kind of finding means for the cluster.
+
+    A `FAILURE` is something that broke, a `CAUSE` is a fault that can explain a failure, and a `HARMLESS` event did no
+    damage. `HEALTHY` is evidence that the cluster works, `GUEST_DOWNTIME` says how long guests were down,
+    `EVIDENCE_GAP` says what the input doesn't show, and a `NOTE` is background information.
+    """
 
     FAILURE = "failure"
     CAUSE = "cause"
@@ -48,13 +53,13 @@ A float is a duration in milliseconds, a log entry stands for its time of day, a
 
 
 class Finding(msgspec.Struct):
-    """One thing that happened in the cluster, or that is the case now.
+    """One thing that happened in the cluster, or that is the case now. Rules create findings with `make_finding`.
 
     Attributes:
         nodes: The affected nodes, by the IDs or names that the log uses.
         evidence: The lines that support the finding.
-        case: The variant of the kind's text to use, or "" for the default.
-        values: The values that the text can refer to.
+        case: The name of the wording in `kinds/*.toml` that describes this finding, or "" for its kind's default.
+        values: The variables of that wording's template, by name.
         earlier_ms: How long before its first line the event began. It is negative if the line announces the event.
         is_explained: Whether the finding's own lines show its cause.
         is_resolved: Whether the problem is over and needs no action.
@@ -77,12 +82,15 @@ class Finding(msgspec.Struct):
 
     @property
     def time_ns(self) -> int:
-        """The time of the first line of evidence by the clock of the logs, or `NO_TIME` if the log doesn't show it."""
+        """The `LogEntry.time_ns` of the first line of evidence that has a timestamp, or `NO_TIME` if none has one."""
         return self.first_entry.time_ns if self.first_entry is not None else NO_TIME
 
     @property
     def began_ns(self) -> int:
-        """The time at which the event began by the clock of the logs, which is `earlier_ms` before `time_ns`."""
+        """The local time at which the event began, which is `earlier_ms` before `time_ns`.
+
+        The value is meaningless if `time_ns` is `NO_TIME`.
+        """
         return self.time_ns - round(self.earlier_ms * MS)
 
     @property
@@ -107,8 +115,8 @@ def make_finding(
     Args:
         nodes: The IDs or names of the affected nodes. Empty strings are dropped.
         evidence: The log entries that support the finding.
-        case: The variant of the kind's text to use, or "" for the default.
-        values: The values that the text can refer to, by name. Those that are None or empty are dropped.
+        case: The name of the wording in `kinds/*.toml` that describes this finding, or "" for its kind's default.
+        values: The variables of that wording's template, by name. Those that are None or empty are dropped.
         earlier_ms: How long before its first line the event began. It is negative if the line announces the event.
         is_explained: Whether the finding's own lines show its cause.
         is_resolved: Whether the problem is over and needs no action.
@@ -129,7 +137,15 @@ Rule: TypeAlias = Callable[[LogHistory], Iterator[Finding]]
 class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The properties of one kind of finding, such as its category, its severity, and the kinds that can cause it.
 
-    The instances are loaded from `kinds/*.toml` into `FINDING_TYPES`. Each field is documented where it is defined.
+    Look one up with `FINDING_TYPES[finding.kind]`. The instances are loaded from `kinds/*.toml`. The main fields are
+    below, and the flags that refine how findings are linked are documented where they are defined.
+
+    Attributes:
+        category: Whether the kind is a failure, a cause, a harmless event, or commentary.
+        rank: The severity of a failure. Lower is worse.
+        caused_by: The kinds that explain this one if they occurred earlier.
+        superseded_by: The kinds that report the same problem in more detail.
+        messages: The names of catalog messages that produce this finding without a rule function.
     """
 
     category: FindingCategory
@@ -172,7 +188,9 @@ class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FindingTemplates(NamedTuple):
-    """The Jinja2 templates for one kind of finding, or for one of its cases. A missing template is "".
+    """The Jinja2 templates that describe one kind of finding, or one variant of it. A missing template is "".
+
+    Get them with `get_finding_templates`, and fill one in with `render_finding`.
 
     Attributes:
         template: What the log lines show.
@@ -255,7 +273,10 @@ for _name, _kind in FINDING_TYPES.items():
 
 
 def run_rules(history: LogHistory) -> Iterator[Finding]:
-    """Yield the findings of all registered rules, with their `kind` filled in."""
+    """Yield the findings of all registered rules, with their `kind` filled in.
+
+    Rules are registered when `totemviz.diagnosis.incident.rules` is imported. The findings aren't in time order.
+    """
     for kind, detect in _RULES:
         for finding in detect(history):
             finding.kind = kind

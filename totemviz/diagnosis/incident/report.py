@@ -65,7 +65,10 @@ _CATEGORY_ORDER = {FindingCategory.CAUSE: 0, FindingCategory.FAILURE: 1, Finding
 
 
 def build_incident_report(diagnosis: Diagnosis) -> Report:
-    """Build the report for a diagnosis. For a cluster that isn't Proxmox VE, it has only the evidence."""
+    """Build the report for a diagnosis: a summary, advice, the evidence, and what the input doesn't show.
+
+    For a cluster that doesn't run Proxmox VE, the report has only the summary and the evidence.
+    """
     dates = spans_multiple_days(diagnosis.events)
     key_groups = select_key_findings(group_findings(diagnosis))
     time_notes = _explain_time_differences(diagnosis, key_groups)
@@ -243,10 +246,10 @@ def _explain_other_lines(diagnosis: Diagnosis) -> tuple[str, ...]:
 
 
 def group_findings(diagnosis: Diagnosis) -> list[list[Finding]]:
-    """Group the findings in `diagnosis.events` that have the same kind and case and occurred close together.
+    """Group the failures, causes, and harmless events of a diagnosis that are alike and occurred close together.
 
-    A finding joins a group if it is within `SAME_EVENT_NS` of the group's last finding on the same nodes, or within
-    `CLEARLY_LATER_NS` on different nodes.
+    Findings are alike if they have the same `kind` and `case`. A finding joins a group if it is within `SAME_EVENT_NS`
+    of the group's last finding on the same nodes, or within `CLEARLY_LATER_NS` on different nodes.
     """
     groups: list[list[Finding]] = []
     for finding in diagnosis.events:

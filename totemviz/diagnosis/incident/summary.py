@@ -72,8 +72,9 @@ def spans_multiple_days(findings: Iterable[Finding]) -> bool:
 def merge_findings(diagnosis: Diagnosis, findings: Sequence[Finding]) -> Finding:
     """Combine one or more findings of the same kind into a new finding that has all their nodes.
 
-    The result has the evidence and time of the first finding. It keeps only the values that all findings share, except
-    that collections are united. `diagnosis` provides the host names.
+    The result has the evidence and time of the first finding. Its `values` has the entries that are equal in all
+    findings, and the union of those that are collections. Its `case` is "" unless all findings have the same one.
+    `diagnosis` provides the host names.
     """
     first = findings[0]
     names = {name for finding in findings for name in diagnosis.resolve_names(finding.nodes)}
@@ -107,7 +108,7 @@ def _merge_values(value: FindingValue, other: FindingValue | None) -> FindingVal
 def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
     """Return one clause that describes a non-empty list of findings of the same kind, and names all their nodes.
 
-    The clause has no final period and isn't capitalized. See `finish_sentence`.
+    The clause has no final period and isn't capitalized. Pass it to `finish_sentence` to get a sentence.
     """
     finding = merge_findings(diagnosis, findings)
     text = get_finding_templates(finding)

@@ -83,7 +83,10 @@ _PLURALS = {
 
 @cache
 def load_finding_templates() -> dict[tuple[str, str], FindingTemplates]:
-    """Return the templates of all findings by `(kind, case)`. The default templates of a kind have the case ""."""
+    """Return the text templates of all findings, by the pair (`Finding.kind`, `Finding.case`).
+
+    A case is a variant of the wording for one kind. The default templates of a kind have the case "".
+    """
     texts = {}
     for kind, table in FINDING_TABLES.items():
         defaults = {key: source for key, source in table.items() if key in FindingTemplates._fields}
@@ -114,7 +117,11 @@ def _prepare_source(source: str) -> str:
 
 
 def get_finding_templates(finding: Finding) -> FindingTemplates:
-    """Return the templates for the case of a finding, or the default templates of its kind."""
+    """Return the text templates that describe a finding, for `render_finding`.
+
+    The templates are those of the finding's `kind` and `case` (its variant of the wording). If that case has none, the
+    default templates of the kind are returned.
+    """
     texts = load_finding_templates()
     return texts.get((finding.kind, finding.case)) or texts[finding.kind, ""]
 
@@ -167,12 +174,12 @@ def _format_runbook(name: str) -> str:
 
 
 def uses_variable(source: str, name: str) -> bool:
-    """Return whether the template `source` reads the variable `name`."""
+    """Return whether the Jinja2 template text `source` of a finding reads the variable `name`."""
     return name in ENGINE.find_variables(source)
 
 
 def find_runbooks(source: str) -> list[str]:
-    """Return the names of the runbooks that the template `source` includes, in order."""
+    """Return the names of the runbooks (repair procedures) that the Jinja2 template text `source` includes."""
     return ENGINE.find_arguments(source, "runbook")
 
 
@@ -243,7 +250,10 @@ def format_time(entry: LogEntry, earlier_ms: float = 0.0) -> str:
 
 
 def format_date(entry: LogEntry) -> str:
-    """Return the date of a log entry in the log's own format, or "" if the timestamp has no date."""
+    """Return the date of a log entry in the log's own format, or "" if the timestamp has no date.
+
+    If the timestamp states a time zone, the format is always `YYYY-MM-DD`.
+    """
     if entry.utc_offset_ns is not None:  # The time might have been converted from another zone.
         return time.strftime("%Y-%m-%d", time.gmtime((entry.time_ns + entry.display_offset_ns) // SECOND))
     return " ".join(entry.stamp.split(":")[0][:-2].rstrip(" T").split()) if ":" in entry.stamp else ""

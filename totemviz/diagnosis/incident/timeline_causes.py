@@ -39,6 +39,8 @@ BY_ORDER = attrgetter("order")
 class FindingEpisodeSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The settings for how one kind of finding appears in a timeline, loaded from `timeline_causes.toml`.
 
+    In the Timeline view, a card is a box that shows one event, and a lane is the row of one component of a node.
+
     Attributes:
         subject: The first line of the finding's card. `{node}` stands for the name of the node.
         summary: The second line of the card, or "" if the finding gets no card.
@@ -65,8 +67,8 @@ EPISODE_TYPES = defaultdict(
 class FindingEpisodeLinker:
     """A builder that adds the findings of a diagnosis to the events in its logs, and links causes to effects.
 
-    Each finding becomes an *episode*, which is a short chain of events in which each led to the next. Call
-    `add_episode` for each chain, and then call `link_causes`. The result is in `events`.
+    Each finding becomes an *episode*, which is a short chain of events in which each led to the next. The constructor
+    takes the `Diagnosis`. Call `add_episode` for each chain, and then call `link_causes`. The result is in `events`.
     """
 
     def __init__(self, diagnosis: Diagnosis) -> None:
@@ -128,7 +130,10 @@ class FindingEpisodeLinker:
         return max(candidates, key=lambda candidate: candidate[:2])[2] if candidates else None
 
     def find_node_ids(self, finding: Finding) -> tuple[int, ...]:
-        """Return the IDs of a finding's nodes. In a log without host names, that is the node that wrote it."""
+        """Return the sorted numeric IDs of a finding's nodes, without those whose ID is unknown.
+
+        If the finding names no nodes and its log has no host names, the result is the node that wrote the log.
+        """
         names = finding.nodes or [entry.node for entry in finding.evidence[:1] if not entry.node]
         return tuple(sorted({*map(self.events.find_node_id, names)} - {ev.UNKNOWN}))
 
@@ -146,7 +151,7 @@ class FindingEpisodeLinker:
 
         Args:
             node: The node ID.
-            since_ns: The start of the period, by the clock of the logs.
+            since_ns: The start of the period, as a local time like `LogEntry.time_ns`.
             until_ns: The end of the period, inclusive.
 
         Returns:
@@ -209,7 +214,8 @@ class FindingEpisodeLinker:
     def find_token_timeout(self, membership_ns: int) -> DraftEvent | None:
         """Return the first token timeout, on any node, that led to a new membership, or None if none was logged.
 
-        `membership_ns` is the time at which the membership formed, by the clock of the logs.
+        `membership_ns` is the time at which the membership formed, as a local time like `LogEntry.time_ns`. The search
+        covers the time since the previous membership, up to 2 minutes.
         """
         earlier = select_draft_events_between(
             self._memberships, membership_ns - 120 * SECOND, membership_ns - SECOND - 1
@@ -221,6 +227,9 @@ class FindingEpisodeLinker:
 
     def create_cards(self, finding: Finding, entry: LogEntry | None = None) -> list[DraftEvent]:
         """Add a `ProblemReported` event, which the timeline shows as a card, for each node of a finding.
+
+        A finding without a known node gets one event for the whole cluster. Unlike `add_card`, this doesn't register
+        the events for `link_causes`.
 
         Args:
             finding: The finding.
@@ -241,7 +250,8 @@ class FindingEpisodeLinker:
     def add_card(self, finding: Finding) -> None:
         """Show a finding in the timeline as one `ProblemReported` event for each of its nodes.
 
-        The events can be linked to causes and effects. Nothing is added if a more detailed finding supersedes this one.
+        The events can be linked to causes and effects. Nothing is added if a more detailed finding supersedes this one,
+        or if `timeline_causes.toml` has no text for its kind.
         """
         if self.diagnosis.find_superseding(finding) is None:
             for card in self.create_cards(finding):
@@ -249,7 +259,10 @@ class FindingEpisodeLinker:
 
 
 def select_draft_events_between(drafts: list[DraftEvent], since_ns: int, until_ns: int) -> list[DraftEvent]:
-    """Return the drafts from `since_ns` up to and including `until_ns`, from a list that is in time order."""
+    """Return the events whose `time_ns` is from `since_ns` up to and including `until_ns`.
+
+    `drafts` holds events that were derived from logs, and must be in time order.
+    """
     get_time = attrgetter("time_ns")
     return drafts[bisect_left(drafts, since_ns, key=get_time) : bisect_left(drafts, until_ns + 1, key=get_time)]
 
@@ -259,7 +272,7 @@ def _get_nodes(draft: DraftEvent) -> set[int]:
 
 
 def get_membership_event_body(draft: DraftEvent) -> MembershipInstalled:
-    """Return the body of an event that the caller knows to be a `MembershipInstalled`, with that static type."""
+    """Return `draft.body` as a `MembershipInstalled`, for the type checker. Any other body fails an assertion."""
     assert isinstance(draft.body, MembershipInstalled)
     return draft.body
 

@@ -175,7 +175,10 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
 
 
 def suggest_node_id_edits(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
-    """Return edits that set an explicit `nodeid` for each node that has none."""
+    """Return edits that set an explicit `nodeid` for each node that has none.
+
+    Each edit sets the ID that was generated for the node. The tuple is empty if all nodes have an ID.
+    """
     nodes = enumerate(conf.nodes)
     return tuple(
         ConfEdit(f"nodelist.node.{index}.nodeid", str(node.nodeid)) for index, node in nodes if node.nodeid_generated

@@ -60,7 +60,10 @@ def calculate_votes(conf: CorosyncConf) -> VoteSummary:
 
 
 def check_quorum(conf: CorosyncConf) -> Iterator[LintWarning]:
-    """Yield the warnings of all quorum rules. Yields nothing if the file has no quorum provider."""
+    """Yield warnings about the votes, `two_node`, the QDevice, and other quorum settings in a corosync.conf.
+
+    Nothing is yielded if the file has no quorum provider.
+    """
     if conf.has_quorum:
         yield from filter(None, (rule(conf) for rule in QUORUM_RULES))
 

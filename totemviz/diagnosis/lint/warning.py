@@ -14,7 +14,7 @@ from totemviz.diagnosis.runbooks import render_advice
 
 
 class LintSeverity(StrEnum):
-    """How serious a lint warning is."""
+    """How serious a lint warning is: `DANGER` (the most serious), `WARNING`, or `NOTE` (for information)."""
 
     DANGER = "danger"
     WARNING = "warning"
@@ -25,7 +25,7 @@ class LintWarning(msgspec.Struct, frozen=True):
     """A problem that a lint rule found in a corosync.conf.
 
     Attributes:
-        topic: A stable identifier for JSON output.
+        topic: A stable identifier for JSON output, such as `two_node`.
         text: An explanation of the consequence and the fix.
         line: The line number in the file, or 0 if no single line is concerned.
         edits: The fix, in a form that can be applied to the file.

@@ -75,7 +75,7 @@ class Runbook(NamedTuple):
 
 @cache
 def load_runbook(name: str) -> Runbook:
-    """Return the runbook with the given name.
+    """Return the runbook (repair procedure) with the given name, which is one of `list_runbooks`.
 
     Raises:
         KeyError: There is no such runbook.
@@ -86,17 +86,19 @@ def load_runbook(name: str) -> Runbook:
 
 
 def list_runbooks() -> list[str]:
-    """Return the names of all runbooks, grouped by subject."""
+    """Return the names of all runbooks (repair procedures) in one list, in which related runbooks are adjacent."""
     return list(_load_tables())
 
 
 def list_runbook_subjects() -> dict[str, list[str]]:
-    """Return the names of the runbooks, by the title of their subject."""
+    """Return the names of the runbooks (repair procedures), grouped in a dict by the title of their subject."""
     return {subject: list(tables) for subject, tables in _load_subjects().items()}
 
 
 def render_runbook(name: str, **placeholders: str) -> str:
-    """Return a runbook as one paragraph, with placeholders filled in, as in `NODE="pve3"`.
+    """Return the steps of the runbook (repair procedure) called `name` as one paragraph.
+
+    Each keyword argument fills in a placeholder in the text, as in `NODE="pve3"`.
 
     Raises:
         KeyError: There is no such runbook.

@@ -105,6 +105,9 @@ class Capture:
     def iter_datagrams(self) -> Iterator[CapturedDatagram]:
         """Yield the UDP datagrams in file order.
 
+        Datagrams that were only partly captured are skipped and counted in `truncated`. If the file is damaged, reading
+        stops there, and an entry is added to `warnings`.
+
         Raises:
             CaptureError: The file can't be opened, is empty, or isn't a capture.
         """

@@ -27,7 +27,7 @@ _MAX_INCOMPLETE_DATAGRAMS = 64
 
 
 class IpReassembler:
-    """A reassembler for fragmented IPv4 datagrams.
+    """A reassembler for fragmented IPv4 datagrams. Create one for each capture, and pass each fragment to `add`.
 
     Attributes:
         unfinished: The number of datagrams whose first fragment was seen but that aren't complete, by target port.
@@ -76,7 +76,7 @@ Endpoints: TypeAlias = tuple[str, int, str, int]
 
 
 class FrameDecoder:
-    """A decoder that finds the UDP datagram in each frame of a capture.
+    """A decoder that finds the UDP datagram in each frame of a capture. Pass the frames to `extract_udp` in order.
 
     Use one decoder for each capture, because it keeps IPv4 fragments until their datagram is complete.
     """
@@ -93,8 +93,9 @@ class FrameDecoder:
             frame: The frame, starting with its link-layer header.
 
         Returns:
-            A tuple of (endpoints, buffer, offset of the UDP header in the buffer), or None if the link type is
-            unsupported, the frame isn't UDP, or fragments are still missing.
+            A tuple of (endpoints, buffer, offset of the UDP header in the buffer). The endpoints are (source IP, source
+            port, target IP, target port). The result is None if the link type is unsupported, the frame isn't UDP, or
+            fragments are still missing.
         """
         offset = _IP_HEADER_OFFSETS.get(link_type)
         if offset is None:

@@ -97,7 +97,7 @@ class _MessageInTransit(msgspec.Struct):
 
 
 class EventBuilder:
-    """A converter from captured messages to timeline events.
+    """A converter from captured messages to timeline events. Call `update_identities`, and then `process`.
 
     Args:
         nodes: The IDs of the nodes that the timeline already contains.

@@ -66,6 +66,9 @@ class _HeartbeatState(msgspec.Struct):
 class LinkObserver:
     """An observer that infers the state of one node's knet links from its pings, pongs, and messages.
 
+    Pass all pings and pongs to `preview_heartbeat` first. Then pass the packets to `handle_ping`, `handle_pong`, and
+    `handle_data` in time order.
+
     Args:
         node: The ID of the observed node.
         pending: The buffer that receives a `HostLinkChanged` event for each change.

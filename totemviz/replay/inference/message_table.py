@@ -22,14 +22,14 @@ _MCAST, _ORDINARY = struct.Struct("<3x2s12xI4x12s"), bytes((wire.MCAST, wire.ORD
 
 
 class MessageTable:
-    """Captured messages, pings, and pongs, stored as parallel columns.
+    """Captured messages, pings, and pongs, stored as parallel arrays. A new table is empty, and `append` fills it.
 
     Attributes:
         times_ns: The Unix time of each message.
         seqs: The knet sequence number, or 0 if there is none.
         repeats: Whether an identical datagram was seen just before.
         data: The bytes of the message.
-        flows: The index of each message's flow in `TrafficCollector.flows`.
+        flows: The index in `TrafficCollector.flows` of the pair of addresses between which each message traveled.
     """
 
     def __init__(self) -> None:
@@ -42,7 +42,7 @@ class MessageTable:
 
         Args:
             time_ns: The Unix time at which it was captured.
-            flow: The index of its flow in `TrafficCollector.flows`.
+            flow: The index in `TrafficCollector.flows` of the pair of addresses between which it traveled.
             seq: Its knet sequence number, or 0 if it has none.
             is_repeat: Whether an identical datagram was seen just before.
             data: The decrypted totemsrp message, or the knet packet of a ping or pong.
@@ -69,6 +69,8 @@ class MessageTable:
 
     def find_token_run(self, start: int, end: int, node: int, sources: Sequence[int], max_visit_ns: int) -> list[int]:
         """Find a series of token visits at one node in which nothing was lost, requested again, or retransmitted.
+
+        A visit lasts from the arrival of the token at the node until the node forwards it.
 
         Args:
             start: The index of the message that begins the series, which must be a token that arrives at the node.

@@ -98,7 +98,10 @@ class NodeIdentities:
         return node if node in self.nodes else UNKNOWN
 
     def get_nodes_at(self, time_ns: int) -> set[int]:
-        """Return the IDs of the nodes that are known to have had an IP address at the Unix time `time_ns`."""
+        """Return the IDs of the nodes that own an IP address in the capture at the Unix time `time_ns`.
+
+        The first owner of an address counts from the beginning, even before it sends a packet.
+        """
         return {self.node_at(address, time_ns) for address in self._owners} - {UNKNOWN}
 
     def count_knet_hosts(self) -> int:

@@ -76,6 +76,9 @@ class _OpenVisit(msgspec.Struct):
 class NodeObserver:
     """An observer that infers one node's token visits and state changes from its packets, given in time order.
 
+    Call `set_visibility` first, and then `handle_sent` or `handle_received` for each message. A visit lasts from the
+    arrival of the token until the node forwards it.
+
     Args:
         nodeid: The ID of the observed node.
         pending: The buffer that receives the inferred events.
@@ -303,7 +306,7 @@ class NodeObserver:
         return self._state == OPERATIONAL and self._ring == ring
 
     def is_expecting(self, token: wire.Token) -> bool:
-        """Return whether the node would accept `token` as the start of its next visit.
+        """Return whether the node would accept `token` if it arrived now.
 
         That requires that the node is operational in the token's ring, holds no token, and hasn't seen this one before.
         """
@@ -354,7 +357,7 @@ class NodeObserver:
         self._install_membership(reason, event)
 
     def handle_broadcast(self, message: wire.Join | wire.MergeDetect, event: PendingEvent) -> None:
-        """Assume that this node received a message that another node sent to all nodes.
+        """Infer the effect on this node of a message that another node sent to all nodes, assuming that it arrived.
 
         `event` is the message's `DatagramSent`. Nothing happens for a leave message, or if the capture has all packets
         of this node, because the capture then shows what really arrived.
@@ -420,7 +423,9 @@ class NodeObserver:
     def handle_isolation(self, ring: RingId, time_ns: int) -> None:
         """Add the events for a ring that the node formed alone while it was isolated and sent no packets.
 
-        Nothing happens if the node's own packets show the change, or if the ring doesn't follow the node's current one.
+        Nothing happens unless the capture has all packets of this node, and the ring directly follows the node's
+        current ring. Nothing happens either if the node's own join messages show the change, or if a peer announced
+        that it was leaving.
 
         Args:
             ring: The ID of the single-node ring.

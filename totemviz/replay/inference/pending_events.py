@@ -69,13 +69,16 @@ class PendingEvent:
         self._count_after = 0
 
     def set_cause(self, cause: PendingEvent | None) -> None:
-        """Set the cause, unless it is None or clock differences between captures put it after the effect."""
+        """Set the event that triggered this one, unless `cause` is None or doesn't come before this event.
+
+        Clock differences between captures can put a cause after its effect.
+        """
         if cause is not None and (cause.time_ns, cause.position) < (self.time_ns, self.position):
             self.cause = cause
 
 
 class PendingEventBuffer:
-    """A buffer that sorts pending events and appends them to a timeline.
+    """A buffer that collects a capture's events in any order (`add`), and appends them to a timeline sorted (`flush`).
 
     Args:
         timeline: The timeline that `flush` appends to.

@@ -14,7 +14,7 @@ from totemviz.trace.events import UNKNOWN
 
 
 class ObservedRing(msgspec.Struct):
-    """The observations of one ring in a capture.
+    """What a capture shows about one ring. `RingFacts.add_message` creates and updates instances.
 
     Attributes:
         first_ns: The Unix time of the first message.
@@ -53,6 +53,8 @@ class ObservedRing(msgspec.Struct):
 
 class RingFacts:
     """The members of each ring, derived from its commit token or from its ordinary tokens.
+
+    Create it without arguments, pass every message to `add_message`, and set `node_at` before you ask for members.
 
     For a ring that formed before the capture began, two visits at the same node give the number of members, because
     token_seq increases by one for each hop. The members are known once that many nodes have been seen in the ring. The
@@ -133,8 +135,8 @@ class RingFacts:
     def continues_preexisting_ring(self, nodeid: int, seq: int) -> bool:
         """Return whether a node's corosync has been running since before the capture began, judging by a ring number.
 
-        `seq` is the ring sequence number in a message from the node with the ID `nodeid`. It qualifies if it belongs to
-        a ring that formed before the capture began, or follows from such a ring without a restart.
+        `seq` is the ring sequence number in a message from the node with the ID `nodeid`. The result is True if that
+        number belongs to a ring that formed before the capture began, or follows from such a ring without a restart.
         """
         return any(
             ring_id.seq == seq

@@ -55,6 +55,9 @@ None for the packets that it receives.
 class FlowEndpointNodes(msgspec.Struct, frozen=True):
     """The nodes that send and receive the packets between two IP addresses, and what the capture proves about them.
 
+    A flow is the UDP traffic from one address to another in one capture. It has one route for each period in which the
+    same nodes own its addresses.
+
     Attributes:
         since_ns: The Unix time from which this applies. A flow gets a new route if an address changes its owner.
         source: The ID of the sending node, or `UNKNOWN` for a host outside the cluster.
@@ -66,6 +69,7 @@ class FlowEndpointNodes(msgspec.Struct, frozen=True):
         captured_at_source: Whether the source made the capture.
         captured_at_target: Whether the target made the capture.
         viewpoints: The keys under which `TokenDelayDetector` notes that a node was heard.
+        target_ip: The IP address to which the packets are sent.
     """
 
     since_ns: int
@@ -82,7 +86,11 @@ class FlowEndpointNodes(msgspec.Struct, frozen=True):
 
 
 def find_route_at(routes: Sequence[FlowEndpointNodes], time_ns: int) -> FlowEndpointNodes:
-    """Return the route that was in effect at the Unix time `time_ns`, from one flow's routes in time order."""
+    """Return the route (the sending and the receiving node) that applied to a flow at the Unix time `time_ns`.
+
+    A flow is the traffic from one IP address to another. `routes` has its routes, sorted by `since_ns`. The first one
+    must begin at or before `time_ns`.
+    """
     return routes[0] if len(routes) == 1 else next(route for route in reversed(routes) if route.since_ns <= time_ns)
 
 
@@ -161,7 +169,8 @@ class TokenDelayDetector:
 
         Args:
             messages: The captured messages, pings, and pongs, in time order.
-            routes: For each flow index in `messages`, the routes of that flow in time order.
+            routes: For each flow (pair of addresses) in `messages.flows`, the nodes that owned its addresses, in time
+                order.
         """
         heard, asked, done_ns = self._heard, self._asked, self._now_ns
         for time_ns, flow, data in zip(messages.times_ns, messages.flows, messages.data, strict=True):
@@ -348,7 +357,7 @@ class TokenDelayDetector:
     def was_paused(self, node: int, since_ns: int, until_ns: int) -> bool:
         """Return whether the node with the ID `node` resumed from a pause between two Unix times.
 
-        The evidence is that the node answered pings late.
+        The evidence is that the node answered pings late, in the messages that were passed to `scan`.
         """
         return any(since_ns < time_ns <= until_ns for time_ns in self._resume_times_ns[node])
 

@@ -29,7 +29,7 @@ IP_ADDRESS_PATTERN = re.compile(r"[\d.]+|.*:.*")
 def combine_evidence(
     logs: MergedLogs, outputs: Sequence[CommandOutput] = (), conf: CorosyncConf | None = None, written_s: float = 0.0
 ) -> LogHistory:
-    """Build one history from logs, command output, and a corosync.conf.
+    """Build the history of a cluster, which the diagnosis examines, from logs, command output, and a corosync.conf.
 
     Args:
         logs: The merged log files.

@@ -71,8 +71,8 @@ def create_log_entry_for_output(
         text: The line.
         time_ns: The local time that the line refers to, in nanoseconds since 1970, or `NO_TIME`.
         stamp: That time as it was written.
-        template: For a past event such as a boot, the template of the equivalent log message. The default, "", means
-            that the line describes the current state.
+        template: For a past event such as a boot, the catalog template of the equivalent log message, such as one of
+            `catalog.KERNEL_STARTS`. The default, "", means that the line describes the current state.
     """
     process, channel = (
         "kernel" if template in catalog.KERNEL_STARTS else "",
@@ -82,7 +82,10 @@ def create_log_entry_for_output(
 
 
 class CommandOutput:
-    """The parsed output of one command.
+    """The base class for the parsed output of one command, such as `pvecm status`.
+
+    Use `parse_command_outputs` to get instances from a text. To parse output yourself, create a subclass with the
+    arguments `host` and `command`, and pass each line to `feed`.
 
     Attributes:
         host: The host name from the shell prompt, or empty if it is unknown.
@@ -135,7 +138,7 @@ class CommandOutput:
 
     @property
     def time(self) -> str:
-        """The latest timestamp in the output, in ISO 8601 format, or "" if there is none."""
+        """The latest timestamp in the output, in the form `2026-10-14 08:53:18`, or "" if there is none."""
         times = []
         for stamp in filter(None, map(_CTIME.search, self.lines.values())):
             with suppress(ValueError):
@@ -144,7 +147,7 @@ class CommandOutput:
 
     @property
     def time_s(self) -> int:
-        """The latest timestamp in the output, in local seconds since 1970, or 0 if there is none."""
+        """The latest timestamp in the output in seconds since 1970 (local time read as UTC), or 0 if there is none."""
         return int(datetime.fromisoformat(self.time).replace(tzinfo=UTC).timestamp()) if self.time else 0
 
     def to_entries(self, *keys: str) -> list[LogEntry]:
@@ -161,7 +164,7 @@ class CommandOutput:
 
 
 class QdeviceToolStatus(CommandOutput):
-    """The output of `corosync-qdevice-tool -s`."""
+    """The output of `corosync-qdevice-tool -s`, as parsed by `parse_command_outputs`. See `state` for the result."""
 
     @property
     def state(self) -> str:
@@ -170,9 +173,10 @@ class QdeviceToolStatus(CommandOutput):
 
 
 class QuorumStatus(CommandOutput):
-    """The output of `pvecm status`, `pvecm nodes`, or `corosync-quorumtool`.
+    """The output of `pvecm status`, `pvecm nodes`, or `corosync-quorumtool`, as parsed by `parse_command_outputs`.
 
-    `local_id` is the ID of the node on which the command ran, or "" if it is unknown.
+    The properties give the members, the votes, and the state of quorum. `local_id` is the ID of the node on which the
+    command ran, or "" if it is unknown.
     """
 
     def __init__(self, host: str = "", command: str = "") -> None:
@@ -197,7 +201,7 @@ class QuorumStatus(CommandOutput):
 
     @property
     def device_votes(self) -> int:
-        """The number of votes that the QDevice is configured to provide.
+        """The number of votes that the QDevice is configured to provide, or 0 if the cluster has no QDevice.
 
         If its line was left out, this assumes the one vote that Proxmox VE configures for an even number of nodes.
         """
@@ -260,22 +264,25 @@ class QuorumStatus(CommandOutput):
 
 
 class PacemakerStatus(CommandOutput):
-    """The output of `crm_mon` or `pcs status`. It is used only to recognize that the cluster runs Pacemaker."""
+    """The output of `crm_mon` or `pcs status`, as recognized by `parse_command_outputs`.
+
+    Its content isn't evaluated. Its presence shows that the cluster runs Pacemaker.
+    """
 
 
 class ClusterMembersFile(CommandOutput):
-    """The parsed contents of `/etc/pve/.members`.
+    """The contents of `/etc/pve/.members`, as parsed by `parse_command_outputs`.
 
     `matches` has one dict for each node, with the keys `name`, `id`, and `online` ("1" or "0").
     """
 
 
 class LinkStatus(CommandOutput):
-    """The output of `corosync-cfgtool -s` or `corosync-cfgtool -n`.
+    """The output of `corosync-cfgtool -s` or `corosync-cfgtool -n`, as parsed by `parse_command_outputs`.
 
     Attributes:
-        up: Whether each link is connected, by (link number, node ID).
-        mtu: The MTU of each link, by (link number, node ID).
+        up: Whether each link is connected, by (link number, ID of the peer node). Both are decimal strings.
+        mtu: The MTU of each link in bytes, by the same keys, if the output shows it.
     """
 
     def __init__(self, host: str = "", command: str = "") -> None:
@@ -301,7 +308,7 @@ class LinkStatus(CommandOutput):
 
     @property
     def addresses(self) -> list[str]:
-        """The addresses of the local node."""
+        """The IP addresses of the links of the node on which the command ran."""
         return [fields["address"] for fields in self.get_matches("address") if fields["address"]]
 
     def group_by_node(self) -> dict[str, dict[str, bool]]:
@@ -313,7 +320,10 @@ class LinkStatus(CommandOutput):
 
 
 class NicStatus(CommandOutput):
-    """The output of `ip address` or `ip -br address`."""
+    """The output of `ip address` or `ip -br address`, as parsed by `parse_command_outputs`.
+
+    `by_address` gives the interface of each address, and `without_link` gives the interfaces that are down.
+    """
 
     @property
     def by_address(self) -> dict[str, str]:
@@ -328,7 +338,10 @@ class NicStatus(CommandOutput):
 
 
 class HaManagerStatus(CommandOutput):
-    """The output of `ha-manager status`."""
+    """The output of `ha-manager status`, as parsed by `parse_command_outputs`.
+
+    The properties give the HA master, the state of each node's LRM, and the state of each service.
+    """
 
     @property
     def master(self) -> str:
@@ -379,7 +392,10 @@ class HaManagerStatus(CommandOutput):
 
 
 class SystemdUnitStatus(CommandOutput):
-    """The output of `systemctl status` or `systemctl --failed` for one unit."""
+    """The status of one unit from `systemctl status` or `systemctl --failed`, as parsed by `parse_command_outputs`.
+
+    `name` and `state` give the result.
+    """
 
     @property
     def name(self) -> str:
@@ -397,7 +413,7 @@ class SystemdUnitStatus(CommandOutput):
 
 
 class DiskFreeOutput(CommandOutput):
-    """The output of `df`."""
+    """The output of `df`, as parsed by `parse_command_outputs`. `mounted` and `full` list the mount points."""
 
     @property
     def mounted(self) -> list[str]:
@@ -412,6 +428,8 @@ class DiskFreeOutput(CommandOutput):
 
 class BootList(CommandOutput):
     """The output of `last -x` or `journalctl --list-boots`, which lists boots and shutdowns.
+
+    `parse_command_outputs` creates instances, and `to_boot_entries` converts them to log entries.
 
     In the output of `last`, a session that ends with `crash` shows that no shutdown preceded the next boot.
     """
@@ -461,7 +479,10 @@ class BootList(CommandOutput):
 
 
 class ClockStatus(CommandOutput):
-    """The output of `timedatectl`, `chronyc tracking`, or `date`."""
+    """The output of `timedatectl`, `chronyc tracking`, or `date`, as parsed by `parse_command_outputs`.
+
+    `is_synchronized` and `time_of_day_s` give the result.
+    """
 
     @property
     def is_synchronized(self) -> bool | None:
@@ -482,25 +503,26 @@ class ClockStatus(CommandOutput):
 
 
 class PingOutput(CommandOutput):
-    """The output of `ping`. It is used only as evidence that a host replied."""
+    """The output of `ping`, as recognized by `parse_command_outputs`. It is evidence that a host replied."""
 
 
 class InterfacesFile(CommandOutput):
-    """The parsed contents of `/etc/network/interfaces`.
+    """The contents of `/etc/network/interfaces`, as parsed by `parse_command_outputs`.
 
-    Each dict from `get_matches("ports")` has the NICs that an interface uses under `ports`, separated by spaces.
+    `get_matches("ports")` returns one dict for each line that lists the NICs of an interface, such as the ports of a
+    bridge. Its key `ports` has the NIC names, separated by spaces.
     """
 
 
 class DirectorySizes(CommandOutput):
-    """The parsed output of `du -sh`.
+    """The output of `du -sh`, as parsed by `parse_command_outputs`.
 
     `matches` has one dict for each directory, with its path under `folder` and its size, such as `12G`, under `size`.
     """
 
 
 class CommandErrorOutput(CommandOutput):
-    """An error message from a command, which might be quoted inside a sentence.
+    """A known error message from a command, which `parse_command_outputs` found in a line or inside a sentence.
 
     Attributes:
         error_name: The key of the error in `logcatalog/command_errors.toml`.
@@ -521,14 +543,17 @@ class CommandErrorOutput(CommandOutput):
 
 
 class TypedNodeDeletionCommand(CommandOutput):
-    """A command line after a shell prompt that deleted a node's directory: `rm -r /etc/pve/nodes/NODE`.
+    """A shell command that deleted a node's directory, `rm -r /etc/pve/nodes/NODE`, found by `parse_command_outputs`.
 
     `get_last_value("deleted")` returns the name of that node.
     """
 
 
 class JoinCommandOutput(CommandOutput):
-    """The output of `pvecm add`."""
+    """The output of `pvecm add`, as parsed by `parse_command_outputs`.
+
+    `local_address` and `peer_address` give the addresses that the join used.
+    """
 
     @property
     def local_address(self) -> str:

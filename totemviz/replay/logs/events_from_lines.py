@@ -44,7 +44,7 @@ class DraftEvent:
     """An event that was derived from logs and hasn't been added to a timeline yet.
 
     Attributes:
-        time_ns: The time by the clock of the logs, in nanoseconds since 1970.
+        time_ns: The local time in nanoseconds since 1970, as in `LogEntry.time_ns`.
         position: A sort key for events with equal times. It is the index of a log entry, plus or minus a fraction for
             an event just after or before that entry.
         node: The node ID, or `WORLD`.
@@ -67,9 +67,10 @@ class DraftEvent:
 
 
 class LogEvents:
-    """The events that a cluster's log lines state, as drafts to which more events and causes can be added.
+    """The timeline events that a cluster's log lines state, in a form to which more events and causes can be added.
 
-    Creating an instance converts all entries of `history`. `build_log_timeline` then turns the drafts into a timeline.
+    `LogEvents(history)` converts all log entries to drafts, which are events that have no ID yet. `build_log_timeline`
+    then turns the drafts into a timeline.
 
     Attributes:
         history: The logs.
@@ -133,7 +134,7 @@ class LogEvents:
         """Add and return an event at a time at which there might be no log entry.
 
         Args:
-            time_ns: The time by the clock of the logs.
+            time_ns: The local time in nanoseconds since 1970, as in `LogEntry.time_ns`.
             position: The sort key among events with the same time: an entry's index from `locate`, plus or minus a
                 fraction.
             node: The node ID, or `WORLD`.
@@ -319,6 +320,7 @@ _WATCHDOG_EVENTS: dict[str, ev.Body] = {
 def to_ring_id(ring: RingChange) -> RingId:
     """Return the `RingId` of a membership change.
 
-    The representative is 0 for corosync 2, which logs an address instead of a node ID.
+    The representative is 0 for corosync 2, which logs an address instead of a node ID. If no ring ID was logged, both
+    parts are 0.
     """
     return RingId(int(ring.representative) if ring.representative.isdecimal() else 0, ring.seq)

@@ -45,7 +45,8 @@ def split_mixed_text(text: str) -> dict[FileType, str]:
 
     Returns:
         The text of each part that was found, under `FileType.LOG`, `STATUS`, `CONF`, or `TEXT`. In each part, the lines
-        of the other parts are blank, which preserves line numbers. The dict is empty if the text needs no splitting.
+        of the other parts are blank, which preserves line numbers. Missing sections of a partial corosync.conf are
+        appended, and log messages without a header get one. The dict is empty if the text needs no splitting.
     """
     is_small = len(text) <= _MAX_POST_LENGTH
     if not is_small and not any(marker in text for marker in _NON_LOG_MARKERS):

@@ -10,7 +10,11 @@ from totemviz.replay.logs import NO_TIME, LogEntry
 
 
 class OutageCause(StrEnum):
-    """The reason that a guest was down."""
+    """The reason that a guest was down.
+
+    `FENCED` means that its node was fenced, `NODE` that its node rebooted, `CRASHED` that the guest exited
+    unexpectedly, and `MOVED` that it was relocated. Each value is a clause that describes the cause.
+    """
 
     FENCED = "its node was fenced, and another node started it"
     NODE = "its node rebooted and started it again"
@@ -21,7 +25,7 @@ class OutageCause(StrEnum):
 class GuestOutage(msgspec.Struct):
     """A period in which a guest was down although it should have been running.
 
-    Times are by the clock of the logs, and are `NO_TIME` if they are unknown.
+    Times are local times in nanoseconds since 1970, as in `LogEntry.time_ns`, and are `NO_TIME` if they are unknown.
 
     Attributes:
         guest: The HA service ID, such as `vm:100`.

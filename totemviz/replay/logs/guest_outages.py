@@ -255,7 +255,7 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
     Args:
         history: The logs of all nodes.
         name: The host name of the node.
-        after_ns: The start of the period, by the clock of the logs.
+        after_ns: The start of the period, as a local time like `LogEntry.time_ns`.
         before_ns: The end of the period.
 
     Returns:
@@ -278,16 +278,18 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
 
 
 def find_last_contact_ns(history: LogHistory, name: str, after_ns: int, before_ns: int) -> int:
-    """Return when the other nodes last heard from a node before they detected its last failure in a period.
+    """Estimate when the other nodes last heard from a node before it failed.
+
+    Only a failure that they detected between the two times counts. If there were several, the last one is used.
 
     Args:
         history: The logs of all nodes.
         name: The host name or ID of the node.
-        after_ns: The start of the period, by the clock of the logs.
+        after_ns: The start of the period, as a local time like `LogEntry.time_ns`.
         before_ns: The end of the period.
 
     Returns:
-        The estimated time by the clock of the logs, or `NO_TIME` if no node lost contact with it in that period.
+        The estimated local time, or `NO_TIME` if no node lost contact with the node in that period.
     """
     losses = list(_iter_contact_losses(history, name, after_ns, before_ns))
     # Each node has its own time of last contact.

@@ -35,6 +35,8 @@ _PROSE_WORD = re.compile(r"\b(?:I|the|a|my|our|if|that|when|why|no|not|is|was|ar
 def restore_headerless_lines(lines: Sequence[str]) -> dict[int, str]:
     """Rewrite the log messages that are pasted without a header, or quoted in a sentence, as proper log lines.
 
+    Only known messages are rewritten. Each gets the name of its daemon as a header, such as `corosync: `.
+
     Args:
         lines: The lines of a text, such as a forum post.
 

@@ -41,9 +41,10 @@ class LogError(UserError):
 
 
 def read_numbered_lines(source: InputSource, warnings: list[InputWarning]) -> Iterator[tuple[int, str]]:
-    """Yield (line number, text) for each line of a file, which can be compressed.
+    """Yield (line number, text without its newline) for each line of a file, counting from 1.
 
-    If the compressed data is corrupt, reading stops and a warning is appended to `warnings`.
+    The file can be compressed, and is closed afterward. A line of more than `MAX_LINE_LENGTH` characters is split. If
+    the compressed data is corrupt, reading stops and a warning is appended to `warnings`.
 
     Raises:
         OSError: The file can't be read.

@@ -70,7 +70,7 @@ class RingChange(msgspec.Struct):
 
     @property
     def time_ns(self) -> int:
-        """The time of the first log line about the change, by the clock of the logs, or `NO_TIME`."""
+        """The `LogEntry.time_ns` of the first log line about the change, which is `NO_TIME` if it has no timestamp."""
         return self.entries[0].time_ns
 
     @property

@@ -41,7 +41,7 @@ _ClockSource = tuple[int, str]
 
 
 class MergedLogs(msgspec.Struct):
-    """The relevant entries of all log files, in time order.
+    """The relevant entries of all log files, in time order, as returned by `read_logs`.
 
     Attributes:
         entries: The entries, with clock skew already corrected.
@@ -63,7 +63,7 @@ class MergedLogs(msgspec.Struct):
 
     @property
     def known_line_count(self) -> int:
-        """The number of lines that matched the catalog."""
+        """The number of lines in all files that match the catalog of known log messages."""
         return sum(stats.known for stats in self.file_stats)
 
 

@@ -65,12 +65,12 @@ MASTER_TAKEOVER_S = 131
 
 
 class HostLog(msgspec.Struct, dict=True):
-    """The log of one node.
+    """The log of one node. `build_history` creates one for each node, in `LogHistory.hosts`.
 
     Attributes:
         name: The host name, or "" if the log doesn't give one.
         entries: All entries.
-        entries_by_template: The entries, grouped by template.
+        entries_by_template: The entries, grouped by the known message (catalog template) that they match.
         rings: The membership changes.
         starts: The entries that show a start of the node or of corosync.
         stops: The entries that show an intentional stop of the node or of corosync.
@@ -125,8 +125,8 @@ class HostLog(msgspec.Struct, dict=True):
     def is_stopping(self, time_ns: int, before_s: float = 120.0, after_s: float = 10.0) -> bool:
         """Return whether the log shows an intentional stop of corosync or the node near a time.
 
-        The period that is searched runs from `before_s` seconds before `time_ns` to `after_s` seconds after it. If
-        `time_ns` is `NO_TIME`, any stop counts.
+        `time_ns` is a local time like `LogEntry.time_ns`. The period that is searched runs from `before_s` seconds
+        before `time_ns` to `after_s` seconds after it. If `time_ns` is `NO_TIME`, any stop counts.
         """
         return self.stops.has_any_within(time_ns, before_s, after_s)
 
@@ -134,11 +134,12 @@ class HostLog(msgspec.Struct, dict=True):
         """Find out whether pmxcfs restarted together with corosync, which indicates that the whole node rebooted.
 
         Args:
-            since_ns: A time before the restart, by the clock of the logs. Processes that had logged by then are old.
+            since_ns: A local time before the restart, like `LogEntry.time_ns`. A pmxcfs process that had logged by then
+                doesn't count as new.
             corosync_start: The first entry of the new corosync process.
 
         Returns:
-            The first entry of a new pmxcfs process near that entry, or None if only corosync restarted.
+            The first entry of a new pmxcfs process near that entry, or None if the log shows no new pmxcfs process.
         """
         old_pids = {entry.pid for entry in self._pmxcfs_entries if entry.time_ns <= since_ns}
         recent = self._pmxcfs_entries.find_within(corosync_start.time_ns, _BOOT_SEQUENCE_S, _BOOT_SEQUENCE_S / 10)
@@ -150,15 +151,16 @@ class HostLog(msgspec.Struct, dict=True):
         return TimeIndexedList(entry for entry in self.entries if entry.process == PMXCFS and entry.pid)
 
     def is_starting(self, time_ns: int, before_s: float = 60.0) -> bool:
-        """Return whether corosync or the node started in the `before_s` seconds before `time_ns`, or 1 second after it.
+        """Return whether the log shows a start of corosync or the node near a time.
 
-        If `time_ns` is `NO_TIME`, any start counts.
+        `time_ns` is a local time like `LogEntry.time_ns`. The period that is searched runs from `before_s` seconds
+        before it to 1 second after it. If `time_ns` is `NO_TIME`, any start counts.
         """
         return self.starts.has_any_within(time_ns, before_s, 1.0)
 
 
 def parse_number(text: str) -> float:
-    """Parse a nonnegative number from a log line, and return 0 if it is corrupt or truncated."""
+    """Parse a nonnegative decimal number from a log line, such as "3650" or "2.5". Any other text gives 0."""
     return float(text) if re.fullmatch(r"[0-9]{1,12}(?:\.[0-9]+)?", text) is not None else 0.0
 
 
@@ -202,6 +204,8 @@ class TimeRelativeToEntry(NamedTuple):
 
 class LogHistory(msgspec.Struct, dict=True):
     """The logs of all nodes, together with the command output that describes their current state.
+
+    Use `combine_evidence` or `build_history` to create one.
 
     Attributes:
         logs: The merged entries and parse statistics.
@@ -262,7 +266,10 @@ class LogHistory(msgspec.Struct, dict=True):
         return next((host for host in self.hosts if host.name == name), None)
 
     def find_unclean_reboots(self, host: HostLog) -> list[UncleanReboot]:
-        """Return the reboots of a node that no logged shutdown precedes."""
+        """Return the reboots of a node that no logged shutdown precedes.
+
+        The result is cached in `host.unclean_reboots`, so don't modify it.
+        """
         if host.unclean_reboots is None:
             host.unclean_reboots = list(self._iter_unclean_reboots(host))
         return host.unclean_reboots
@@ -294,7 +301,7 @@ class LogHistory(msgspec.Struct, dict=True):
 
         Args:
             node: The ID or host name of the node.
-            missed_ns: The time at which it dropped out, by the clock of the logs.
+            missed_ns: The local time at which it dropped out, like `LogEntry.time_ns`.
 
         Returns:
             The entry and whether the node had restarted, or None if no log lists the node both before and after.
@@ -312,7 +319,7 @@ class LogHistory(msgspec.Struct, dict=True):
         return None
 
     def is_captured(self, time_ns: int) -> bool:
-        """Return whether the input includes a packet capture that covers `time_ns`, by the clock of the logs."""
+        """Return whether a packet capture in the input covers `time_ns`, a local time like `LogEntry.time_ns`."""
         return self.logs.captured_ns is not None and self.logs.captured_ns[0] <= time_ns <= self.logs.captured_ns[1]
 
     def is_outcome_unknown(self, host: HostLog, warning: LogEntry) -> bool:
@@ -330,7 +337,10 @@ class LogHistory(msgspec.Struct, dict=True):
         )
 
     def get_peer_ids(self, host: HostLog) -> frozenset[str]:
-        """Return the IDs of all other nodes that a host's log mentions."""
+        """Return the IDs of all other nodes that a host's log mentions.
+
+        If the host's own ID is unknown, the result might include it.
+        """
         return host.mentioned_ids - {host.local_id}
 
 

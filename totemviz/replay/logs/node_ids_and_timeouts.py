@@ -29,7 +29,7 @@ _MAX_COMPARED_FAILURES = 20
 def assign_node_ids(history: LogHistory) -> dict[str, int]:
     """Return the ID of every node that appears in the logs, by node name.
 
-    The name of a node that is known only by its ID is `node ID`. If the logs don't prove the ID of a host, the host
+    A node that is known only by its ID gets a name such as "node 3". If the logs don't prove the ID of a host, the host
     gets the most likely ID, so that one node doesn't appear twice, or else an unused ID. No finding depends on that
     choice.
     """

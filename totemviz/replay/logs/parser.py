@@ -72,7 +72,7 @@ class LogEntry(msgspec.Struct, gc=False):
     """One relevant log line, or a series of similar lines.
 
     Attributes:
-        time_ns: The local wall-clock time since 1970, or `NO_TIME`.
+        time_ns: The local wall-clock time since 1970, read as if it were UTC, or `NO_TIME`.
         until_ns: The time of the last line in the series.
         node: The host name, or "" if it is unknown.
         process: The name of the program, such as `corosync`.

@@ -49,7 +49,7 @@ def is_json(line: str) -> bool:
 
 
 def is_csv_header(line: str) -> bool:
-    """Return whether the line is a CSV header that has a time column and a message column."""
+    """Return whether the line is a CSV header with a time column and a message column, such as `timestamp,message`."""
     columns = _parse_column_names(line)
     return not {*_TIME_FIELDS}.isdisjoint(columns) and not {*_MESSAGE_FIELDS}.isdisjoint(columns)
 

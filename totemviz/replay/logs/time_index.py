@@ -51,9 +51,9 @@ class TimeIndexedList(list[T]):
         return self if time_ns == NO_TIME else [*self._untimed, *self.find_within(time_ns, before_s, after_s)]
 
     def has_any_within(self, time_ns: int, before_s: float, after_s: float) -> bool:
-        """Return whether an item lies from `before_s` before to `after_s` after `time_ns`.
+        """Return whether any item's time is between `before_s` seconds before `time_ns` and `after_s` seconds after it.
 
-        If `time_ns` is `NO_TIME`, any item counts.
+        Both ends are inclusive. If `time_ns` is `NO_TIME`, any item counts.
         """
         if time_ns == NO_TIME:
             return bool(self)
@@ -76,7 +76,10 @@ class TimeIndexedList(list[T]):
 
 
 def split_at_gaps(items: Sequence[T], max_gap_ns: int) -> Iterator[Sequence[T]]:
-    """Split items that are in time order wherever the time between two of them exceeds `max_gap_ns`."""
+    """Yield consecutive slices of `items`, starting a new slice wherever two items are more than `max_gap_ns` apart.
+
+    The items must be sorted by their `time_ns` attribute.
+    """
     first = 0
     for index in range(1, len(items) + 1):
         if index == len(items) or items[index].time_ns - items[index - 1].time_ns > max_gap_ns:

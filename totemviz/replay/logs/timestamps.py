@@ -64,10 +64,11 @@ _OFFSETS_BY_ZONE = {zone: offset for offset, zones in _ZONE_ABBREVIATIONS.items(
 
 
 class TimestampParser:
-    """A stateful parser for the timestamps of one file.
+    """A parser for the timestamps of one log file. Pass the timestamps to `parse` in file order.
 
-    `latest_s` is the Unix time at which the file was written, or 0 if it is unknown. It determines the year of
-    timestamps that have none.
+    Args:
+        latest_s: The Unix time at which the file was written, which determines the year of timestamps that have none.
+            If it is 0, those timestamps get the year 2000.
 
     Attributes:
         first_offset_ns: The first UTC offset that a timestamp stated, or None. All times are converted to it.
@@ -192,7 +193,7 @@ def format_iso_time(time_ns: int, utc_offset_ns: int | None) -> str:
     """Format a time from a log in ISO 8601.
 
     Args:
-        time_ns: The local time in nanoseconds since 1970. A time in the first year comes from a log without dates, and
+        time_ns: The local time in nanoseconds since 1970. A time in the year 1970 comes from a log without dates, and
             is formatted as only a time of day.
         utc_offset_ns: The UTC offset to append, or None if it is unknown.
     """

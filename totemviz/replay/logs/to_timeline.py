@@ -40,7 +40,9 @@ _SAME_EVENT_NS = 3 * SECOND
 
 
 def build_log_timeline(events: LogEvents) -> Timeline:
-    """Build one timeline from the logs of all nodes.
+    """Build one timeline from the events that were derived from the logs of all nodes.
+
+    The timeline begins with a `RunStarted` event, and its time 0 is the time of the earliest event.
 
     Raises:
         LogError: The logs contain no relevant lines.
@@ -98,7 +100,7 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
 
     Args:
         capture: The timeline of the capture.
-        notable_events: The events in the capture that the daemons would have logged.
+        notable_events: The events in the capture that the daemons would have logged (`Recording.notable_events`).
         events: The events in the logs.
 
     Raises:
@@ -267,7 +269,8 @@ def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
     token counts.
 
     Args:
-        events: All events of the recording, or only the notable events of a capture.
+        events: All events of the recording, or only `Recording.notable_events`. For a simulation, the result is always
+            (0, False).
 
     Returns:
         A tuple of (event ID, whether the event indicates a failure).

@@ -33,7 +33,7 @@ class WatchdogReset(NamedTuple):
 
     @property
     def time_ns(self) -> int:
-        """The time of the reset, or `NO_TIME`."""
+        """The estimated local time of the reset, like `LogEntry.time_ns`, or `NO_TIME` if the log has no timestamps."""
         return NO_TIME if self.entries[0].time_ns == NO_TIME else self.entries[0].time_ns + self.delay_ns
 
     @property

@@ -58,7 +58,10 @@ def _had_lost_quorum(host: HostLog, end: UncleanReboot, within_s: float) -> bool
 
 @register_rule("node_crashed")
 def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
-    """Yield a finding for each time that a node booted without a preceding shutdown or watchdog reset."""
+    """Yield a finding for each time that a node booted without a preceding shutdown or watchdog reset.
+
+    Reboots in a log excerpt, from which the shutdown might only be missing, aren't reported.
+    """
     for host, end in _find_unexplained_reboots(history):
         has_ha = any("active" in entry.values for entry in host.iter_entries(*catalog.HA_STATUS))
         case = ""

@@ -280,7 +280,8 @@ def detect_guest_moved_back(history: LogHistory) -> Iterator[Finding]:
 def detect_guest_restart(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA restarted a single guest that had exited without HA stopping it.
 
-    The rule yields one finding for each restart.
+    The rule yields one finding for each restart. It ignores a start if other guests started on that node within 10
+    minutes, or if `find_guest_outages` already reports it.
     """
     known = {(outage.guest, outage.until_ns // (60 * SECOND)) for outage in find_guest_outages(history)}
     for host in history.hosts:
@@ -309,7 +310,10 @@ def detect_guest_restart(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("guests_off")
 def detect_guest_downtime(history: LogHistory) -> Iterator[Finding]:
-    """Yield a finding for each period in which HA-managed guests were down, with its length and its cause."""
+    """Yield a finding for each period in which HA-managed guests were down, with its length and its cause.
+
+    Guests that went down together on the same node for the same reason share one finding.
+    """
     groups: list[list[GuestOutage]] = []
     latest_group: dict[tuple[object, ...], list[GuestOutage]] = {}
     for outage in find_guest_outages(history):

@@ -66,7 +66,7 @@ def find_blocked_pmxcfs_evidence(host: HostLog, reset_ns: int) -> LogEntry | Non
 
     Args:
         host: The log of the node, including the entries that were derived from the capture.
-        reset_ns: The time of the reset, by the clock of the logs.
+        reset_ns: The local time of the reset, like `LogEntry.time_ns`.
 
     Returns:
         The `PMXCFS_SILENT` entry from about the time of the last watchdog update, or None if there is none.
@@ -120,7 +120,11 @@ def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
 
 
 def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
-    """Return whether a node, given by ID or name, was shut down on purpose in the 10 minutes before `time_ns`."""
+    """Return whether a node, given by ID or name, was shut down on purpose in the 10 minutes before `time_ns`.
+
+    `time_ns` is a local time like `LogEntry.time_ns`. The evidence is a stop in the node's own log, or a membership
+    change in which the node wasn't reported as failed.
+    """
     host = history.find_host(node)
     if host is not None and host.is_stopping(time_ns, 600, 0):
         return True
@@ -133,7 +137,8 @@ def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
 def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that the HA master fenced a node, according to the logs or to `ha-manager status`.
 
-    The rule yields one finding for each fenced node in the logs, and one for each status output that shows fencing.
+    The rule yields one finding for each fenced node in the logs, and one for each status output that shows fencing. A
+    node that was shut down on purpose isn't reported.
     """
     by_node: dict[str, list[LogEntry]] = {}
     for entry in history.iter_entries(*catalog.HA_NODE_STATE, *catalog.HA_TOOK_OVER, *catalog.GUEST_RECOVERED):
@@ -206,7 +211,11 @@ def _detect_inactive_ha_service(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("ha_well")
 def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
-    """Yield a finding if `ha-manager status` shows that HA is healthy, with the master and the number of guests."""
+    """Yield a finding for each `ha-manager status` output that shows no problem, with the master and guest count.
+
+    The finding also says if HA is disarmed, has no guests, or waits for a lock. If none of that applies and
+    `pvecm status` already shows quorum, nothing is yielded.
+    """
     for ha in history.get_outputs(HaManagerStatus):
         states = ha.lrm_states.values()
         if (

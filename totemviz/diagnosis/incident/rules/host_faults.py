@@ -206,7 +206,11 @@ def detect_unresponsive_storage(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("clock_differs")
 def detect_clock_skew(history: LogHistory) -> Iterator[Finding]:
-    """Detect clock skew between nodes from the HA status, the logs, or the output of time commands."""
+    """Detect clock skew between nodes from the HA status, the logs, or the output of time commands.
+
+    The rule yields a finding for each `ha-manager status` output that reports drift, at most one for the output of
+    commands such as `timedatectl`, and one for each log whose clock is off by more than 5 minutes.
+    """
     for ha in history.get_outputs(HaManagerStatus):
         if ahead := [node for node, state in ha.lrm_states.items() if "drift" in state]:
             # The node on which the command ran is one of these.

@@ -77,7 +77,8 @@ class LinkHistory:
     def is_membership_lost(self, peer: str, entry: LogEntry) -> bool:
         """Return whether the node with the ID `peer` dropped out of the membership at about the time of a log entry.
 
-        A clean leave doesn't count.
+        The new membership must form between 10 seconds before and 30 seconds after the entry. A clean leave doesn't
+        count.
         """
         return self._unclean_leaves[peer].has_any_within(entry.time_ns, 10, _MEMBERSHIP_WINDOW_S)
 
@@ -101,7 +102,7 @@ class LinkHistory:
     def measure_brief_outage_ms(self, entry: LogEntry) -> float | None:
         """Return how long a peer was unreachable after a `host: N has no active links` entry.
 
-        The result is None if no link came back within 8 seconds, or if the entry is another message.
+        The result is None if no link came back within 8 seconds, or if the entry is another knet message about a peer.
         """
         soon = self._ups[entry.values[0]].find_within(entry.time_ns, 0, _MAX_SURVIVABLE_OUTAGE_S)
         up = next((up for up in soon if (up.time_ns, up.line) > (entry.time_ns, entry.line)), None)

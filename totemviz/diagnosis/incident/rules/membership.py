@@ -27,7 +27,8 @@ MIN_FAILED_COMMITS = 2
 def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> frozenset[str]:
     """Return the IDs of the nodes that provably shut down cleanly in the membership change `ring`.
 
-    `host` is the log that contains the change. A node that shuts down cleanly sends a leave message.
+    `host` is the log that contains the change. A node that shuts down cleanly sends a leave message. Nodes for which
+    the logs are inconclusive are left out.
     """
     if ring.ring_id is None or not ring.gone:
         # If the membership line is missing, the line about missing leave messages might be missing too.

@@ -97,7 +97,11 @@ def detect_nic_failure(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("port_missing")
 def detect_missing_bridge_port(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a bridge or /etc/network/interfaces refers to a NIC that doesn't exist."""
+    """Detect that a bridge or /etc/network/interfaces refers to a NIC that doesn't exist.
+
+    The rule yields one finding for each node whose log shows this, and one for each configured NIC that is missing from
+    the output of `ip address`.
+    """
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.PORT_MISSING)):
             yield make_finding([host.name], lines, nic=lines[0].values[1])

@@ -46,9 +46,9 @@ def detect_long_timeouts(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("few_left")
 def detect_bare_majority(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the nodes that remain after a shutdown are just enough for quorum.
+    """Detect that nodes have left the membership, and that the remaining nodes are just enough for quorum.
 
-    The rule yields at most one finding, which is a note about the whole cluster.
+    The rule assumes one vote for each node. It yields at most one finding, which is a note about the whole cluster.
     """
     latest, count = history.latest_ring, len(history.ids)
     size = latest.size if latest is not None else None
@@ -70,7 +70,8 @@ def report_which_nodes_self_fence(history: LogHistory) -> Iterator[Finding]:
 def report_configured_timeouts(history: LogHistory) -> Iterator[Finding]:
     """Yield notes that relate the timeouts, votes, and links in corosync.conf to the incident.
 
-    Nothing is yielded if the input has no corosync.conf.
+    Nothing is yielded unless the input has a corosync.conf, and also a lost token, a node that left, or the output of
+    `pvecm status`.
     """
     lost = any(ring.gone for host in history.hosts for ring in host.rings) or any(history.get_outputs(QuorumStatus))
     if (conf := history.conf) is None or not (lost or any(history.iter_entries(*catalog.TOKEN_LOST))):

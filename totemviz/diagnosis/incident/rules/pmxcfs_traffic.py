@@ -21,7 +21,10 @@ SAME_SERIES_NS = 10 * SECOND
 
 @register_rule("pmxcfs_blocked")
 def detect_silent_pmxcfs(history: LogHistory) -> Iterator[Finding]:
-    """Detect in a capture that a node kept passing the token while its pmxcfs sent nothing."""
+    """Detect in a capture that a node kept passing the token while its pmxcfs sent nothing.
+
+    The rule yields one finding for each such period.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(PMXCFS_SILENT):
             # The finding about the reset has the same advice.
@@ -36,7 +39,11 @@ def detect_silent_pmxcfs(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("caught_up")
 def detect_resync_of_missed_changes(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node received the changes that it had missed while it was offline or isolated."""
+    """Detect that a node received the changes that it had missed while it was offline or isolated.
+
+    The rule yields one finding for each such synchronization. It ignores up to `MAX_ROUTINE_UPDATES` changes, which are
+    normal in a planned reboot, unless a node failed in the day before.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.UPDATE_RECEIVED):
             count = round(parse_number(entry.values[0]))
@@ -51,7 +58,10 @@ def detect_resync_of_missed_changes(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("file_written")
 def detect_file_writes(history: LogHistory) -> Iterator[Finding]:
-    """Detect in a capture that nodes wrote files in /etc/pve. A series of writes is one finding."""
+    """Detect in a capture that nodes wrote files in /etc/pve.
+
+    The rule yields one finding for each series of writes that are at most 10 seconds apart.
+    """
     entries = history.logs.entries if history.logs.captured_ns is not None else []
     for writes in split_at_gaps([entry for entry in entries if entry.template == FILE_WRITTEN], SAME_SERIES_NS):
         files = list(dict.fromkeys(entry.values[0] for entry in writes))

@@ -37,7 +37,10 @@ _LATE_TOKEN_CASES = {"kept": "held", "one of them": "holder_unknown", "lost": "l
 
 
 def find_next_ring(host: HostLog, entry: LogEntry, within_s: float) -> RingChange | None:
-    """Return the host's next membership change within `within_s` seconds after an entry, or None."""
+    """Return the host's next membership change within `within_s` seconds after an entry, or None.
+
+    Lines that only repeat the member list, without a new ring ID or a node that joined or left, don't count.
+    """
     following = host.rings.find_within(entry.time_ns, 0, within_s)
     return next((ring for ring in following if ring.ring_id is not None or ring.left or ring.joined), None)
 
@@ -104,8 +107,9 @@ def summarize_retransmits(host: HostLog, entry: LogEntry) -> dict[str, FindingVa
     """Summarize the retransmit requests that a node logged in the 10 minutes before `entry`, as values for a finding.
 
     Returns:
-        `{"message": sequence number, "times": count}` if only one message was requested, `{"retransmitted": count}` if
-        several different messages were, or an empty dict if none was.
+        `{"message": sequence number as logged, "times": number of
+        requests}` if only one message was requested, `{"retransmitted": number of different messages}` if several were,
+        or an empty dict if none was.
     """
     retransmits = host.select(*catalog.RETRANSMIT).find_within(entry.time_ns, RETRANSMIT_WINDOW_S, 0)
     numbers = {number for retransmit in retransmits for number in retransmit.values[0].split()}
@@ -161,7 +165,10 @@ def find_captured_pause(host: HostLog, report: LogEntry) -> LogEntry | None:
 
 @register_rule("process_not_scheduled")
 def detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
-    """Detect in a packet capture that corosync was paused: a node held the token, and answered pings late."""
+    """Detect in a packet capture that corosync was paused: a node held the token, and answered pings late.
+
+    The rule yields one finding for each pause.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(TOKEN_DELAYED):
             cause, _, lasted_ms, until_ms = entry.values
@@ -226,7 +233,8 @@ def find_ring_failures(host: HostLog) -> list[LogEntry]:
 def detect_harmless_retransmits(history: LogHistory) -> Iterator[Finding]:
     """Detect retransmissions that didn't lead to a ring failure.
 
-    The rule yields one finding for each node whose log shows this.
+    The rule yields one finding for each node whose log shows this. It yields nothing if a message was stuck or pmxcfs
+    was blocked by retransmissions on any node.
     """
     failures = TimeIndexedList(entry for host in history.hosts for entry in find_ring_failures(host))
     if any(

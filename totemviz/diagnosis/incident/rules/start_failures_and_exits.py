@@ -78,7 +78,7 @@ _CONF_ERROR_CASES = {
 
 @register_rule("corosync_refuses")
 def detect_corosync_config_error(history: LogHistory) -> Iterator[Finding]:
-    """Detect that corosync exited at startup with an error message, usually about corosync.conf.
+    """Detect that corosync reported an error at startup or on a reload, usually about corosync.conf.
 
     The rule yields one finding for each node whose log shows this.
     """
@@ -104,7 +104,11 @@ def _kept_running_after(host: HostLog, error: LogEntry) -> bool:
 
 @register_rule("corosync_gave_up")
 def detect_corosync_exit(history: LogHistory) -> Iterator[Finding]:
-    """Detect that corosync exited or crashed for a reason that no known message explains."""
+    """Detect that corosync exited or crashed for a reason that no known message explains.
+
+    The rule yields one finding for each node whose log shows an exit. Without a logged exit, it reports new corosync
+    processes that no stop or reboot explains.
+    """
     for host in history.hosts:
         lines = _find_corosync_exits(host)
         if failed := list(host.iter_entries(*catalog.ASSERTION_FAILED)):
@@ -287,7 +291,7 @@ def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("service_stopped")
 def detect_stopped_service(history: LogHistory) -> Iterator[Finding]:
-    """Detect a cluster daemon that was stopped or disabled.
+    """Detect a cluster daemon that is inactive, for example because it was stopped or disabled.
 
     The rule yields one finding for each such unit in the output of `systemctl status`.
     """
