@@ -28,12 +28,13 @@ MIN_REPORTED_DELAY_NS = 100 * MS
 
 
 class ChainStep(msgspec.Struct, frozen=True):
-    """One step of a causal chain.
+    """One step of a `CausalChain`.
 
     Attributes:
         event: The event of this step.
-        relation: How the event led to the next step.
-        collapsed: The number of routine steps that were omitted before this step.
+        relation: A phrase that says how the event led to the next one, such as `because` or `it was lost`. It is "" for
+            the last step.
+        collapsed: The number of routine events, such as token hops, that were omitted before this step.
     """
 
     event: ev.Event
@@ -63,7 +64,9 @@ class CausalChain(msgspec.Struct, frozen=True):
 
 
 def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_CHAIN_STEPS) -> CausalChain:
-    """Build the causal chain of an event, following at most `max_steps` causes.
+    """Return the chain of causes that led to an event, following at most `max_steps` events backward.
+
+    Routine events, such as token hops, are only counted and don't become steps.
 
     Raises:
         IndexError: The timeline has no event with this ID.
@@ -138,7 +141,8 @@ ROOT_CAUSE_NOTES = {
 def narrate_chain(chain: CausalChain, state: ClusterState) -> Iterator[tuple[ev.Event | None, str]]:
     """Yield (event, text) for each line of a causal chain, starting with the root cause.
 
-    The event is None for notes and for lines that summarize collapsed steps.
+    The event is None for a note about the root cause, and for a line that counts omitted routine events. `state`
+    supplies the node labels.
     """
     before_ns = chain.first.time_ns
     for index, step in enumerate(chain.steps):
@@ -172,8 +176,11 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
 def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:
     """Return the ID of the latest event of a given kind, or None if there is none.
 
-    The search goes backward from the event ID `until` (by default, the end of the timeline). If `node` is 0, events on
-    all nodes match.
+    Args:
+        timeline: The timeline to search.
+        kind: The event kind in snake case, such as `node_fenced`.
+        node: The ID of the event's node, or 0 for any node.
+        until: The ID of the last event to consider, or None for the end of the timeline.
     """
     for event_id in range(len(timeline) - 1 if until is None else until, -1, -1):
         event = timeline[event_id]
@@ -183,14 +190,21 @@ def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | N
 
 
 def explain_event(timeline: Timeline, event_id: int) -> list[str]:
-    """Return the lines of text that explain an event, from its root cause to the event itself."""
+    """Return timestamped lines of text that explain an event, from its root cause to the event itself.
+
+    Raises:
+        IndexError: The timeline has no event with this ID.
+    """
     cursor = Cursor(timeline)
     cursor.move_to(event_id)
     return list(format_chain(build_causal_chain(CausalGraph(timeline), event_id), cursor.state))
 
 
 def format_chain(chain: CausalChain, state: ClusterState) -> Iterator[str]:
-    """Yield a causal chain as text, with one timestamped line for each step."""
+    """Yield a causal chain as lines of text, starting with the root cause.
+
+    The line of each step begins with its virtual time in seconds. `state` supplies the node labels.
+    """
     for event, text in narrate_chain(chain, state):
         stamp = f"{event.time_ns / 1e9:12.6f} s" if event is not None else ""
         yield f"{stamp:14}  {text}"

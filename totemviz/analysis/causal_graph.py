@@ -45,8 +45,10 @@ FENCED_NODE_KEY = ("the lock of a failed node was taken",)
 class Cause(NamedTuple):
     """An earlier event that led to another event.
 
-    `relation` is a phrase that connects the two. The default, `because`, marks the direct cause that the event itself
-    records.
+    Attributes:
+        event_id: The ID of the earlier event.
+        relation: A phrase that connects the two events, such as `it was lost`. The default, `because`, is for a cause
+            that needs no explanation.
     """
 
     event_id: int
@@ -55,6 +57,8 @@ class Cause(NamedTuple):
 
 class CausalGraph(IncrementalIndex):
     """An index that finds the causes of the events in an append-only timeline.
+
+    Create it with the timeline, and call `find_causes` or `trace_back`. Both read any new events first.
 
     The rules are the methods named `_why_KIND`, where KIND is an event kind. Each rule returns the best explanation, or
     None. Rules look up earlier events by type and by a key such as a node, link, or message (see `_INDEX_KEYS`).
@@ -86,11 +90,12 @@ class CausalGraph(IncrementalIndex):
         return causes
 
     def trace_back(self, event_id: int, max_steps: int = MAX_CHAIN_STEPS) -> list[tuple[Event, str]]:
-        """Follow the best explanations from an event back to its root cause.
+        """Follow the best explanation of each event, from the given event back to its root cause.
 
         Returns:
-            At most `max_steps` pairs of (event, relation), starting with the given event. Each relation says how the
-            event led to the previous entry in the list.
+            At most `max_steps` pairs of (event, relation), starting with the given event. Each relation is a phrase
+                such as `because` that says how the event led to the previous entry in the list, and is "" for the first
+                entry. The list is empty if the timeline has no event with this ID.
         """
         chain: list[tuple[Event, str]] = []
         relation = ""

@@ -17,7 +17,7 @@ from totemviz.trace.timeline import Timeline
 
 
 class DiffRow(msgspec.Struct, frozen=True):
-    """One row of a comparison, with a label and two formatted values."""
+    """One row of a comparison, with a `label` and the formatted values of the `first` and `second` run or node."""
 
     label: str
     first: str
@@ -29,11 +29,12 @@ class DiffRow(msgspec.Struct, frozen=True):
 
 
 class RunComparison(msgspec.Struct, frozen=True):
-    """The differences between two runs at a given time.
+    """The result of `compare_runs`, which compares two runs at one virtual time.
 
     Attributes:
-        first_difference: The first pair of events that differ, or None if one run is a prefix of the other.
-        rows: The compared values.
+        first_difference: The first event that differs, as it is in each run, or None if one run is a prefix of the
+            other. This event can be later than the compared time.
+        rows: The compared values, including those that are equal.
     """
 
     first_difference: tuple[Event | None, Event | None] | None
@@ -52,7 +53,10 @@ def find_first_difference(first: Timeline, second: Timeline) -> int | None:
 
 
 def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> RunComparison:
-    """Compare the states of two runs at a virtual time, without moving their cursors."""
+    """Compare the guests' downtime, the memberships, the writes, and the nodes of two runs at a virtual time.
+
+    Each run is given by a cursor on its timeline. The cursors can be at any position, and they don't move.
+    """
     diverged_id = find_first_difference(first.timeline, second.timeline)
     states = [cursor.fork(cursor.timeline, cursor.timeline.position_at(time_ns)).state for cursor in (first, second)]
     rows = []
@@ -142,7 +146,9 @@ _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline], str]] = {
 
 
 def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow, ...]:
-    """Compare two nodes, given by their IDs, in one cluster state.
+    """Compare the nodes with the IDs `first` and `second`, and return a row for each value, such as the quorum.
+
+    Rows with equal values are included.
 
     Raises:
         KeyError: One of the nodes doesn't exist.

@@ -27,11 +27,15 @@ For all other statements, the latest notable event is used.
 
 
 def find_event_to_explain(timeline: Timeline, state: ClusterState, picked: int = -1) -> int:
-    """Return the ID of the event to explain at the cursor.
+    """Return the ID of the event whose causes the Timeline view should explain.
 
-    If the current event is routine, the result is the event that the headline refers to, or the latest notable event.
-    `picked` is the ID of an event that the user selected, or -1. That event is always returned while the cursor is on
-    it.
+    This is the current event, unless that event is routine, such as an idle token hop. In that case, it is the event
+    that the narration refers to or the latest notable event, if there is one.
+
+    Args:
+        timeline: The events of the run.
+        state: The cluster state at the cursor. Its last event is the current event.
+        picked: The ID of an event that the user selected, or -1. If it is the current event, it is always returned.
     """
     current_id, now_ns = state.event_id, state.time_ns
     if state.last_event is None or current_id == picked or is_headline_event(state.last_event):

@@ -63,7 +63,10 @@ NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
 class ValueOrigin(NamedTuple):
     """A displayed value and the event that set it.
 
-    `event` is None if the value was never set, or was set before the search window.
+    Attributes:
+        name: The label of the value, such as `quorum`.
+        value: The formatted value.
+        event: The event that set the value, or None if the value was never set or is too old for the search.
     """
 
     name: str
@@ -72,7 +75,10 @@ class ValueOrigin(NamedTuple):
 
 
 def find_node_value_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
-    """Return each value of a node at the cursor, with the event that last changed it."""
+    """Return the displayed values of a node, such as its state and quorum, with the event that last changed each.
+
+    The values are those at the cursor, which doesn't move. Raises `KeyError` if the node doesn't exist.
+    """
     timeline, position = cursor.timeline, cursor.position
     values = {name: format_value(cursor.state.nodes[nodeid]) for name, format_value in NODE_VALUE_FORMATTERS.items()}
     event_ids: dict[str, int] = {}
@@ -100,7 +106,10 @@ def find_node_value_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
 
 
 def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
-    """Yield the origins of the values that belong to no node: the token, recent writes, and links."""
+    """Yield the displayed values of the token, the recent writes, and the links, with the event that set each.
+
+    The values are those at the cursor, which doesn't move.
+    """
     yield from _iter_token_origins(cursor)
     cluster = cursor.state
     for number in sorted(cluster.writes, reverse=True)[:MAX_TRACED_WRITES]:

@@ -36,15 +36,17 @@ def run_to_breakpoint(
 ) -> PauseReason | None:
     """Advance the cursor one event at a time until it reaches `target` or a breakpoint triggers.
 
+    A breakpoint triggers when its condition changes from false to true.
+
     Args:
         breakpoints: The conditions to check, by their source text.
-        cursor: The cursor to move.
+        cursor: The cursor to move. It never moves backward.
         target: The ID of the last event to apply.
         begin_ns: The current virtual time. Conditions that are already true then don't trigger.
-        until_ns: If set, also check time-dependent conditions from the last event up to this time.
+        until_ns: If set, also check time-dependent conditions from the last event up to this virtual time.
 
     Returns:
-        The breakpoint that triggered, or None if none did.
+        The text of the breakpoint that triggered and the time at which it did, or None if none did.
     """
     timed = [condition for condition in breakpoints.values() if condition.timed]
     was_true = {text: condition.is_true(cursor.state, None, begin_ns) for text, condition in breakpoints.items()}
@@ -76,8 +78,9 @@ def select_event_range(timeline: Timeline, begin: str | None, until: str | None)
 
     Args:
         timeline: The timeline to search.
-        begin: A virtual time, time of day, or condition. None or "" means the first event.
-        until: The end, in the same format. None or "" means the last event.
+        begin: A time since the start of the run (`4.7s`), a time of day (`00:51:38`), or a breakpoint condition
+            (`node(2).state == GATHER`). None or "" means the first event.
+        until: The end, in the same format. The search for it starts at `begin`. None or "" means the last event.
 
     Returns:
         A cursor at the last selected event, and the range of selected event IDs.

@@ -41,13 +41,13 @@ from totemviz.units import TIME_OF_DAY_PATTERN, UNITS_NS, parse_time_of_day
 
 
 class EvaluationContext(NamedTuple):
-    """The inputs for evaluating a condition.
+    """The inputs with which a compiled breakpoint condition is evaluated.
 
     Attributes:
         state: The cluster state.
         event: The event that was just applied, or None between two events.
-        now_ns: The virtual time.
-        node: The current node inside `some(...)` or `every(...)`, otherwise None.
+        now_ns: The current virtual time.
+        node: The node that `some(...)` or `every(...)` is testing, or None outside of these functions.
     """
 
     state: ClusterState

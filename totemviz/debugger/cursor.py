@@ -148,9 +148,10 @@ class Cursor:
         return next((index for index in indices if matches(self.timeline[index])), None)
 
     def seek(self, condition: Condition) -> int | None:
-        """Advance until `condition` is true.
+        """Move the cursor forward until `condition` is true, or to the end of the timeline if it never is.
 
-        If a time-dependent condition becomes true between two events, the cursor stops at the earlier event.
+        The search starts with the event after the cursor. If a time-dependent condition becomes true between two
+        events, the cursor stops at the earlier event, and the result is the ID of the later one.
 
         Returns:
             The ID of the first event at which the condition is true, or None if the timeline ends first.
@@ -169,10 +170,11 @@ class Cursor:
         self.move_to(self.timeline.position_at(time_ns))
 
     def make_step_predicate(self, step: StepUnit, *, backward: bool = False) -> Callable[[Event], bool]:
-        """Return a predicate that tests whether an event ends a step that starts at the cursor.
+        """Return a function that tells whether an event is the end of one step from the cursor's position.
 
-        The predicate is stateful, so call it for every event, in the order of travel. A rotation ends at the node where
-        it began, or when a new membership is installed.
+        The function is stateful. Call it with every event after the cursor in order, or, if `backward` is true, with
+        every event before the cursor in reverse order. A rotation ends at the node where it began, or when a new
+        membership is installed.
         """
         if step is StepUnit.DELIVERED:
             return self._is_delivered

@@ -9,10 +9,18 @@ from totemviz.units import MS, SECOND
 
 
 class StepSize(StrEnum):
-    """How far one press of an arrow key moves the cursor, such as one token hop or one second.
+    """How far one press of an arrow key moves the cursor. The values are the labels on the screen.
 
-    The members go from the smallest size to the largest, and their values are the labels on the screen.
-    `STEP_DESCRIPTIONS` defines each size.
+    Attributes:
+        EVENT: To the next event.
+        STAGE: To the next stage of a write, a token visit, or a membership change.
+        HOP: Until the token reaches the next node.
+        LAP: Until the token returns to the same node.
+        MESSAGE: Until the next message is delivered on all nodes.
+        ACTIVITY: To the next stage of a write or the next problem, skipping idle rotations.
+        MEMBERSHIP: Until a node installs a new membership.
+        TENTH_OF_A_SECOND: 100 ms of virtual time, or less if the membership changes or a node is fenced.
+        SECOND: The same for 1 s.
     """
 
     EVENT = "event"

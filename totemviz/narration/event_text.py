@@ -43,14 +43,17 @@ class EventStyle(NamedTuple):
 
 
 class EventDisplaySpec(NamedTuple):
-    """How one type of event is described and displayed. Callable values receive the event's body.
+    """The entry of `EVENT_TEXTS` that says how one type of event is described and displayed.
+
+    `is_milestone` and `style` can also be functions that compute the value from the event's body.
 
     Attributes:
-        description: A template, or a function of the body, the node's label, and the cluster state.
+        description: A Jinja2 template, or a function that takes the body, the node's label, and the cluster state, and
+            returns the text.
         is_milestone: Whether the event stays visible when routine steps of a causal chain are collapsed.
         style: How the event list draws the event.
         is_headline: Whether the narration shows the event's own description.
-        is_notable: Whether the event is worth explaining while the ring is idle.
+        is_notable: Whether the Timeline view explains the latest such event if the current event is routine.
     """
 
     description: str | Callable[[Any, str, ClusterState], str]
@@ -61,7 +64,11 @@ class EventDisplaySpec(NamedTuple):
 
 
 def describe_event(event: ev.Event, state: ClusterState) -> str:
-    """Return a one-line description of an event, without a final period."""
+    """Return a one-line description of an event, such as `B has quorum`, without a final period.
+
+    `state` is the cluster state after the event, and supplies the node labels. If a recording only implies the event,
+    the description ends with `(inferred)`.
+    """
     description, node = EVENT_TEXTS[type(event.body)].description, formatting.format_node(state, event.node)
     text = (
         description(event.body, node, state)
@@ -72,9 +79,10 @@ def describe_event(event: ev.Event, state: ClusterState) -> str:
 
 
 def describe_intervention(event: ev.Event, state: ClusterState) -> str:
-    """Return a one-line description of an intervention event, without the usual "you:" or "scenario:" prefix.
+    """Return a one-line description of an action of the user or the scenario, such as an injected fault.
 
-    Any other event gets its description from `describe_event`. `state` supplies the node labels.
+    Unlike `describe_event`, this omits the prefix "you:" or "scenario:". An event that isn't `Intervened` gets its
+    usual description. `state` supplies the node labels.
     """
     return (
         _label_nodes_in_intervention(event.body, state)

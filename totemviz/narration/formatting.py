@@ -60,7 +60,7 @@ def format_time_of_day(at_ns: int) -> str:
 
 
 def format_clock_skew(ahead_ns: int) -> str:
-    """Describe the offset of a wall clock, such as `is 5 min ahead` or `is correct`."""
+    """Describe how far a wall clock is off, such as `is 5 min ahead`, `is 2 s behind` (negative), or `is correct`."""
     return (
         f"is {format_round_duration(abs(ahead_ns))} {'ahead' if ahead_ns > 0 else 'behind'}"
         if ahead_ns
@@ -98,7 +98,11 @@ def format_guest(guest: str) -> str:
 
 
 def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]:
-    """Return the letters or names of the given nodes. In a long list, neighbors are merged into ranges like `C–F`."""
+    """Return the letters or names of the nodes with the given IDs.
+
+    If there are more than `MAX_LISTED_NODES` IDs, the labels are sorted by ID, and three or more neighbors are merged
+    into a range such as `C–F`.
+    """
     if len(nodeids) <= MAX_LISTED_NODES:
         return [format_node(state, nodeid) for nodeid in nodeids]
     labels: list[str] = []
@@ -120,7 +124,7 @@ def format_nodes(state: ClusterState, nodeids: Collection[int]) -> str:
 
 
 def format_seqs(seqs: Iterable[int]) -> str:
-    """Format sequence numbers and merge consecutive ones, as in `39`, `39 and 41`, or `39–44`."""
+    """Format ascending sequence numbers, as in `39`, `39 and 41`, or `39–44`. Return `none` if there are none."""
     runs: list[list[int]] = []
     for seq in seqs:
         if runs and seq == runs[-1][1] + 1:
@@ -131,13 +135,14 @@ def format_seqs(seqs: Iterable[int]) -> str:
 
 
 def format_aru(aru: int) -> str:
-    """Format an "all received up to" sequence number. The placeholder in a ring's first token is shown as `none`."""
+    """Format a token's aru (all received up to) as a number, or as `none` for `NO_ARU` in a ring's first token."""
     return "none" if aru == NO_ARU else str(aru)
 
 
 def format_votes(status: NodeSnapshot | QuorumChanged) -> str:
     """Format a node's votes and quorum, as in `2 votes, 2 needed`. Return "" if they are unknown.
 
+    If a tie breaker or `wait_for_all` decided instead of the count, the text ends with `half needed` or `all needed`.
     The expected votes are left out, because a node that has just started doesn't include the QDevice in them yet
     (`votequorum.c`).
     """
@@ -180,12 +185,12 @@ def format_thousands(number: int) -> str:
 
 
 def format_count(count: int, noun: str) -> str:
-    """Format a count with a regular noun, such as `1 message` or `2 messages`."""
+    """Format a count with a singular noun whose plural ends in `s`, such as `1 message` or `2 messages`."""
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def format_node_state(node: NodeSnapshot) -> str:
-    """Return a node's state in lowercase, or `?` if a recording doesn't show it."""
+    """Return a node's corosync state in lowercase, such as `operational` or `down`, or `?` if it is unknown."""
     return node.state.lower() if node.state else "?"
 
 

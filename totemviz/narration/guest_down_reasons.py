@@ -64,10 +64,11 @@ def classify_guest(guest: GuestSnapshot) -> str:
 
 
 def explain_why_guest_is_down(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> GuestDownReason | None:
-    """Return why a guest is down, or None if it is running or was stopped on purpose.
+    """Return why an HA-managed guest is down at the virtual time `now_ns`, and how long its recovery can take.
 
-    To start the guest, a node needs the HA lock of the node that the guest ran on. This applies even to that same node
-    after it was fenced.
+    The result is None if the guest is running, was stopped on purpose, or belongs to an unknown node. To start the
+    guest, a node needs the HA lock of the node that the guest ran on. This applies even to that same node after it was
+    fenced.
     """
     home = state.nodes.get(guest.home)
     if classify_guest(guest) not in ("waits", "starting") or home is None:

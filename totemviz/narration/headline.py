@@ -31,7 +31,9 @@ _STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMul
 
 
 class NarrationTopics(NamedTuple):
-    """The subjects that the narration can mention, each as a flag. The ring and its problems are always included.
+    """Flags that select what the narration can mention. All are true by default.
+
+    The ring and its problems are always included. Pass an instance to `select_statements`.
 
     Attributes:
         stages: The four stages of a token visit, and the fields of the token.

@@ -56,11 +56,11 @@ def load_templates(name: str) -> dict[str, dict[str, Any]]:
 
 
 def render_template(source: str, subject: object, cluster: ClusterState, **overrides: object) -> str:
-    """Render a template that describes `subject`.
+    """Render a Jinja2 template with the attributes of `subject` as its variables, and return one line of text.
 
     Args:
-        source: A template from one of the package's own files. Never pass text from a user's file.
-        subject: The event body, statement, or intervention whose attributes are the template's variables.
+        source: The text of a template from one of the package's own files. Never pass text from a user's file.
+        subject: The event body, statement, or intervention that the template describes.
         cluster: The state of the cluster, which provides node labels and timeouts.
         **overrides: Variables that are added to the attributes of `subject`, or that replace them.
     """
@@ -71,7 +71,7 @@ def render_template(source: str, subject: object, cluster: ClusterState, **overr
 
 
 def format_host(cluster: ClusterState, host_name: str) -> str:
-    """Return the label of the node that has the given host name, or the host name if no node has it."""
+    """Return the label (such as `B`) of the node with this host name, or the host name itself if no node has it."""
     for nodeid, node in cluster.nodes.items():
         if node.info.name == host_name:
             return formatting.format_node(cluster, nodeid)
@@ -79,7 +79,7 @@ def format_host(cluster: ClusterState, host_name: str) -> str:
 
 
 def format_guests(resource_ids: Collection[str]) -> str:
-    """Return the names of the guests, or their number if there are more than `MAX_NAMED_GUESTS`."""
+    """Format HA service IDs such as `vm:130` as `VM 130 and CT 131`, or as `3 guests` above `MAX_NAMED_GUESTS`."""
     if len(resource_ids) > MAX_NAMED_GUESTS:
         return f"{len(resource_ids)} guests"
     return " and ".join(map(formatting.format_guest, resource_ids))

@@ -17,18 +17,21 @@ REMOVED, LEFT_CLEANLY = "removed", "left cleanly"
 class ClusterData:
     """What is known about the cluster at one point in time.
 
+    This class has the fields and the queries. To fill them from events, use the subclass `ClusterState`.
+
     Attributes:
-        time_ns: The time of the last event.
+        time_ns: The virtual time of the last event.
         event_id: The ID of the last event, or -1 before the first event.
+        run: The settings of the run, or None before the first event.
         nodes: The state of each node, by node ID.
         token: The position of the token that moved last.
         tokens: The position of each ring's token. A partitioned cluster has several rings.
-        visit: The most recent token visit.
-        links: The latest change of each link that was ever changed, by (source, target).
-        host_links: The latest change of each knet link in a recording, by (node, host, link number).
-        packets_in_flight: Packets that haven't arrived yet, by (ID of the sending event, target node).
+        visit: The most recent token visit, or None.
+        links: The latest change of each link that was ever changed, by (source node ID, target node ID).
+        host_links: The latest change of each knet link in a recording, by (node ID, peer's node ID, link number).
+        packets_in_flight: Packets that haven't arrived yet, by (ID of the sending event, target node ID).
         guests: The HA-managed guests, by service ID, such as `vm:130`.
-        last_intervention_ns: The time of the latest intervention, or -1 if there was none.
+        last_intervention_ns: The virtual time of the latest intervention, or -1 if there was none.
     """
 
     def __init__(self) -> None:
@@ -63,7 +66,10 @@ class ClusterData:
 
     @property
     def cut_links(self) -> dict[tuple[int, int], ev.LinkChanged]:
-        """The latest change of each link that is cut or loses packets, by (source node ID, target node ID)."""
+        """The latest change of each link that is cut or loses packets, by (source node ID, target node ID).
+
+        Links to and from the QDevice are left out.
+        """
         return {pair: link for pair, link in self.links.items() if 0 not in pair and (link.cut or link.loss_percent)}
 
     @property
@@ -105,7 +111,7 @@ class ClusterData:
         return self.run.timeouts_ms.get("token", 0) if self.run else 0
 
     def move_token(self, position: TokenPosition) -> None:
-        """Record the position of the token that moved last, both overall and for its ring."""
+        """Set `token` to a new position, and also the entry in `tokens` for the ring of `position.node`, if any."""
         self.token = position
         node = self.nodes.get(position.node)
         if node is not None and node.ring_id is not None:

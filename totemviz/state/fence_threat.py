@@ -14,9 +14,17 @@ URGENT_NS = 50 * SECOND
 
 
 class FenceCause(StrEnum):
-    """The reason why a node has stopped updating its watchdog and is going to be fenced, such as a hung disk.
+    """The reason why a node has stopped updating its watchdog and is going to be fenced.
 
-    `EXPIRED` means that the watchdog has already expired, so the reset can't be prevented.
+    Attributes:
+        EXPIRED: The watchdog has already expired, so the reset can't be prevented.
+        HUNG_DISK: pmxcfs or corosync waits for a disk that doesn't respond.
+        SLOW_DISK: pmxcfs or corosync waits for a disk that responds slowly.
+        PAUSED: pmxcfs or corosync is paused.
+        NO_QUORUM: The node has no quorum.
+        NO_COROSYNC: corosync isn't running.
+        NO_MEMBERSHIP: corosync is still forming a membership.
+        UNKNOWN: None of the other causes applies.
     """
 
     EXPIRED = "expired"
@@ -30,9 +38,10 @@ class FenceCause(StrEnum):
 
 
 def find_fence_threat(node: NodeSnapshot, now_ns: int) -> tuple[int, FenceCause] | None:
-    """Return (nanoseconds until the watchdog fences the node, cause), or None if fencing isn't a threat at `now_ns`.
+    """Return (nanoseconds until the watchdog fences the node, cause), or None if fencing isn't a threat.
 
-    One missed renewal isn't a threat unless its cause is a lasting one, such as a hung disk or the loss of quorum.
+    Fencing is a threat if the watchdog is counting down at the virtual time `now_ns`, and the reset is less than
+    `URGENT_NS` away, the node has no quorum, or its pmxcfs waits for a hung disk.
     """
     countdown = get_watchdog_countdown(node, now_ns)
     if countdown is None:

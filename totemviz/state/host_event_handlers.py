@@ -19,7 +19,7 @@ from totemviz.trace import events as ev
 
 
 def on_run_started(state: ClusterData, event: ev.Event, body: ev.RunStarted) -> None:
-    """Add the nodes that the run starts with."""
+    """Store the settings of the run in `state`, and add the nodes that the run starts with."""
     state.run = body
     state.multicasts = MulticastTracker(state.is_simulated)
     for info in body.nodes:
@@ -34,7 +34,10 @@ def on_node_added(state: ClusterData, event: ev.Event, body: ev.NodeAdded) -> No
 
 
 def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsChanged) -> None:
-    """Record the new timeouts of one node or of all nodes. Once all nodes agree, they become those of the run."""
+    """Record the new corosync timeouts of the event's node, or of all nodes if `event.node` is `WORLD`.
+
+    Once all nodes have the same timeouts, they are stored in `state.run` instead of in each node.
+    """
     changed = [*state.nodes.values()] if event.node == ev.WORLD else [state.get_or_add_node(event)]
     for node in changed:
         node.token_ms = body.timeouts_ms.get("token", 0)
@@ -49,7 +52,10 @@ def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsCh
 
 
 def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKilled) -> None:
-    """Mark corosync or pmxcfs as stopped, and end any wait of that process."""
+    """Mark corosync or pmxcfs on the event's node as stopped and no longer blocked. Other processes are ignored.
+
+    If corosync had the token, the token is marked as lost.
+    """
     node = state.get_or_add_node(event)
     if body.process in ("corosync", "pmxcfs"):
         node.on_process_resumed(event, body)
@@ -61,7 +67,7 @@ def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKille
 
 
 def on_daemon_exited(state: ClusterData, event: ev.Event, body: corosync.DaemonExited) -> None:
-    """Mark corosync as stopped after it has exited on its own."""
+    """Mark corosync on the event's node as stopped after it has exited. If it had the token, the token is lost."""
     _mark_corosync_down(state, event, body.reason)
     state.get_or_add_node(event).has_outdated_conf = body.old_conf
 
@@ -75,14 +81,18 @@ def _mark_corosync_down(state: ClusterData, event: ev.Event, reason: str) -> Non
 
 
 def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted) -> None:
-    """Record that a process waits for the disk."""
+    """Record that an fsync has begun on the event's node. If pmxcfs called it, pending writes reach `SYNCING`."""
     state.get_or_add_node(event).on_fsync_started(event, body)
     if body.process == "pmxcfs":
         state.write_tracker.record_sync_started(event)
 
 
 def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinished) -> None:
-    """End the wait for the disk. If the fsync covered the changes of pmxcfs, mark them as durable."""
+    """Record the end and the duration of an fsync on the event's node.
+
+    If pmxcfs called it, the node's changes to /etc/pve become durable, unless the fsync covered only the header of
+    SQLite's write-ahead log.
+    """
     node = state.get_or_add_node(event)
     node.fsync_since_ns = -1
     node.last_fsync_ns = body.took_ns
@@ -96,13 +106,17 @@ def _mark_durable(state: ClusterData, event: ev.Event, node: NodeSnapshot) -> No
 
 
 def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWrittenBack) -> None:
-    """Mark the node's changes as durable if Linux has flushed SQLite's write-ahead log."""
+    """Mark the changes to /etc/pve on the event's node as durable if Linux has flushed SQLite's write-ahead log."""
     if any(name.endswith("-wal") for name in body.files):
         _mark_durable(state, event, state.get_or_add_node(event))
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
-    """Record the time of an intervention, and the effects that no other event reports."""
+    """Record the time of an action of the user or the scenario, such as an injected fault.
+
+    For `break_watchdog` and `power_loss`, also mark the watchdog as broken or the node as powered off, because no other
+    event does that.
+    """
     state.last_intervention_ns = event.time_ns
     if body.action == "break_watchdog":
         for nodeid, node in state.nodes.items():
@@ -123,13 +137,19 @@ def on_node_fenced(state: ClusterData, event: ev.Event, body: ev.NodeFenced) -> 
 
 
 def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePoweredOff) -> None:
-    """Mark all processes and guests of a recorded node as stopped."""
+    """In a recording, mark the event's node as powered off, and all its processes and guests as stopped.
+
+    In a simulation, do nothing, because each process and guest has its own event.
+    """
     if not state.is_simulated:  # A simulation has an event for each process and guest.
         _stop_host(state, event)
 
 
 def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> None:
-    """Mark a recorded node as online again."""
+    """In a recording, mark a node that was down as powered on, with an unknown corosync state.
+
+    In a simulation, do nothing, because each process has its own start event.
+    """
     node = state.get_or_add_node(event)
     if not state.is_simulated and node.state == "DOWN":  # The logs might not show the start of corosync.
         node.state, node.state_text, node.state_since_ns, node.is_powered_off = "", "", event.time_ns, False
@@ -155,12 +175,12 @@ def _update_guest(state: ClusterData, name: str, /, **changes: Any) -> None:
 
 
 def on_guest_config_placed(state: ClusterData, event: ev.Event, body: ev.GuestConfigPlaced) -> None:
-    """Record the node that a guest's configuration belongs to."""
+    """Record that the event's node now has the guest's configuration file, which makes it the guest's `home`."""
     _update_guest(state, body.guest, home=event.node)
 
 
 def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted) -> None:
-    """Record that a guest runs on the node, and how long it was down."""
+    """Record that a guest runs on the event's node. If the guest was down, add the outage to its downtime."""
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
     _update_guest(state, body.guest, runs_on=(*guest.runs_on, event.node), down_since_ns=-1)
     if guest.down_since_ns >= 0:
@@ -177,7 +197,7 @@ def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted)
 
 
 def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped) -> None:
-    """Record that a guest no longer runs on the node."""
+    """Record that a guest no longer runs on the event's node. If it runs nowhere else, its downtime begins."""
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
     remaining_nodes = tuple(nodeid for nodeid in guest.runs_on if nodeid != event.node)
     _update_guest(
@@ -190,7 +210,11 @@ def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped)
 
 
 def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:
-    """Record the new HA state of a guest or of the node's CRM."""
+    """Record the new HA state of a guest, or of the cluster resource manager (CRM) on the event's node.
+
+    A guest that was stopped on purpose keeps that state while HA fences, freezes, or ignores it. Changes of other
+    subjects are ignored.
+    """
     if body.subject == "service":
         guest = state.guests.get(body.name) or GuestSnapshot(body.name)
         stays_stopped = guest.state in STOPPED_STATES and body.new in STATES_THAT_KEEP_STOPPED
@@ -225,27 +249,30 @@ def on_qnetd_connections_changed(state: ClusterData, event: ev.Event, body: ev.Q
 
 
 def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.MessageSubmitted) -> None:
-    """Add a message to the node's send queue."""
+    """Count a new message in the send queue of the event's node, and advance the write that it carries, if any."""
     node = state.get_or_add_node(event)
     node.queue = max(node.queue, 0) + 1
     state.write_tracker.on_message_submitted(event, body)
 
 
 def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
-    """Record that pmxcfs has applied a change to memdb."""
+    """Record that pmxcfs on the event's node has applied a change to its in-memory copy of /etc/pve."""
     state.get_or_add_node(event).version = body.version
     state.write_tracker.record_applied(event, body)
 
 
 def on_lock_expired(state: ClusterData, event: ev.Event, body: pmxcfs.LockExpired) -> None:
-    """Forget the last renewal of an HA lock that has expired."""
+    """If the expired lock is a node's HA lock, set that node's `ha_lock_renewed_ns` to -1. Ignore other locks."""
     for node in state.nodes.values():
         if body.path == f"priv/lock/ha_agent_{node.info.name}_lock":
             node.ha_lock_renewed_ns = -1
 
 
 def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeCommitted | pmxcfs.TreeLoaded) -> None:
-    """Record that pmxcfs has written a change to config.db, or has replaced its whole tree."""
+    """Record that pmxcfs on the event's node has written a change to config.db, or has replaced all of /etc/pve.
+
+    After a replacement, also update which writes and guest configurations were lost.
+    """
     node = state.get_or_add_node(event)
     node.version = body.version
     if isinstance(body, pmxcfs.ChangeCommitted) and body.version != node.durable_version:

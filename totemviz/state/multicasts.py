@@ -165,7 +165,8 @@ class MulticastTracker:
     def install_ring(self, nodeid: int, ring_id: RingId, aru: int) -> None:
         """Record that a node has joined a new ring, and forget the rings that have no members left.
 
-        `aru` is the sequence number up to which the node has all messages of the new ring, or `UNKNOWN`.
+        `aru` is the sequence number up to which the node has all messages of the new ring, or `UNKNOWN`. Nothing
+        changes if the node is already in that ring.
         """
         old = self.receive_states.get(nodeid)
         if old is not None and old.ring_id == ring_id:
@@ -297,16 +298,17 @@ class MulticastTracker:
             self._recovery_rings[event.id] = recovery_ring
 
     def record_received(self, event: ev.Event, send_event_id: int, ring_id: RingId | None, state: str) -> None:
-        """Record that a node read its copy of a message.
+        """Record that a node read its copy of a message. A message that isn't tracked is ignored.
 
-        The copy counts as lost if the node isn't in the message's ring. A node accepts a message that recovery resent
-        only while the node is in recovery itself (see the mcast rows in `totemviz.totem`).
+        In a simulation, the copy counts as lost if the node isn't in the message's ring, or is in a state that doesn't
+        accept it. A message that recovery resent is accepted only in `RECOVERY`, and any other message only in
+        `OPERATIONAL` or `GATHER` (see the mcast rows in `totemviz.totem`).
 
         Args:
             event: The event in which the node read the packet.
             send_event_id: The ID of the event that sent the packet. If it is negative, `event.cause` is used.
-            ring_id: The ring of the receiving node.
-            state: The Totem state of the receiving node.
+            ring_id: The ring of the receiving node, or None if it has none.
+            state: The Totem state of the receiving node, such as `OPERATIONAL`.
         """
         message = self._by_event.get(send_event_id if send_event_id >= 0 else event.cause)
         if message is None:
@@ -324,7 +326,10 @@ class MulticastTracker:
         message.requested_by -= {event.node}
 
     def discard_provisional(self, nodeid: int) -> None:
-        """Drop the messages that a node received in a failed recovery. Call this when it enters gather."""
+        """Mark the messages that a node received during an unfinished recovery as lost on that node.
+
+        Call this when the node enters the gather state, because the new ring has then failed to form.
+        """
         for message in self.messages.values():
             if nodeid in message.provisional:
                 message.provisional -= {nodeid}

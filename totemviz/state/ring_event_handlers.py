@@ -21,7 +21,7 @@ MAX_PENDING_JOINS = 1000
 
 
 def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenReceived) -> None:
-    """Start a token visit, and restart the node's token timeout."""
+    """Record that the token has reached the event's node, start a new `state.visit`, and restart the token timeout."""
     node = state.get_or_add_node(event)
     state.visit = TokenVisit(event.node, event.time_ns, 1, body)
     state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
@@ -38,7 +38,7 @@ def _get_current_visit(state: ClusterData, event: ev.Event) -> TokenVisit | None
 
 
 def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.RetransmitChecked) -> None:
-    """Record the retransmit stage of a token visit, and any requests that the node added."""
+    """Record stage 2 of a token visit in `state.visit`, and the retransmissions that the event's node requested."""
     if body.requested:
         state.multicasts.record_retransmit_request(event.node, state.get_or_add_node(event).ring_id, body.requested)
     if visit := _get_current_visit(state, event):
@@ -47,7 +47,10 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
 
 
 def on_message_ordered(state: ClusterData, event: ev.Event, body: totem.MessageOrdered) -> None:
-    """Record that a message got its sequence number."""
+    """Record that the event's node gave a message its sequence number, and start tracking the message's delivery.
+
+    A message that is sent during recovery isn't tracked separately, because it only wraps a message of the old ring.
+    """
     node = state.get_or_add_node(event)
     state.write_tracker.record_ordered(event, body, node.ring_id)
     # In recovery, a new message only wraps a message of the old ring.
@@ -57,7 +60,11 @@ def on_message_ordered(state: ClusterData, event: ev.Event, body: totem.MessageO
 
 
 def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketDelivered) -> None:
-    """Record a delivery. Messages are also delivered between token visits, so update `aru` and `seq`."""
+    """Record that Totem delivered a message on the event's node, and advance any write that the message carries.
+
+    Messages are also delivered between token visits, so this also raises the node's `aru` and `seq` to the message's
+    sequence number.
+    """
     state.multicasts.record_delivered(event.node, body.ring_id, body.seq)
     state.write_tracker.record_delivered(event, body)
     node = state.get_or_add_node(event)
@@ -70,7 +77,7 @@ def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketD
 
 
 def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.MessagesMulticast) -> None:
-    """Record the multicast stage of a token visit, and the remaining length of the send queue."""
+    """Record stage 3 of a token visit, in which the event's node sends messages, and the new length of its queue."""
     node = state.get_or_add_node(event)
     node.queue = body.queued
     if body.count:
@@ -81,7 +88,7 @@ def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.Messa
 
 
 def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
-    """Record the pass stage of a token visit, and whether the node holds the token."""
+    """Record stage 4 of a token visit, in which the event's node passes the token on or, on an idle ring, holds it."""
     node = state.get_or_add_node(event)
     node.aru = body.my_aru
     node.seq = body.seq
@@ -95,7 +102,10 @@ def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed
 
 
 def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
-    """Put a packet on the network, and record the token or the message that it carries."""
+    """Record that the event's node sent a packet, and update the token or the message that the packet carries.
+
+    In a simulation, the packet is also added to `state.packets_in_flight`, once for each receiver.
+    """
     if state.is_simulated:  # A recording doesn't show which packets are still in flight.
         for target in (body.target,) if body.target else state.nodes:
             if target != event.node:
@@ -116,7 +126,7 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
 
 
 def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
-    """Take a packet off the network, and record that the node has read it."""
+    """Remove a packet from `state.packets_in_flight`, and record that the event's node has read it."""
     state.packets_in_flight.pop((body.sent, event.node), None)
     if body.kind == "mcast":
         node = state.get_or_add_node(event)
@@ -128,7 +138,7 @@ def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramR
 
 
 def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDropped) -> None:
-    """Take a packet off the network, and mark its token or its message as lost."""
+    """Remove a dropped packet from `state.packets_in_flight`, and mark the token or the message in it as lost."""
     state.packets_in_flight.pop((body.sent, body.target), None)
     if body.kind == "mcast":
         state.multicasts.record_lost(body.target, body.sent)
@@ -137,7 +147,11 @@ def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDr
 
 
 def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> None:
-    """Mark recorded nodes as silent if their silence is long enough to break the ring."""
+    """Record that a recording has no packets from the nodes in `body.nodes` for a while.
+
+    If the silence is long enough to break the ring, each of these nodes gets the state `SILENT`, unless it is powered
+    off.
+    """
     state.silence_event = event
     for node in state.nodes.values():
         if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms) and not node.is_powered_off:
@@ -151,7 +165,7 @@ def on_capture_gap(state: ClusterData, event: ev.Event, _body: ev.CaptureGap) ->
 
 
 def on_datagram_queued(state: ClusterData, event: ev.Event, body: ev.DatagramQueued) -> None:
-    """Move a packet from the network to the socket of a corosync that can't read it yet."""
+    """Record that a packet has arrived at the event's node, and waits in the socket until corosync can read it."""
     state.packets_in_flight.pop((body.sent, event.node), None)
     node = state.get_or_add_node(event)
     node.queued_packets += 1
@@ -183,7 +197,7 @@ def _record_membership_packet(state: ClusterData, event: ev.Event, body: ev.Data
 
 
 def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEntered) -> None:
-    """Record that corosync has entered the gather, commit, recovery, or operational state."""
+    """Record that corosync on the event's node has entered the gather, commit, recovery, or operational state."""
     node = state.get_or_add_node(event)
     node.state = body.state
     node.state_text = body.text
@@ -208,7 +222,10 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
 
 
 def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.MembershipInstalled) -> None:
-    """Record the node's new membership."""
+    """Record the new ring ID and members of the event's node.
+
+    In a recording, also infer the state of the members and the departed nodes that the recording doesn't show.
+    """
     node = state.get_or_add_node(event)
     node.ring_id = body.ring_id
     node.members = body.members

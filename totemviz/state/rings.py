@@ -25,15 +25,15 @@ class RingStatus(StrEnum):
 
 
 class RingGroup(msgspec.Struct, frozen=True):
-    """A group of nodes that share a ring, with the state of that ring's token.
+    """A group of nodes that share a ring, with the state of that ring's token. `group_rings` creates these.
 
     Attributes:
         nodeids: The IDs of the nodes, in ascending order.
         status: Whether the ring is operational or still forming, or whether these nodes have no ring.
         witness: The ID of the node whose view of the membership defines the group.
         position: Where the token is, or None if there is no token or it wasn't recorded.
-        token: The fields of the token, if `position` is known.
-        stalled_ns: How long the token has been overdue, or 0.
+        token: The fields of the token, or None if `position` is None.
+        stalled_ns: If the token is overdue, the shortest time that a member has waited for it. Otherwise 0.
     """
 
     nodeids: tuple[int, ...]

@@ -27,7 +27,7 @@ class RunningTimer(NamedTuple):
     """A corosync timer that is running on a node.
 
     Attributes:
-        name: The value of a `TotemTimer`.
+        name: The value of a `TotemTimer`, such as `token loss` or `consensus`.
         length_ns: The full duration of the timer.
         deadline_ns: The virtual time at which the timer expires.
     """

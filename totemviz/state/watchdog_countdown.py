@@ -24,9 +24,10 @@ class WatchdogCountdown(NamedTuple):
 
 
 def get_watchdog_countdown(node: NodeSnapshot, now_ns: int) -> WatchdogCountdown | None:
-    """Return the countdown to a node's reset, or None if its watchdog is disarmed or up to date.
+    """Return the countdown to a node's reset at the virtual time `now_ns`, or None if there is no countdown.
 
-    The countdown begins with the first missed update, or as soon as pmxcfs waits for a hung disk.
+    The countdown begins with the first missed update of the watchdog, or as soon as pmxcfs waits for a hung disk. There
+    is none if the watchdog is disarmed or broken, or if the node is down.
     """
     left_ns = get_time_until_reset_ns(node, now_ns)
     if left_ns < 0 or (left_ns > WATCHDOG_RESET_NS - MISSED_UPDATE_NS and not is_waiting_for_hung_disk(node, now_ns)):

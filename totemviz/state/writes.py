@@ -94,9 +94,20 @@ class WriteProgress(msgspec.Struct):
 
 
 class WriteStage(StrEnum):
-    """The stages of a change to /etc/pve, in their usual order, from the client's system call to its return.
+    """The stages of a change to /etc/pve, in their usual order.
 
     The stages from `DELIVERED` to `DURABLE` occur on every node, and the other stages only on the client's node.
+
+    Attributes:
+        CALLED: pmxcfs has turned the client's system call into a message.
+        QUEUED: The message waits in Totem's send queue for the token.
+        SENT: The node has multicast the message.
+        DELIVERED: Totem has delivered the message.
+        APPLIED: pmxcfs has applied the change in memory.
+        CACHED: SQLite has written the change to the page cache.
+        SYNCING: An fsync is in progress.
+        DURABLE: The change is on the disk.
+        FINISHED: The whole write has ended, with or without success.
     """
 
     CALLED = "called"
@@ -114,12 +125,12 @@ class WriteStageRecord(msgspec.Struct, frozen=True, gc=False):
     """A record that a write to /etc/pve has reached a stage on a node.
 
     Attributes:
-        event_id: The event with which the stage was reached.
-        previous_id: The ID of the event of the previous record, or -1. Stepping back stops there.
+        event_id: The ID of the event with which the stage was reached.
+        previous_id: The `event_id` of the previous record, or -1. A backward step of the cursor stops there.
         stage: The stage that was reached.
         node: The ID of the node on which the stage was reached.
-        write: The number of the write.
-        change: The index of the change in the write, or -1 for the write as a whole.
+        write: The number of the write, which is its key in `WriteTracker.writes`.
+        change: The index of the operation in `WriteProgress.changes`, or -1 for the write as a whole.
     """
 
     event_id: int
@@ -200,14 +211,14 @@ class WriteTracker:
             self._unshared_writes.add(body.write)
 
     def on_system_call_made(self, event: ev.Event, body: ev.SystemCallMade) -> None:
-        """Add a client's system call to its write, as a new operation."""
+        """Add a client's system call to its write as a new operation. Calls that belong to HA's writes are ignored."""
         if body.write > 0:
             changes = self._get_mutable_write(body.write).changes
             self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)
             changes.append(ChangeProgress(body.call_id, body.operation, delivered={}, applied={}, durable={}, lost={}))
 
     def on_fuse_called(self, event: ev.Event, body: pmxcfs.FuseCalled) -> None:
-        """Relabel the operation as `truncate` if pmxcfs received it as a write without data."""
+        """Rename a tracked `write` operation to `truncate` if pmxcfs received it without data. Ignore other calls."""
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
             if body.operation == "write" and not body.size:
                 change.operation = "truncate"  # pmxcfs replicates a truncation as a write without data.
@@ -229,9 +240,9 @@ class WriteTracker:
         self._record_stage(event, WriteStage.QUEUED, self._refs.get(("number", event.node, body.number)))
 
     def record_ordered(self, event: ev.Event, body: totem.MessageOrdered, ring_id: totem.RingId | None) -> None:
-        """Record the sequence number that the messages of tracked operations got in this event.
+        """Store the sequence number and the time in each tracked operation that the newly numbered packet carries.
 
-        `ring_id` is the sender's ring, or None if it is unknown. The time of the event is recorded too.
+        `body` is the body of `event`. `ring_id` is the sender's ring, or None if it is unknown.
         """
         refs = [ref for number in body.numbers for ref in self._refs.pop(("number", event.node, number), ())]
         self._set_refs(tuple(refs), "seq", ring_id, body.seq)
@@ -280,7 +291,10 @@ class WriteTracker:
                 self._record_stage(event, WriteStage.CACHED, [(number, index)])
 
     def record_sync_started(self, event: ev.Event) -> None:
-        """Record the stage `SYNCING` for any writes that aren't yet on the disk of the event's node."""
+        """Record that an fsync has begun on the event's node, by setting `last_step` to the stage `SYNCING`.
+
+        Nothing changes if all tracked operations that the node has applied are already on its disk.
+        """
         self._record_stage(event, WriteStage.SYNCING, self._refs.get(("unsynced", event.node)))
 
     def record_tree_replaced(self, event: ev.Event, rows: Sequence[TreeEntry]) -> None:

@@ -110,7 +110,10 @@ class BaseApp(App[None]):
             self.notify(f"A setting was ignored. {ignored[0]}{more}", severity="warning", timeout=15)
 
     def get_line_filters(self) -> Sequence[LineFilter]:
-        """Return filters that escape control characters and replace glyphs and colors that the terminal lacks."""
+        """Return the filters that Textual applies to all output.
+
+        They escape control characters, and replace the glyphs and colors that the terminal lacks.
+        """
         color_filters = [self._color_filter] if self.console.color_system == "256" and not self.is_headless else []
         return [*self._output_filters, *super().get_line_filters(), *color_filters]
 

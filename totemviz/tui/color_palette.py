@@ -18,9 +18,10 @@ from textual.theme import Theme
 class Tone(StrEnum):
     """The role of a color in a drawing, which a `Palette` turns into an actual color.
 
-    `PAGE`, `CARD`, and `BLOCK` are backgrounds. `HEAD`, `TEXT`, `DIM`, and `FAINT` are text colors, from the strongest
-    to the weakest. `LINE` is for lines and is too faint for text, and `INK` is for text on a colored background. The
-    other tones are hues with the meaning that their name gives.
+    `PAGE`, `CARD`, and `BLOCK` are the backgrounds of the screen, of a box on it, and of a part of that box. `HEAD`,
+    `TEXT`, `DIM`, and `FAINT` are text colors, from the strongest to the weakest. `LINE` is for lines and is too faint
+    for text, and `INK` is for text on a colored background. By default, `TOKEN` is amber, `DATA` (writes and messages)
+    is blue, `PROBLEM` is red, `SUCCESS` is green, and `MEMBERSHIP` (a membership change) is violet.
     """
 
     PAGE = "page"
@@ -72,7 +73,10 @@ class Palette:
         self._styles: dict[tuple[Paint, Paint, bool], Style] = {}
 
     def color(self, paint: Paint) -> Color:
-        """Return the color of a `Tone` or a `Blend`. In a flat palette, a blend has the color of its tint."""
+        """Return the color of a `Tone` or a `Blend`.
+
+        If the terminal can't show shades (`flat` is true), a blend has the color of its tint.
+        """
         if not isinstance(paint, Blend):
             return self._colors[paint]
         tint = self._colors[paint.tint]
@@ -100,9 +104,13 @@ class Palette:
 
 
 def create_palette(theme: Theme, *, flat: bool = False, monochrome: bool = False) -> Palette:
-    """Return the palette of a theme. Tones that the theme doesn't define are mixed from those that it does.
+    """Return the colors for drawings in a Textual theme. Grays that the theme doesn't define are mixed from others.
 
-    Set `flat` if the terminal has only 16 colors, and `monochrome` if it has none. An ANSI theme is always flat.
+    Args:
+        theme: The theme that supplies the colors.
+        flat: Whether to do without shaded backgrounds, because the terminal has only 16 colors. This is implied by
+            `monochrome` and by an ANSI theme.
+        monochrome: Whether the terminal has no colors.
     """
 
     def read_color(name: str) -> Color:

@@ -26,7 +26,7 @@ class PaletteEntry(NamedTuple):
     key: str = ""
 
     def draw(self, title: Content) -> Content:
-        """Return the styled row, which consists of `title`, the key, and the description."""
+        """Return the styled row, which consists of `title` (this entry's title as content), key, and description."""
         return Content.assemble(title, (f"  {self.key}", "bold $secondary"), (f"  {self.description}", "not bold dim"))
 
 

@@ -30,11 +30,12 @@ class Command(NamedTuple):
     """Something that the user can do with a key, with the mouse, or from the command palette.
 
     Attributes:
-        id: The stable name that settings files and lessons use.
+        id: The stable name that settings files and lessons use, such as `step.next`.
         title: The name in the help and in the command palette.
-        action: The Textual action that runs the command.
+        action: The Textual action that runs the command, such as `change_speed(1)`. With the prefix `app.`, it belongs
+            to the app, and otherwise to the simulator screen.
         keys: Textual key names, separated by commas, or "" if the command has no key.
-        caption: The short name in the footer.
+        caption: The short name in the footer, or "" to use the title.
         description: One more line for the command palette and the start menu.
         group: The section of the help.
     """
@@ -253,7 +254,9 @@ def resolve_command_id(name: str) -> str:
 class Keymap(dict[str, Command]):
     """All commands by ID, with the user's own keys in place of the default keys.
 
-    The constructor takes the custom keys by command ID. Each value has Textual key names that are separated by commas.
+    Args:
+        custom_keys: Comma-separated Textual key names by command ID, such as `{"step.next": "right,l"}`, or None for
+            the default keys.
     """
 
     def __init__(self, custom_keys: Mapping[str, str] | None = None) -> None:

@@ -76,7 +76,7 @@ def parse_intervention(
     fixed_fields: Mapping[str, object],
     example: str,
 ) -> Intervention:
-    """Build an intervention from typed parameters such as `vmid=100 duration=3s`.
+    """Build an intervention (a fault or other action) from typed parameters such as `vmid=100 duration=3s`.
 
     Args:
         text: The user's input. Values without a name fill the remaining fields in order.
@@ -160,17 +160,17 @@ def contains_search_terms(text: str, terms: Iterable[str]) -> bool:
 
 
 class Fault(NamedTuple):
-    """An entry in the fault menu.
+    """An entry in the fault menu. Call `build_intervention` to turn it into an action on the simulation.
 
     Attributes:
         label: The menu text. `{node}` is replaced with the selected node.
-        kind: The intervention class, or None if the user types the action, as in a scenario.
-        prompt: The label of the field for the parameters, or "" if there are none.
-        default: The initial text of the prompt.
-        fixed_fields: The field values that this entry always sets.
-        node_field: The field that receives the selected node.
-        keywords: More words by which the search finds this entry.
-        command: The shell command that the typed text is the arguments of, or "".
+        kind: The intervention class, or None if the user names it in the prompt, as in `action=kill`.
+        prompt: The label of the text field for the parameters, or "" if there are no parameters.
+        default: The initial content of that text field.
+        fixed_fields: The values that this entry always gives to fields of the intervention, by field name.
+        node_field: The name of the intervention's field that receives the selected node.
+        keywords: More words by which the search finds this entry, separated by spaces.
+        command: The shell command whose arguments the user types, such as `ha-manager`, or "".
     """
 
     label: str
@@ -192,7 +192,10 @@ class Fault(NamedTuple):
         return contains_search_terms(f"{self.label} {self.keywords} {group}", terms)
 
     def matches(self, intervention: Intervention) -> bool:
-        """Return whether this menu entry can produce `intervention`, judging by its type and fixed fields."""
+        """Return whether `intervention` is of this menu entry's `kind` and has the values in its `fixed_fields`.
+
+        An entry without a fixed `process` stands for corosync, so it doesn't match an intervention on another process.
+        """
         has_fixed_fields = all(
             getattr(intervention, field, None) == value for field, value in self.fixed_fields.items()
         )

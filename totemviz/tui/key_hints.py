@@ -27,12 +27,12 @@ def _describe_play_key(context: RenderContext) -> str:
 
 
 def choose_lesson_footer_hints(context: RenderContext, page: Page, command_ids: Iterable[str]) -> tuple[KeyHint, ...]:
-    """Return the keys that the footer shows during a lesson.
+    """Return the keys that the footer shows during a lesson, in order.
 
     Args:
         context: The current frame, which says whether playback is running.
-        page: The visible view or page, whose own keys are added.
-        command_ids: The commands that the lesson's step needs, which come first.
+        page: The visible view or page. Its own keys are added, unless it is the Cluster view.
+        command_ids: The IDs of the commands that the lesson's step needs, which come first.
     """
     hints = [KeyHint(each, _describe_play_key(context) if each == "play" else "") for each in command_ids]
     hints += _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS) if page is not Page.CLUSTER else ()
@@ -48,7 +48,7 @@ def choose_footer_hints(
         context: The current frame, with the session and the playback state.
         page: The visible view or page, whose own keys are included.
         step_size: The current step size, which a caption shows.
-        has_lesson: Whether the user is in free play and can return to a lesson.
+        has_lesson: Whether the user has left a lesson to experiment, and needs a key to return to it.
     """
     session, page_keys = context.session, _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []

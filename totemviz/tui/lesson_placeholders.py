@@ -44,9 +44,9 @@ _TAB_NUMBER = re.compile(r"\btabs?\s+`?\d")
 
 
 def get_fault_labels() -> dict[str, str]:
-    """Return the label in the fault menu, such as "Stall the disk of …", for each action name that scenarios use.
+    """Map each action name of scenario files to its label in the fault menu, such as "Stall the disk of …".
 
-    If an action has several menu entries, the first one is used.
+    If an action has several menu entries, the first one is used. Actions without an entry are left out.
     """
     labels: dict[str, str] = {}
     for fault in ALL_FAULTS:
@@ -71,7 +71,10 @@ def find_mentioned_commands(text: str) -> list[str]:
 
 
 def find_step_size(text: str) -> StepSize | None:
-    """Return the step size of a lesson text's first placeholder such as `{key:hop.next}`, or None if it has none."""
+    """Return the step size that a lesson text asks for, or None if it asks for none.
+
+    The size comes from the first placeholder that names one. For example, `{key:hop.next}` gives `StepSize.HOP`.
+    """
     return next((STEP_KEYS[name][1] for name in _list_key_names(text) if name in STEP_KEYS), None)
 
 
@@ -94,7 +97,9 @@ def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
 
 
 def validate_ui_references(lesson: Lesson) -> None:
-    """Check that a lesson refers only to layers, pages, keys, and faults that exist.
+    """Check that a lesson refers only to pages, keys, faults, and layers of the Cluster view that exist.
+
+    Literal keys, tab numbers, and internal event names in the text are rejected too.
 
     Raises:
         LessonError: A reference is invalid. The message gives the file and line.

@@ -23,9 +23,10 @@ class Paragraph(NamedTuple):
     Attributes:
         text: The text, which can contain Markdown bold, italic, and code spans.
         mark: The glyph or the answer letter in front of the text, or "".
-        kind: What the paragraph is for, which determines its style.
+        kind: The purpose, which determines the style: `text`, `hint`, `question`, `choice`, feedback (`right` or
+            `wrong`), or a task that is current (`task`), `done`, or for `later`.
         has_gap: Whether an empty line separates the paragraph from the previous one.
-        command_id: The command that a click runs, or "".
+        command_id: The ID of the command that a click runs, or "".
     """
 
     text: str

@@ -54,7 +54,10 @@ class PlaybackClock:
         self.speed_index = max(0, min(len(SPEEDS) - 1, self.speed_index + steps))
 
     def start(self, time_ns: int, *, backward: bool = False) -> None:
-        """Start playing from the virtual time `time_ns`."""
+        """Start playback at the virtual time `time_ns`, in reverse if `backward` is true.
+
+        The session moves only when you call `advance_frame`.
+        """
         self.playing, self.backward = True, backward
         self.time_ns = time_ns
         self._last_s = self._now_s()
@@ -66,8 +69,10 @@ class PlaybackClock:
     def advance_frame(self, session: Session) -> bool:
         """Move the session by the virtual time that corresponds to the real time since the last frame.
 
+        If the computer can't keep up, the session moves less, and `is_lagging` is set.
+
         Returns:
-            False if playback should stop, because a breakpoint triggered or the timeline ended.
+            False if playback should stop, because a breakpoint triggered or the timeline ended, and otherwise True.
         """
         frame_start_s = self._now_s()
         elapsed_s = min(MAX_FRAME_GAP_S, frame_start_s - self._last_s)

@@ -115,7 +115,7 @@ class Workspace:
 
     @property
     def guiding_lesson(self) -> LessonRun | None:
-        """The lesson that is guiding the user, or None if there is none or the user has left it for free play."""
+        """The lesson that is guiding the user, or None if there is none or the user has left it to experiment."""
         return self.lesson if self.lesson is not None and not self.lesson.in_free_play else None
 
     @property
@@ -210,7 +210,10 @@ class Workspace:
         self.show_notice(f"Press {self.keymap.describe('play')} to run. The simulation pauses at each key event.")
 
     def set_autosave(self, enabled: bool) -> None:
-        """Save the session one last time. If `enabled` is true and it is a simulation, then continue to autosave it."""
+        """Turn autosave on or off for the open session. Only a simulation can be autosaved.
+
+        If autosave was already on, any unsaved changes are saved first.
+        """
         self._save_session()
         self.autosaver = None
         if enabled and isinstance(self.session, Simulation):
@@ -224,7 +227,7 @@ class Workspace:
             self.has_autosaved |= self.autosaver.has_file
 
     def save_progress(self) -> None:
-        """Save the progress in the lesson, and show any warning about the progress files once."""
+        """Save the user's progress in the open lesson, and notify the user if that fails. Without one, do nothing."""
         if self.lesson is not None:
             self._saved_progress = self.lesson.progress_key
             self.progress.save(self.lesson)
@@ -240,7 +243,7 @@ class Workspace:
     # Talking to the user
 
     def refresh(self) -> None:
-        """Check the lesson's tasks at the cursor, and ask the screen to redraw."""
+        """Ask the screen to redraw. In a lesson, first check which tasks are now done, and save any new progress."""
         if self.lesson is not None:
             self.lesson.update()
             self.session = self.lesson.session
@@ -265,7 +268,7 @@ class Workspace:
         self._screen.post_message(self.PageRequested(name))
 
     def show_dialog(self, dialog: Screen[T | None], on_result: Callable[[T], object] | None = None) -> None:
-        """Open a dialog. `on_result` is called with its result, unless the user cancels the dialog."""
+        """Open a dialog. When it closes, call `on_result` with its result, unless that is None (canceled)."""
 
         def on_close(result: T | None) -> None:
             if result is not None and on_result is not None:
@@ -312,12 +315,15 @@ class Workspace:
     ) -> None:
         """Run a job, and show a progress dialog if it doesn't finish quickly.
 
+        In that case, this method returns early, and the job continues between frames.
+
         Args:
-            job: The job to run.
+            job: A generator that yields its progress, from 0 to 1, and returns its result.
             on_done: Called with the result of the job.
             heading: The title of the progress dialog.
             on_cancel: Called if the user cancels the job. By default, a notice is shown.
-            on_error: Called with the exception if the job fails. By default, a notice is shown.
+            on_error: Called with the exception if the job raises `OSError`, `RuntimeError`, or `ValueError`. By
+                default, a notice is shown.
         """
         runner = JobRunner(job)
 

@@ -93,10 +93,11 @@ def _install_python_packages(target: Path) -> None:
 
 
 def run_build_tool(*command: str | os.PathLike[str]) -> None:
-    """Run a program with the given arguments, and discard its output.
+    """Run a program, wait for it to exit, and discard its output. `command` is the program and its arguments.
 
     Raises:
         UserError: The program exited with an error. The message has the last line of its output.
+        OSError: The program can't be started.
     """
     result = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
     if result.returncode:

@@ -32,9 +32,9 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     """Return the content that the web page shows around the terminal, or {} until the app is ready for input.
 
     Returns:
-        A dict with the keys `colorScheme` ("dark" or "light"), `headline` (the narration as text), `lessonInfo` (a dict
-        with `name` and `summary`), `lesson` (HTML), and `dialog` (HTML). Each key is the name of a handler in
-        `site/app.js`. An empty value hides that part of the page.
+        A dict with the keys `colorScheme` ("dark" or "light"), `headline` (the narration as text, or "" during
+            playback), `lessonInfo` (a dict with `name` and `summary`), `lesson` (HTML), and `dialog` (HTML). Each key
+            is the name of a handler in `site/app.js`. An empty value hides that part of the page.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}

@@ -30,7 +30,10 @@ PAGE_METADATA = {
 
 
 def render_pages(site_url: str = "", source_url: str = "") -> dict[str, str]:
-    """Return the content of all pages by file name.
+    """Return the text of `index.html`, `analyze.html`, and any sitemap, by file name.
+
+    The pages contain the placeholder `RELEASE`, which the caller replaces with the directory that has the scripts and
+    styles.
 
     Args:
         site_url: The public URL of the site, with a trailing slash. If given, canonical links and a sitemap are added.

@@ -46,7 +46,10 @@ IDLE_POLL_FACTOR = 8
 
 
 class BrowserDriver(Driver):
-    """Connects a Textual application to the terminal in the browser.
+    """A Textual driver that connects an application to the xterm.js terminal in the browser.
+
+    Textual creates the instance if the environment variable `TEXTUAL_DRIVER` names this class. The page sends input
+    through `dispatch_input`, and size changes through `set_terminal_size`.
 
     Attributes:
         columns: The current width of the terminal.
@@ -124,7 +127,7 @@ class BrowserDriver(Driver):
             options.action_select()
 
     def select_node(self, nodeid: int) -> None:
-        """Choose a node in the open fault menu, as if the user had clicked its button."""
+        """Choose the node with this ID in the fault menu, as a click would. If that menu isn't open, do nothing."""
         self._app.screen.post_message(NodeButton.Pressed(nodeid))
 
     def run_command(self, command_id: str) -> None:
@@ -162,5 +165,8 @@ def set_terminal_size(columns: int, rows: int) -> None:
 
 
 def disable_threads() -> None:
-    """Make threads run synchronously, because Pyodide has none. Daemon threads only prefetch, so they are skipped."""
+    """Patch `Thread.start` to run each thread synchronously, because Pyodide has no threads.
+
+    Daemon threads don't run at all, because totemviz uses them only to prefetch data.
+    """
     Thread.start = lambda thread: None if thread.daemon else thread.run()  # type: ignore[assignment, method-assign]

@@ -68,7 +68,7 @@ def render_picture_svg(picture: TimelinePicture) -> str:
     """Return the picture as an SVG element. Text from the user's logs is escaped.
 
     Raises:
-        ValueError: The picture is empty, or refers to a style that it doesn't have.
+        ValueError: The first row has no text, or the picture refers to a style that it doesn't have.
     """
     styles = [Style(color=color, bgcolor=background, bold=is_bold) for color, background, is_bold in picture.styles]
     if not any(text for text, _ in picture.rows[0]) or any(i >= len(styles) for row in picture.rows for _, i in row):

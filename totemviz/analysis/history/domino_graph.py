@@ -25,16 +25,20 @@ def _build_graph(dominoes: Iterable[Domino]) -> nx.DiGraph:
 
 
 def trace_ancestors(domino: Domino) -> list[Domino]:
-    """Return everything that led to a domino, followed by the domino. Every cause comes before its effects."""
+    """Return all direct and indirect causes of a domino (a step of an incident), followed by the domino itself.
+
+    Every cause comes before its effects.
+    """
     import networkx as nx  # noqa: PLC0415
 
     return list(nx.lexicographical_topological_sort(_build_graph([domino]), key=lambda other: other.order))
 
 
 def find_nearest_causes(dominoes: list[Domino]) -> dict[Domino, list[Domino]]:
-    """Return the nearest causes of each domino among the given ones, in time order.
+    """Map each of the given dominoes (steps of an incident) to its nearest causes among them, sorted by time.
 
-    If a cause isn't in the list, its own causes take its place. A cause that is implied by another one is omitted.
+    If a cause isn't in the list, its own causes take its place. Indirect causes are omitted, so if A led to B and B led
+    to C, C maps only to B.
     """
     if not any(domino.causes for domino in dominoes):
         return {domino: [] for domino in dominoes}

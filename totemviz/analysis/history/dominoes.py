@@ -35,7 +35,18 @@ _PACKET_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent"})
 
 
 class DominoRole(StrEnum):
-    """What a domino means, which determines its color. An `ACTION` is something that a person or a script did."""
+    """The category of a domino (a step of an incident), which determines its color in the Timeline view.
+
+    Attributes:
+        ACTION: Something that the user or the scenario did, such as injecting a fault.
+        TOKEN: The token is stuck, lost, late, or resent.
+        DATA: Messages are resent, or a write is slow.
+        MEMBERSHIP: Nodes are removed from the membership, or the cluster splits.
+        WARNING: A sign of trouble, such as a watchdog warning.
+        PROBLEM: A failure, such as a blocked process or a fenced node.
+        SUCCESS: A recovery, such as a node that rejoins.
+        NEUTRAL: A harmless change, such as a boot or a clean shutdown.
+    """
 
     ACTION = "action"
     TOKEN = "token"
@@ -48,13 +59,17 @@ class DominoRole(StrEnum):
 
 
 class DominoType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The text and the importance of one kind of domino.
+    """The text and the importance of one kind of domino (a step of an incident), as read from `dominoes.toml`.
+
+    The Timeline view draws each domino as a card with two lines of text. Both lines can contain `{nodes}`, `{guests}`,
+    `{process}`, and `{detail}`.
 
     Attributes:
-        subject: The first line of the card, as a template.
-        verb: The second line of the card, as a template.
+        subject: The first line, such as `{nodes} pmxcfs`.
+        verb: The second line, such as `blocked`.
+        role: The category, which determines the color.
         weight: The importance. If cards don't fit, those with the lowest weight are omitted first.
-        place: The component or the plot in which the domino is marked, or "".
+        place: The name of the lane or plot in which the domino is marked, such as `corosync`, or "" for none.
         detail: The default for `{detail}`.
         plural_verb: The form of `verb` for several nodes, or "" if it is the same.
         is_outcome: Whether the domino belongs in a one-line summary of the run.
@@ -77,15 +92,22 @@ _serial_numbers = count()
 
 @dataclass(eq=False)
 class Domino:
-    """One step of an incident. It can stand for the same step on several nodes, and for repetitions.
+    """One step of an incident, such as a hung disk or a token timeout. `DominoChain.add` creates these.
+
+    A domino can stand for the same step on several nodes, and for repetitions. Dominoes are compared by identity.
 
     Attributes:
-        kind: A key of `DOMINO_TYPES`.
-        event_id: The first event that the domino stands for, or -1 if there is none.
-        repeats_ns: The times of the later repetitions.
+        kind: A key of `DOMINO_TYPES`, such as `token_timeout`.
+        time_ns: The virtual time of the first occurrence.
+        event_id: The ID of the first event that the domino stands for, or -1 if there is none.
+        nodes: The IDs of the affected nodes.
+        guests: The service IDs of the affected guests, such as `vm:130`.
+        process: The name of the affected process, or "".
+        detail: The text for `{detail}` in the domino's description, or "" for the default.
+        repeats_ns: The virtual times of the later repetitions.
         causes: The earlier dominoes that led to this one.
-        ends: The domino whose condition this one ends, such as a block, or None.
-        custom_type: The type of a domino that stands for a finding, and whose kind isn't in `DOMINO_TYPES`.
+        ends: The domino whose condition this one ends, or None. For example, a resume ends a block.
+        custom_type: The type of a domino that stands for a finding in logs, and whose kind isn't in `DOMINO_TYPES`.
     """
 
     kind: str
@@ -107,23 +129,25 @@ class Domino:
 
     @property
     def last_ns(self) -> int:
-        """The time of the last repetition."""
+        """The virtual time of the last repetition of this step, or `time_ns` if it happened only once."""
         return self.repeats_ns[-1] if self.repeats_ns else self.time_ns
 
     @property
     def order(self) -> tuple[int, int, int]:
-        """A sort key by which every cause comes before its effects."""
+        """The sort key (time, event ID, order of creation), by which every cause comes before its effects."""
         return self.time_ns, self.event_id, self._serial_number
 
 
 class DominoChain:
-    """The dominoes of a timeline, with their causes.
+    """The dominoes (steps of incidents) of a timeline, with their causes.
+
+    Create an empty chain with the timeline's `CausalGraph`, and call `add` for each step in the order of the events.
 
     Attributes:
         dominoes: All dominoes, in time order.
         by_event: The domino that each event is part of, by event ID.
-        shared_blocks: If one event blocks both pmxcfs and corosync, `by_event` has the domino of corosync, and this
-            has the domino of pmxcfs.
+        shared_blocks: The first domino of each event that blocks a process, by event ID. If one event blocks both
+            pmxcfs and corosync, this has the domino of pmxcfs, and `by_event` has that of corosync.
     """
 
     def __init__(self, graph: CausalGraph) -> None:
@@ -143,15 +167,19 @@ class DominoChain:
         time_ns: int | None = None,
         ends: Domino | None = None,
     ) -> Domino:
-        """Add a domino for an event, or merge it into the latest one of its kind if it is the same step.
+        """Add a domino (a step of an incident) for an event, and return it.
+
+        If the latest domino of the same kind is only seconds old or has the same causes, the event is merged into that
+        domino, which is returned instead.
 
         Args:
-            kind: A key of `DOMINO_TYPES`.
+            kind: A key of `DOMINO_TYPES`, such as `token_timeout`.
             event: The event that the domino stands for.
-            nodes: The nodes that it affects.
-            causes: Its causes. By default, they are looked up in the causal graph.
-            time_ns: When it happened, if that was before the event.
-            ends: The domino whose condition it ends. All ends of a repeated domino are merged.
+            nodes: The IDs of the affected nodes.
+            causes: The dominoes that led to this one. By default, they are looked up with `find_causes`.
+            time_ns: The virtual time of the step. The default is the time of the event.
+            ends: The domino whose condition this one ends, such as the block that a resume ends. Without `causes`,
+                steps that end the same domino are merged too.
         """
         new = Domino(kind, event.time_ns if time_ns is None else time_ns, event.id, list(nodes))
         domino = self._latest.get(kind)
@@ -188,9 +216,15 @@ class DominoChain:
         return sorted(matching, key=lambda domino: domino.order)[-1:]
 
     def find_causes(self, event: ev.Event, *, can_add: bool = True, max_steps: int = MAX_SEARCH_STEPS) -> list[Domino]:
-        """Return the nearest domino on an event's path of best explanations, and dominoes that are direct causes.
+        """Return the dominoes (steps of an incident) that led to an event, or an empty list if none are found.
 
-        A token that was lost or stuck on that path becomes a domino too, unless `can_add` is false.
+        The search follows the main cause of each event backward, and stops at the first event that has a domino. The
+        dominoes of the event's other direct causes come after that one.
+
+        Args:
+            event: The event to explain.
+            can_add: Whether a lost or stuck token that the search comes across is added to the chain as a new domino.
+            max_steps: The maximum number of events to follow backward.
         """
         causes = self._graph.find_causes(event)
         direct = [self.by_event[cause.event_id] for cause in causes[1:] if cause.event_id in self.by_event]

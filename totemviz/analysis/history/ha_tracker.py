@@ -39,7 +39,11 @@ _AWAITING_FENCING = make_lane_state(
 
 
 class HaTracker:
-    """Writes the watchdog lane of each node, and the lane of each guest."""
+    """Records the states of the watchdogs and the HA-managed guests over time, for the Timeline view.
+
+    Create it with the `HistoryData` to write to. For each event, call `handlers[type(event.body)]`, if there is one,
+    with the event and its body.
+    """
 
     def __init__(self, data: HistoryData) -> None:
         self._data = data
@@ -64,7 +68,11 @@ class HaTracker:
         }
 
     def find_deadline(self) -> Domino | None:
-        """Return the next reset by a watchdog that is already counting down, or None."""
+        """Return a predicted domino (a step of an incident) for the next watchdog reset, or None if none is pending.
+
+        Its `time_ns` is the virtual time of the earliest reset, and its `nodes` are all nodes whose watchdog is
+        counting down. The result is always None for a recording.
+        """
         nodes = [node for node in self._expiry_ns if self._is_counting_down(node)]
         if not nodes:
             return None

@@ -25,7 +25,7 @@ Handlers: TypeAlias = dict[type, Callable[[ev.Event, Any], None]]
 
 
 class TimelineSource(StrEnum):
-    """Where a timeline comes from."""
+    """Where a timeline comes from: a `SIMULATION`, a packet `CAPTURE`, or `LOG` files."""
 
     SIMULATION = "simulation"
     CAPTURE = "capture"
@@ -33,16 +33,20 @@ class TimelineSource(StrEnum):
 
 
 class HistoryData:
-    """What is known about a run so far.
+    """The data that the Timeline view draws, as far as the events of a run have been read.
+
+    `History` creates it with the timeline's `CausalGraph`, and its trackers fill it. All times are virtual times.
 
     Attributes:
-        start: The first event of the run.
+        start: The body of the run's first event, which has the settings.
         names: The label of each node by its ID.
-        offline: The nodes that are powered off or fenced.
+        offline: The IDs of the nodes that are powered off or fenced.
+        lanes: The states of each component over time.
+        chain: The steps of all incidents.
         token_waits: The time since the last token on the nodes whose corosync is running, in nanoseconds.
         token_timeouts: The expiries of the token timeout.
         queue_depth: The number of messages that wait for the token, on all nodes together.
-        log_event_ids: The IDs of the log lines of a recording.
+        log_event_ids: The event IDs of the log lines of a recording.
     """
 
     def __init__(self, graph: CausalGraph) -> None:
@@ -70,26 +74,40 @@ class HistoryData:
         self._timer_numbers = count()
 
     def is_starting(self, time_ns: int) -> bool:
-        """Return whether a simulated cluster is still starting at a time, and no fault has been injected yet."""
+        """Return whether the virtual time `time_ns` is within the normal startup of a simulated cluster.
+
+        The startup lasts `STARTUP_NS`. The result is False for a recording, and as soon as any fault or problem has
+        been recorded.
+        """
         return self.is_simulation and time_ns < STARTUP_NS and not self.chain.dominoes
 
     def get_timeout_ns(self, key: str, time_ns: int) -> int:
-        """Return a timeout, such as `token`, at a time. The result is 0 if the timeout is unknown."""
+        """Return the corosync timeout that was in effect at the virtual time `time_ns`, or 0 if it is unknown.
+
+        `key` is the name of the timeout in corosync.conf, such as `token` or `consensus`.
+        """
         timeouts_ms = next(values for since_ns, values in reversed(self.timeout_changes) if since_ns <= max(0, time_ns))
         return max(0, timeouts_ms.get(key, 0)) * MS
 
     def get_state(self, owner: int | str, component: Component) -> LaneState:
-        """Return the latest state of a lane."""
+        """Return the latest state of a component, or `UNKNOWN_STATE` if none was recorded.
+
+        `owner` is a node ID, a guest's service ID such as `vm:130`, or 0 for the whole cluster.
+        """
         lane = self.lanes.get(LaneKey(owner, component))
         return UNKNOWN_STATE if lane is None else lane.current
 
     def set_state(self, owner: int | str, component: Component, time_ns: int, state: LaneState | None = None) -> None:
-        """Begin a state, by default the healthy one. The lanes of a node that is offline don't change."""
+        """Record that a component is in `state` from the virtual time `time_ns` on.
+
+        `owner` is a node ID, a guest's service ID such as `vm:130`, or 0 for the whole cluster. For the components of a
+        node, `state` defaults to the healthy state. Nothing changes if the owner is in `offline`.
+        """
         if owner not in self.offline:
             self.lanes[LaneKey(owner, component)].append(time_ns, state or HEALTHY_STATES[component])
 
     def call_at(self, time_ns: int, callback: Callable[[], None]) -> None:
-        """Call a function after all events up to and including a time have been read."""
+        """Schedule `callback` to run once all events up to and including the virtual time `time_ns` have been read."""
         heapq.heappush(self.timers, (time_ns, next(self._timer_numbers), callback))
 
     def run_timers(self, before_ns: int) -> None:
@@ -97,7 +115,10 @@ class HistoryData:
             heapq.heappop(self.timers)[2]()
 
     def format_nodes(self, nodes: Collection[int], max_width: int = 14) -> str:
-        """Format nodes as `A B`, or as `5 nodes` if the list would be wider than `max_width`."""
+        """Format node IDs as `A B`, or as `3 nodes` or `all 5` if the list has more than `max_width` characters.
+
+        A single node is always named. ID 0 gives `QDevice`.
+        """
         text = " ".join(self.names.get(node) or (f"node {node}" if node else "QDevice") for node in sorted(nodes))
         if len(text) <= max_width or len(nodes) == 1:
             return text

@@ -36,13 +36,20 @@ _DISK_FAULTS = {
 
 
 def find_causing_intervention(data: HistoryData, event: ev.Event) -> Domino | None:
-    """Return the domino of the intervention that directly caused an event, if there is one."""
+    """Return the domino (a step of an incident) of the intervention that directly caused an event, or None.
+
+    An intervention is an action of the user or the scenario. Routine ones, such as a write, have no domino.
+    """
     domino = data.chain.by_event.get(event.cause)
     return domino if domino is not None and domino.type.role is DominoRole.ACTION else None
 
 
 class HostTracker:
-    """Writes the host, disk, corosync, and pmxcfs lanes."""
+    """Records interventions, and the states of the hosts, disks, corosync, and pmxcfs, for the Timeline view.
+
+    Create it with the `HistoryData` to write to. For each event, call `handlers[type(event.body)]`, if there is one,
+    with the event and its body.
+    """
 
     def __init__(self, data: HistoryData) -> None:
         self._data = data

@@ -31,12 +31,16 @@ MAX_INCIDENT_DOMINOES = 60
 
 
 class History(IncrementalIndex):
-    """The lanes, series, and dominoes of a timeline that has at least its first event, and that can grow.
+    """An index of everything that the Timeline view shows about a run.
+
+    It has lanes (the states of each component over time), time series, and dominoes (the steps of incidents). Create it
+    with a timeline that has at least one event, and call `update` before the first query and whenever the timeline has
+    grown.
 
     Attributes:
         graph: The causal graph from which the dominoes get their causes.
         data: The lanes and series.
-        end_ns: The time up to which the history is known.
+        end_ns: The virtual time up to which the history is known.
     """
 
     def __init__(self, timeline: Timeline) -> None:
@@ -82,28 +86,39 @@ class History(IncrementalIndex):
 
     @property
     def dominoes(self) -> list[Domino]:
-        """All dominoes, in time order."""
+        """The steps (dominoes) of all incidents that have been read so far, in time order."""
         return self.data.chain.dominoes
 
     @property
     def has_problem(self) -> bool:
-        """Whether anything has gone wrong."""
+        """Whether the run has had a failure, a warning, or a removed node so far. An injected fault alone isn't one."""
         return any(
             domino.type.role in (DominoRole.PROBLEM, DominoRole.WARNING, DominoRole.MEMBERSHIP)
             for domino in self.dominoes
         )
 
     def find_number(self, domino: Domino) -> int | None:
-        """Return the position of a domino in the whole run, counted from 1, or None if it isn't a step of the run."""
+        """Return the position of a domino (a step of an incident) in `dominoes`, counted from 1.
+
+        The result is None for a domino that isn't in that list, such as one from `find_deadline`.
+        """
         index = bisect_left(self.dominoes, domino.order, key=lambda other: other.order)
         return index + 1 if self.dominoes[index : index + 1] == [domino] else None
 
     def find_deadline(self) -> Domino | None:
-        """Return a domino that will fall unless something changes, or None if no deadline is running."""
+        """Return a predicted domino (a step of an incident) for the next watchdog reset, or None if none is pending.
+
+        Its `time_ns` is the virtual time of the reset. The result is always None for a recording.
+        """
         return self._ha.find_deadline()
 
     def find_incident(self, time_ns: int) -> list[Domino]:
-        """Return the dominoes of the incident that began most recently at a time, or else of the first incident."""
+        """Return the steps (dominoes) of the incident at the virtual time `time_ns`, in time order.
+
+        An incident is a series of steps that are less than `INCIDENT_GAP_NS` apart. The result is the last incident
+        that had begun by `time_ns`, or the first incident if none had, or an empty list if the run has none. A long
+        incident is cut to about `MAX_INCIDENT_DOMINOES` steps around that time.
+        """
         dominoes = self.dominoes
         if not dominoes:
             return []
@@ -117,7 +132,10 @@ class History(IncrementalIndex):
         return dominoes[first : last + 1]
 
     def explain(self, event_id: int) -> list[Domino]:
-        """Return the dominoes that led to an event, followed by a domino for the event itself."""
+        """Return the dominoes (steps of an incident) that led to an event, with every cause before its effects.
+
+        The last entry is the event's own domino. If the event has none, a temporary one is created for it.
+        """
         event, chain = self.timeline[event_id], self.data.chain
         domino = chain.by_event.get(event_id)
         if domino is None:
@@ -128,7 +146,7 @@ class History(IncrementalIndex):
         return trace_ancestors(domino)
 
     def describe(self, domino: Domino) -> tuple[str, str]:
-        """Return the two lines of a domino's card, such as `C disk` and `hangs`."""
+        """Return the subject and the verb that describe a domino (a step of an incident), such as `C disk`, `hangs`."""
         style, guests = domino.type, domino.guests
         values = {
             "nodes": self.data.format_nodes(domino.nodes, 14 if style.subject == "{nodes}" else 9),

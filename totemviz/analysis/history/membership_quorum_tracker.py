@@ -37,7 +37,11 @@ _NO_QUORUM = make_lane_state(LaneSeverity.FAULT, "no quorum: /etc/pve is read-on
 
 
 class MembershipQuorumTracker:
-    """Writes the membership lane, the QDevice lane, and the quorum lane of each node."""
+    """Records the membership, the QDevice's vote, and each node's quorum over time, for the Timeline view.
+
+    Create it with the `HistoryData` to write to. For each event, call `handlers[type(event.body)]`, if there is one,
+    with the event and its body.
+    """
 
     def __init__(self, data: HistoryData) -> None:
         self._data = data

@@ -27,7 +27,11 @@ ALL_LINKS = -1
 
 
 class NetworkTracker:
-    """Writes the network lane of each node."""
+    """Records each node's network state over time, such as cut links and packet loss, for the Timeline view.
+
+    Create it with the `HistoryData` to write to. For each event, call `handlers[type(event.body)]`, if there is one,
+    with the event and its body.
+    """
 
     def __init__(self, data: HistoryData) -> None:
         self._data = data

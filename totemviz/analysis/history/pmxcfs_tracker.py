@@ -17,7 +17,11 @@ _FAILED = make_lane_state(LaneSeverity.FAULT, "failed: it left the cluster", "fa
 
 
 class PmxcfsTracker:
-    """Writes the write latency, and the states of the pmxcfs lanes that concern synchronization."""
+    """Records the latency of writes, failed or lost writes, and the resyncs of pmxcfs, for the Timeline view.
+
+    Create it with the `HistoryData` to write to. For each event, call `handlers[type(event.body)]`, if there is one,
+    with the event and its body.
+    """
 
     def __init__(self, data: HistoryData) -> None:
         self._data = data

@@ -16,7 +16,10 @@ BEGINNING_NS = -(2**62)
 
 
 class Component(StrEnum):
-    """What a lane is about. The values are the labels of the lanes."""
+    """The part of the cluster whose states a lane (a row of the Timeline view) shows. The values are the labels.
+
+    `MEMBERSHIP` and `QDEVICE` belong to the whole cluster, `GUEST` to a guest, and all others to a node.
+    """
 
     NETWORK = "network"
     DISK = "disk"
@@ -35,7 +38,12 @@ NODE_COMPONENTS = tuple(Component)[: tuple(Component).index(Component.HOST) + 1]
 
 
 class LaneKey(NamedTuple):
-    """The identity of a lane. `owner` is a node ID, the service ID of a guest, or 0 for the cluster."""
+    """The key of a lane, which is a row of the Timeline view that shows the states of one component.
+
+    Attributes:
+        owner: A node ID, a guest's service ID such as `vm:130`, or 0 for the whole cluster.
+        component: The owner's component, such as its disk.
+    """
 
     owner: int | str
     component: Component
@@ -46,7 +54,16 @@ QDEVICE_LANE = LaneKey(0, Component.QDEVICE)
 
 
 class LaneSeverity(IntEnum):
-    """How bad a state is. An `INACTIVE` component has no state, for example because its node is offline."""
+    """How bad the state of a component is. The members compare from the least to the most severe.
+
+    Attributes:
+        UNKNOWN: The run doesn't show the state.
+        INACTIVE: The component isn't in use, such as a disarmed watchdog or the disk of a node that is offline.
+        HEALTHY: The component works normally.
+        OFFLINE: The host, process, or guest has stopped.
+        WARNING: The component is degraded or changing, such as a slow disk.
+        FAULT: The component has failed, such as a hung disk.
+    """
 
     UNKNOWN = auto()
     INACTIVE = auto()
@@ -57,7 +74,17 @@ class LaneSeverity(IntEnum):
 
 
 class SpecialLaneState(Enum):
-    """A state that trackers or drawings treat specially."""
+    """A tag that identifies a special `LaneState`, so that code doesn't have to compare its labels.
+
+    Attributes:
+        NONE: An ordinary state.
+        HOST_OFFLINE: The component's node is powered off or fenced.
+        BLOCKED: The process is paused or waits for the disk.
+        COUNTDOWN: The watchdog isn't being updated, and is counting down.
+        FENCING: The guest is down until HA has fenced its node.
+        FORMING: A new membership is forming.
+        RUNNING: The guest is running.
+    """
 
     NONE = auto()
     HOST_OFFLINE = auto()
@@ -69,10 +96,12 @@ class SpecialLaneState(Enum):
 
 
 class LaneState(NamedTuple):
-    """A state of a component.
+    """A state of a component, such as a disk that hangs, which the Timeline view draws as a bar.
 
     Attributes:
-        labels: Descriptions of the state, from the longest to the shortest.
+        severity: How bad the state is, which determines the color.
+        labels: Alternative descriptions, from the longest to the shortest. The view shows the first one that fits.
+        mark: A tag for states that need special treatment.
         inferred: Whether a recording only implies the state.
     """
 
@@ -89,7 +118,14 @@ class LaneState(NamedTuple):
 def make_lane_state(
     severity: LaneSeverity, *labels: str, mark: SpecialLaneState = SpecialLaneState.NONE, inferred: bool = False
 ) -> LaneState:
-    """Return a state with the given labels, from the longest to the shortest."""
+    """Return a `LaneState`, which describes a component for the Timeline view.
+
+    Args:
+        severity: How bad the state is.
+        *labels: Alternative descriptions, from the longest to the shortest. The view shows the first one that fits.
+        mark: A tag for states that need special treatment.
+        inferred: Whether a recording only implies the state.
+    """
     return LaneState(severity, labels, mark, inferred)
 
 
@@ -107,11 +143,13 @@ HEALTHY_STATES = {
 
 
 class Lane:
-    """The states of one component, as a sorted list of changes.
+    """The states of one component, such as a node's disk, over time.
+
+    A new lane has only `UNKNOWN_STATE`. Call `append` for each change, and `get_state` to look up a time.
 
     Attributes:
-        times_ns: The time at which each state began.
-        states: The states. The first one is always unknown.
+        times_ns: The virtual time at which each state began, in ascending order.
+        states: The state that began at each of these times. The first one is always `UNKNOWN_STATE`.
     """
 
     def __init__(self) -> None:
@@ -124,7 +162,11 @@ class Lane:
         return self.states[-1]
 
     def append(self, time_ns: int, state: LaneState) -> None:
-        """Begin a state. A time before the latest change counts as the time of that change."""
+        """Record that the component is in `state` from the virtual time `time_ns` on.
+
+        If `time_ns` isn't later than the latest change, `state` replaces the state of that change. Repeating the
+        current state changes nothing.
+        """
         time_ns = max(time_ns, self.times_ns[-1])
         if time_ns == self.times_ns[-1]:
             self.pop()
@@ -134,19 +176,23 @@ class Lane:
             self.states.append(state)
 
     def pop(self) -> int:
-        """Remove the latest change, and return its time."""
+        """Remove the latest change of state, and return its virtual time. The lane must have had a change."""
         self._indexes[self.states.pop().severity].pop()
         return self.times_ns.pop()
 
     def find_index(self, time_ns: int) -> int:
-        """Return the index of the state at a time."""
+        """Return the index in `states` of the state that was in effect at the virtual time `time_ns`."""
         return bisect_right(self.times_ns, time_ns) - 1
 
     def get_state(self, time_ns: int) -> LaneState:
         return self.states[self.find_index(time_ns)]
 
     def find_worst_index(self, start_ns: int, end_ns: int) -> int:
-        """Return the index of the state at the end of a period, unless a worse state began within the period."""
+        """Return the index in `states` of the state that best represents a period, so that brief problems show.
+
+        This is the most severe problem that began in the period, if it is worse than the state at the end of the
+        period, and otherwise that last state. The period includes the virtual time `start_ns` and excludes `end_ns`.
+        """
         first, last = bisect_left(self.times_ns, start_ns), bisect_left(self.times_ns, end_ns) - 1
         if first < last:
             for severity in (LaneSeverity.FAULT, LaneSeverity.WARNING, LaneSeverity.OFFLINE):

@@ -16,7 +16,10 @@ _BLOCK_BITS, _LEVEL_COUNT = 6, 3
 
 
 class PeakSeries:
-    """Samples whose maximum is of interest, such as latencies."""
+    """A time series of nonnegative samples, such as latencies, that can find the maximum of any period.
+
+    A new series is empty. Call `add` in time order, and `get_peak` to query it.
+    """
 
     def __init__(self) -> None:
         self._times_ns: list[int] = []
@@ -24,7 +27,10 @@ class PeakSeries:
         self._levels: list[list[int]] = [[] for _ in range(_LEVEL_COUNT)]
 
     def add(self, time_ns: int, value: int) -> None:
-        """Add a sample that isn't older than the previous one."""
+        """Add a sample at the virtual time `time_ns`, which must not be earlier than that of the previous sample.
+
+        If the previous sample is less than `RESOLUTION_NS` older, the two are merged, and the larger value is kept.
+        """
         times_ns = self._times_ns
         if not times_ns or time_ns - times_ns[-1] >= RESOLUTION_NS:
             times_ns.append(time_ns)
@@ -39,7 +45,7 @@ class PeakSeries:
             index >>= _BLOCK_BITS
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
-        """Return the maximum in a period, or 0 if the period has no samples."""
+        """Return the largest sample from the virtual time `start_ns` up to but excluding `end_ns`, or 0 if none."""
         first, end, peak = bisect_left(self._times_ns, start_ns), bisect_left(self._times_ns, end_ns), 0
         for level in self._levels:
             first_block, end_block = -(-first >> _BLOCK_BITS), end >> _BLOCK_BITS
@@ -51,7 +57,10 @@ class PeakSeries:
 
 
 class LevelSeries(PeakSeries):
-    """A value that stays the same until the next sample, such as the length of a queue."""
+    """A time series whose value stays the same until the next sample, such as the length of a queue.
+
+    Use it like a `PeakSeries`. `get_peak` also counts the value that was in effect when the period began.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -68,10 +77,16 @@ class LevelSeries(PeakSeries):
 
 
 class LongestWaitSeries(PeakSeries):
-    """The duration of the longest wait that is in progress, such as the time since the last token.
+    """A time series of how long nodes wait for something, such as the token.
+
+    Call `restart` when a wait begins and `stop` when it ends. `get_peak` returns the longest time that any node had
+    waited during a period, in nanoseconds.
+
+    Args:
+        includes_open_waits: Whether `get_peak` also counts the waits that haven't ended yet.
 
     Attributes:
-        open_waits: The start time of each wait that hasn't ended, by the ID of the waiting node.
+        open_waits: The virtual start time of each wait that hasn't ended, by the ID of the waiting node.
     """
 
     def __init__(self, *, includes_open_waits: bool) -> None:
@@ -83,19 +98,19 @@ class LongestWaitSeries(PeakSeries):
         self._ends_ns: list[int] = []
 
     def restart(self, node: int, time_ns: int) -> None:
-        """End the wait of a node, if there is one, and begin the next."""
+        """Begin a wait for the node with the ID `node` at the virtual time `time_ns`, and end its previous wait."""
         start_ns = self.open_waits.get(node)
         self.open_waits[node] = time_ns
         if start_ns is not None:
             self.add_wait(start_ns, time_ns)
 
     def stop(self, node: int, time_ns: int) -> None:
-        """End the wait of a node, if there is one."""
+        """End the wait of the node with the ID `node` at the virtual time `time_ns`. If it has none, do nothing."""
         if node in self.open_waits:
             self.add_wait(self.open_waits.pop(node), time_ns)
 
     def add_wait(self, start_ns: int, end_ns: int) -> None:
-        """Add a wait that didn't end before the previous one."""
+        """Record a completed wait between two virtual times. Waits must be added in the order of their `end_ns`."""
         self.add(end_ns, end_ns - start_ns)
         if end_ns - start_ns > RESOLUTION_NS:
             while self._starts_ns and self._starts_ns[-1] >= start_ns:
@@ -113,14 +128,17 @@ class LongestWaitSeries(PeakSeries):
 
 
 class CountSeries:
-    """Occurrences whose number is of interest, such as retransmits."""
+    """A time series that counts occurrences, such as retransmits, in any period.
+
+    A new series is empty. Call `add` in time order, and `get_count` to query it.
+    """
 
     def __init__(self) -> None:
         self._times_ns: list[int] = []
         self._totals = [0]
 
     def add(self, time_ns: int, count: int = 1) -> None:
-        """Add occurrences that aren't older than the previous ones."""
+        """Add `count` occurrences at the virtual time `time_ns`, which must not be earlier than in the last call."""
         if self._times_ns and time_ns - self._times_ns[-1] < RESOLUTION_NS:
             self._totals[-1] += count
         else:
@@ -128,5 +146,8 @@ class CountSeries:
             self._totals.append(self._totals[-1] + count)
 
     def get_count(self, start_ns: int, end_ns: int) -> int:
-        """Return the number of occurrences in a period."""
+        """Return the number of occurrences from the virtual time `start_ns` up to but excluding `end_ns`.
+
+        Times are accurate to `RESOLUTION_NS`.
+        """
         return self._totals[bisect_left(self._times_ns, end_ns)] - self._totals[bisect_left(self._times_ns, start_ns)]

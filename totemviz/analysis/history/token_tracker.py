@@ -19,7 +19,11 @@ _RETRANSMIT_CAUSES = ("finding:packet_loss", "finding:message_never_arrived")
 
 
 class TokenTracker:
-    """Writes the series and the dominoes of the token and the messages."""
+    """Records token waits, token timeouts, retransmits, and the length of the send queues, for the Timeline view.
+
+    Create it with the `HistoryData` to write to. For each event, call `handlers[type(event.body)]`, if there is one,
+    with the event and its body.
+    """
 
     def __init__(self, data: HistoryData) -> None:
         self._data = data

@@ -72,7 +72,11 @@ def report_guest_event(event: ev.Event) -> Iterator[Statement]:
 
 
 def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield one statement for each reason why guests that should be running are down."""
+    """Yield a `GuestsDown` statement for each group of HA-managed guests that are down for the same reason.
+
+    Guests that were stopped on purpose are left out. Nothing is yielded if the latest event is an intervention, because
+    it hasn't had any effect yet. `now_ns` is the current virtual time.
+    """
     if state.last_event is not None and isinstance(state.last_event.body, ev.Intervened):
         return  # The intervention hasn't had any effect yet.
     waiting: dict[tuple[str, str], list[GuestSnapshot]] = {}
@@ -87,7 +91,11 @@ def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 
 
 def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the guests that recently started again after an outage, if there are any."""
+    """Yield one statement about the guests that recovered within `SHOW_RECOVERY_NS` before the virtual time `now_ns`.
+
+    Only guests that were down for at least a second and now run on exactly one node count. If there are none, nothing
+    is yielded.
+    """
     recovered = [
         guest
         for guest in state.guests.values()

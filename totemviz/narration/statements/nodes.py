@@ -31,12 +31,12 @@ class NodeBlocked(Statement, frozen=True):
 
     Attributes:
         node: The ID of the node.
-        processes: The blocked processes. Empty if the whole node is blocked.
+        processes: The names of the blocked processes. Empty if the whole node is blocked.
         duration_ns: How long they have been blocked.
         is_for_disk: Whether they are waiting for the disk. If not, they are paused.
-        token_status: The effect on the token: `none` (corosync isn't blocked), `held`, `waiting` (in the socket), or
-            `away`.
-        gathering_nodes: The nodes that have stopped waiting for the token and entered gather.
+        token_status: Where the token is: `held` (by the blocked corosync), `waiting` (in its socket), or `away` (on
+            another node). It is `none` if corosync isn't blocked, and `left` if the node is no longer a member.
+        gathering_nodes: The IDs of the nodes that have stopped waiting for the token and entered the gather state.
     """
 
     node: int
@@ -90,7 +90,11 @@ def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[
 
 
 def report_blocked_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the first blocked node that is still in the membership, if there is one."""
+    """Yield a statement about the first node that has a blocked process and is still in the membership, if any.
+
+    A node on which only pmxcfs is blocked is skipped if the wait is shorter than `MIN_REPORTED_WAIT_NS`, or if its disk
+    hangs and its watchdog is counting down, which `report_fencing` covers. `now_ns` is the current virtual time.
+    """
     for nodeid, node in state.nodes.items():
         if not node.is_blocked or (len(state.nodes) > 1 and is_blocked_and_removed(state, nodeid)):
             continue
@@ -158,7 +162,11 @@ def _classify_unnoticed_exit(node: NodeSnapshot) -> str:
 
 
 def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the first node that is offline or was removed from the membership."""
+    """Yield a `NodeOffline` statement about the first node that is down or was removed from the membership, if any.
+
+    Unless a node was fenced or has an outdated corosync.conf, it is skipped while only some of the running nodes have
+    noticed that it is down, or if no node is running. `now_ns` is the current virtual time.
+    """
     running = [nodeid for nodeid, node in state.nodes.items() if is_corosync_running(node)]
     for nodeid, node in state.nodes.items():
         cause, since_ns = "", node.state_since_ns
@@ -299,7 +307,10 @@ def report_partitions(state: ClusterState) -> Iterator[Statement]:
 
 
 def report_nodes_without_quorum(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement about nodes without quorum. If no node has quorum, add which nodes to start."""
+    """Yield a statement about the nodes that have a membership but no quorum, if there are any.
+
+    If no node has quorum and no QDevice vote is pending, advice on which nodes to start can follow.
+    """
     nodes = state.nodes.items()
     if inquorate := tuple(nodeid for nodeid, node in nodes if node.quorate is False and node.state == "OPERATIONAL"):
         is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in inquorate)
@@ -329,9 +340,10 @@ def suggest_nodes_to_start(state: ClusterState, missing_votes: int) -> Iterator[
 
 
 def predict_quorum_loss(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a warning if a quorate node can no longer reach enough votes. Only for simulations.
+    """Yield a `QuorumLossPredicted` statement if a quorate node can no longer reach enough votes.
 
-    HA locks can't be renewed from the moment of the failure, so the warning includes the time until fencing.
+    HA locks can't be renewed from the moment of the failure, so the statement includes the time from `now_ns` (virtual
+    time) until fencing. Nothing is yielded for a recording.
     """
     quorate = [nodeid for nodeid, node in state.nodes.items() if node.quorate and node.state != "DOWN"]
     losing = tuple(nodeid for nodeid in quorate if count_reachable_votes(state, nodeid) < state.nodes[nodeid].quorum)
@@ -345,7 +357,10 @@ def predict_quorum_loss(state: ClusterState, now_ns: int) -> Iterator[Statement]
 
 
 def report_lost_writes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about successful writes that recently disappeared from every node, if any."""
+    """Yield a statement about successful writes to /etc/pve that no node has anymore, if there are any.
+
+    Only writes that were lost within `SHOW_LOST_WRITE_NS` before the virtual time `now_ns` count.
+    """
     lost = []
     for number in sorted(state.writes, reverse=True):
         write = state.writes[number]
@@ -394,7 +409,10 @@ class KnetLinkDown(Statement, frozen=True):
 
 
 def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the first hung, faulty, or busy disk that isn't blocking its node yet."""
+    """Yield a statement about the first operational node whose disk hangs, is faulty, or is busy, if there is one.
+
+    Nodes that already have a blocked process are skipped. `now_ns` is the current virtual time.
+    """
     for nodeid, node in state.nodes.items():
         if node.is_blocked or node.state != "OPERATIONAL":
             continue

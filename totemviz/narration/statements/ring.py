@@ -121,7 +121,11 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
 
 
 def report_forming_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the node that entered commit or recovery most recently, or that no ring exists yet."""
+    """Yield a statement about the node that most recently entered the commit or recovery state and is still in it.
+
+    If there is no such node, yield `NoRingYet` if no node has had a membership yet, and otherwise nothing. `now_ns` is
+    the current virtual time.
+    """
     forming = [node for node in state.nodes.values() if node.state in ("COMMIT", "RECOVERY")]
     if forming:
         latest = max(forming, key=lambda node: node.state_since_ns)
@@ -142,7 +146,10 @@ def report_gathering_node(state: ClusterState, now_ns: int, nodeids: list[int]) 
 
 
 def report_silent_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """If the token has stopped in a recording, yield a statement about the silent nodes or where it stopped."""
+    """Yield a statement if the token has stopped in a recording at the virtual time `now_ns`.
+
+    The statement names the nodes that send no packets. If no single node is to blame, it says where the token stopped.
+    """
     event = state.silence_event
     if silent := tuple(nodeid for nodeid, node in state.nodes.items() if measure_silence_ns(state, node, now_ns)):
         yield NodesSilent(silent)
@@ -151,9 +158,10 @@ def report_silent_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]
 
 
 def report_new_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement if a simulated ring formed less than `NEW_RING_NS` before `now_ns`.
+    """Yield a `RingFormed` statement if a simulated ring formed less than `NEW_RING_NS` before `now_ns`.
 
-    The narration shows this statement instead of describing the ring's first token rotations.
+    The narration shows this statement instead of describing the ring's first token rotations. Nothing is yielded at the
+    very instant that the ring forms, or while a node is processing the token.
     """
     recent = [node for node in state.nodes.values() if node.state == "OPERATIONAL" and node.ring_id is not None]
     recent = [node for node in recent if 0 < now_ns - node.state_since_ns < NEW_RING_NS]
@@ -222,7 +230,8 @@ class TokenLocated(RoutineActivityStatement, frozen=True):
 
     Attributes:
         position: Where the token is.
-        is_new: Whether the token has just reached its target, or is waiting for the first rotation of a new ring.
+        is_new: For a token in flight, whether it has just reached its target. For a token that waits in a socket,
+            whether no other node has that node in its membership yet.
         is_basic: Whether to say only who has the token, for a lesson that hasn't introduced idle rings.
     """
 
@@ -315,7 +324,10 @@ def report_token_stage(state: ClusterState) -> Iterator[Statement]:
 
 
 def report_token_position(state: ClusterState, *, is_basic: bool = False) -> Iterator[Statement]:
-    """Yield statements about the token's position. With `is_basic`, say only who has the token."""
+    """Yield a statement about the token's position, and one about the received messages if the token is in flight.
+
+    With `is_basic`, yield only the position, in words that don't mention idle rings.
+    """
     position, last = state.token, state.last_event
     if position.status == "flying" and last is not None:
         has_arrived = isinstance(last.body, ev.DatagramReceived) and last.body.kind == "orf_token"
@@ -327,7 +339,11 @@ def report_token_position(state: ClusterState, *, is_basic: bool = False) -> Ite
 
 
 def report_token_hold(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """If an idle ring's token is being held and no node has asked for it, yield a statement with the remaining time."""
+    """Yield a statement about how much longer a node will hold the token, counted from the virtual time `now_ns`.
+
+    A node holds the token to slow down an idle ring. Nothing is yielded if the token isn't held, or if another node has
+    already asked for it.
+    """
     left_ns = state.get_timeout_ms(state.token.node, "hold") * MS - (now_ns - state.token.since_ns)
     if state.token.status == "held" and left_ns > 0 and not state.token.hold_cancelers:
         yield TokenHoldRemaining(left_ns)

@@ -51,10 +51,11 @@ class NodesFenced(Statement, frozen=True):
 
 
 def report_fencing(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield the most urgent statements: guests that run twice, and pending or completed fencing.
+    """Yield statements about guests that run on two nodes, nodes that will be fenced, and nodes that were just fenced.
 
-    Nodes that will be fenced for the same reason share one statement. The countdown is shown immediately for a node
-    that has no quorum or whose disk hangs.
+    Nodes that will be fenced for the same reason share one statement. `find_fence_threat` decides when that warning
+    begins. A fenced node is reported only while another node still has it in its membership. `now_ns` is the current
+    virtual time.
     """
     duplicates = tuple((guest.name, guest.runs_on) for guest in state.guests.values() if len(guest.runs_on) > 1)
     if duplicates:

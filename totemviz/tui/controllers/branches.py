@@ -34,7 +34,9 @@ MAX_CELL_ROWS = 4
 class BranchController:
     """The controller for undo, redo, and the commands that create, switch, and compare the branches of a simulation.
 
-    The constructor takes the workspace to operate on. Results and errors are shown to the user.
+    A branch is a variant of the run, with its own interventions. The constructor takes the workspace to operate on.
+    Results and errors are shown to the user. All methods except `choose_comparison` require the session to be a
+    simulation.
     """
 
     def __init__(self, workspace: Workspace) -> None:
@@ -44,7 +46,7 @@ class BranchController:
         return replace_node_ids(branch.name, self.workspace.nodes)
 
     def undo(self) -> None:
-        """Undo the user's last intervention by switching to a branch without it, and show the result as a notice."""
+        """Undo the user's last fault or write by switching to a variant of the run without it, and show a notice."""
         workspace = self.workspace
         workspace.pause()
         if workspace.lesson is not None:
@@ -89,7 +91,11 @@ class BranchController:
         workspace.run_job(session.what_if_job(chain.first.id), on_branched)
 
     def switch_host_model(self) -> None:
-        """Rerun the simulation up to the current time with the other host model, as a new branch."""
+        """Rerun the simulation up to the current time in the other host model, and switch to that new branch.
+
+        In the measured model, the token never waits for a disk, and in the article model, it does. If the run has any
+        interventions, a dialog compares the two results.
+        """
         workspace, session = self.workspace, self.workspace.simulation
         workspace.pause()
         current = session.world.scenario.host_model

@@ -62,7 +62,10 @@ class ComparisonController:
 
     @property
     def note(self) -> tuple[str, int] | None:
-        """The (description, virtual time in ns) of an example recording's fault while it is being compared, or None."""
+        """The fault of the bundled example recording, as (description, virtual time in ns), for the Timeline view.
+
+        This is None unless the recording is being compared with a simulation of that fault.
+        """
         return None if self._option is None else self._option.note
 
     def update(self) -> bool:
@@ -118,7 +121,11 @@ class ComparisonController:
         return [_Option("A simulation of the same fault", create, (example.fault, fault_ns))]
 
     def set_visible(self, visible: bool) -> None:
-        """Start the most useful comparison if `visible` is true, or else end it, without changing the page."""
+        """Start or end the comparison with a second run, without switching to the Timeline view.
+
+        A simulation is compared with the same run in the other host model, and an example recording with a simulation
+        of its fault. For any other session, no comparison starts.
+        """
         self._start(next(iter(self._list_options()), None) if visible else None)
 
     def show_next(self) -> None:
@@ -138,9 +145,9 @@ class ComparisonController:
             self._show(following[0] if following else None)
 
     def choose(self) -> None:
-        """Open a menu of second runs, and show the chosen run in the Timeline view.
+        """Pause playback, open a menu of runs to compare the session with, and show the choice in the Timeline view.
 
-        A recording can be compared with any demo.
+        For a recording, the menu also has all demo scenarios.
         """
         from totemviz.lessons.catalog import list_demo_paths  # noqa: PLC0415 - the lesson schema is slow to import
 

@@ -51,9 +51,10 @@ class InterventionController:
         self._last_nodeid = 0
 
     def apply(self, interventions: Sequence[AnyIntervention]) -> None:
-        """Apply one or more interventions at the cursor, as one change that can be undone, and show a notice.
+        """Apply one or more faults or writes at the cursor, as one change that can be undone, and show a notice.
 
-        If the cursor is in the past, this creates a new branch.
+        If the cursor is in the past, this creates a new branch. If the first intervention is impossible, the notice
+        says why, and nothing is applied. Any other impossible intervention is skipped.
         """
         workspace, session = self.workspace, self.workspace.session
         if workspace.lesson is not None:
@@ -130,7 +131,7 @@ class InterventionController:
         )
 
     def list_fault_groups(self) -> dict[str, tuple[Fault, ...]]:
-        """Return the faults that apply to this cluster, by the name of their group."""
+        """Return the entries of the fault menu by group name. The QDevice group is left out if there is no QDevice."""
         has_qdevice = not self.workspace.session.find_intervention_error(CutLinks(nodes=(0,)))
         return {name: group for name, group in FAULT_GROUPS.items() if has_qdevice or name != QDEVICE_GROUP}
 

@@ -53,10 +53,10 @@ class LessonController:
     # Starting
 
     def start(self, lesson: Lesson) -> None:
-        """Start a challenge, or resume a lesson where the user left off.
+        """Open a lesson at the step where the user left off, or a challenge (a diagnosis exercise) from its start.
 
         Raises:
-            LessonError: The lesson refers to a key, fault, or layer that doesn't exist.
+            LessonError: The lesson refers to a key, a fault, or a part of the screen that doesn't exist.
         """
         workspace = self.workspace
         validate_ui_references(lesson)
@@ -112,7 +112,10 @@ class LessonController:
 
     @property
     def shown_names(self) -> tuple[str, ...]:
-        """The names of the Cluster view's layers and of the pages that the lesson's current step makes visible."""
+        """The names of the parts of the screen that the lesson's current step shows.
+
+        Each is a layer (a kind of detail) of the Cluster view, such as `stages`, or a page, such as `log`.
+        """
         return self.run.lesson.get_shown_names(min(self.run.index, len(self.run.lesson.steps) - 1))
 
     @property
@@ -173,8 +176,9 @@ class LessonController:
     def get_freeze_reason(self, direction: int | None = None) -> str:
         """Return a message that says why the lesson currently blocks an action, or "" if the action is allowed.
 
-        `direction` is 1 for a move forward in time, -1 for a move backward, and None for a change to the cluster. After
-        a task, the user can still move through the past.
+        `direction` is 1 for a move forward in time, -1 for a move backward, and None for a change to the cluster. A
+        lesson blocks actions while it waits for an answer or for the user to continue. Once the step's task is done,
+        the user can still move between the start of the run and that point.
         """
         run = self.run
         is_reviewing = run.phase in (Phase.OBSERVE, Phase.EXPLAIN) and direction is not None
@@ -242,7 +246,10 @@ class LessonController:
         self.workspace.start_demo(end_ns)
 
     def show_hint(self) -> None:
-        """Show the next hint for the lesson's task. If all hints have been shown, perform the task for the user."""
+        """Show the next hint for the lesson's task. If all hints have been shown, perform the task for the user.
+
+        If no task is open, show how to continue instead.
+        """
         workspace, run = self.workspace, self.run
         if run.finished or run.is_paused:
             workspace.show_notice(self.get_freeze_reason())

@@ -58,7 +58,10 @@ def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None
 
 
 def choose_challenge(controller: LessonController) -> None:
-    """Open a menu of all challenges, with the first unsolved challenge highlighted, and start the chosen one."""
+    """Open a menu of the challenges (exercises in diagnosing an outage), and start the chosen one.
+
+    The first unsolved challenge is highlighted.
+    """
     challenges = list_challenges(controller.lessons[CHALLENGE_LESSON])
     solved = controller.workspace.progress.finished_names
     unsolved = [challenge for challenge in challenges if challenge.name not in solved]

@@ -81,7 +81,10 @@ class PlaybackController:
         self.workspace.run_job(job, on_done, "Running the simulation", on_cancel=on_cancel)
 
     def seek_to_time(self, time_ns: int) -> None:
-        """Pause playback, and move the cursor to the virtual time `time_ns`, but not beyond the last event."""
+        """Pause playback, and move the cursor to the virtual time `time_ns`.
+
+        This doesn't simulate anything new, so the cursor stops at the end of the run so far.
+        """
         self.workspace.pause()
         session = self.workspace.session
         session.seek(session.timeline.position_at(time_ns), min(time_ns, session.now_ns))
@@ -137,8 +140,8 @@ class PlaybackController:
     def parse_target(self, target: str) -> Callable[[], None]:
         """Parse the text of the "Go to" prompt, and return a function that moves the cursor there.
 
-        `target` is a time (`12.3s` or `00:51:38`), an offset (`+2s`), an event number (`#1204`), or words to search
-        for. A minus sign in front of the words searches backward.
+        `target` is a time (`12.3s` or `00:51:38`), an offset (`+2s` or `-500ms`), an event number that counts from 1
+        (`#1204`), or words to search for. A minus sign in front of the words searches backward.
 
         Raises:
             ValueError: The target is invalid, or no event matches it.

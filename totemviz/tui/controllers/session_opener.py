@@ -51,12 +51,15 @@ class SessionOpener:
         restore_job: Job[None] | None = None,
         on_error: Callable[[Exception], object] | None = None,
     ) -> None:
-        """Show a session and its diagnosis, if it has one.
+        """Show a session in the workspace, and then its diagnosis if it has one.
+
+        A recording with a problem opens in the Timeline view. For a simulation of the user's corosync.conf, a dialog
+        asks whether the cluster uses HA.
 
         Args:
             session: The session to show.
-            restore_job: For a saved run, the job that replays it.
-            on_error: Called with the exception if the saved run is inconsistent. By default, a dialog shows the error.
+            restore_job: For a saved run, the generator that replays it. It runs first, with a progress dialog.
+            on_error: Called with the exception if `restore_job` fails. By default, a dialog shows the error.
         """
         workspace = self.workspace
         if restore_job is not None:
@@ -127,7 +130,7 @@ class SessionOpener:
         self.workspace.show_dialog(menu, lambda choice: self.open_demo(*choice.value))
 
     def open_demo(self, scenario: Scenario, conf: CorosyncConf | None = None) -> None:
-        """Open a scenario as a demo, which plays fast and pauses at each key event.
+        """Open a scenario as a demo. Once the user starts playback, it runs fast and pauses at each key event.
 
         `conf` is its corosync.conf, which by default is built from the scenario.
         """

@@ -34,10 +34,10 @@ class SharingController:
         return self._saved[1] if self._saved is not None and self._saved[0] is self.workspace.session else ""
 
     def share(self) -> None:
-        """Copy the simulation to the clipboard, and offer to save it to a file.
+        """Copy the simulation to the clipboard as a share string or a link, and offer to save it to a file.
 
         If the simulation includes the user's own files, ask for confirmation first. A live capture is saved as a trace
-        file instead.
+        file instead. Any other recording can't be shared, so a notice says to share its files.
         """
         workspace, session = self.workspace, self.workspace.session
         if isinstance(session, LiveSession):

@@ -40,14 +40,17 @@ _BRAILLE_BITS = ((0x01, 0x02, 0x04, 0x40), (0x08, 0x10, 0x20, 0x80))
 
 
 class Card(NamedTuple):
-    """A visible disk and its area."""
+    """One disk's column in the comparison table, with the disk's `profile` and the `region` in table cells."""
 
     profile: DiskProfile
     region: Region
 
 
 def place_cards(comparison: DiskComparison, width: int, height: int) -> list[Card]:
-    """Return as many cards as fit. If some don't fit, the selected disk is near the middle."""
+    """Return the columns (cards) of the disks that fit in a table of `width` by `height` cells, from left to right.
+
+    There is always at least one. If some disks don't fit, the selected disk is near the middle.
+    """
     profiles = comparison.profiles
     room = width - LABEL_WIDTH + 1  # The last card needs no gap after it.
     count = max(1, min(len(profiles), room // (MIN_CARD_WIDTH + 1)))
@@ -60,7 +63,10 @@ def place_cards(comparison: DiskComparison, width: int, height: int) -> list[Car
 
 
 def draw_comparison(comparison: DiskComparison, width: int, height: int, *, flat: bool = False) -> Canvas:
-    """Draw the results so far. The height should be at least 17 rows."""
+    """Return a canvas of `width` by `height` cells with the table of the comparison's results so far.
+
+    The height should be at least 17 rows. Set `flat` if the terminal can't show shaded backgrounds.
+    """
     canvas = Canvas(width, height, flat=flat)
     _TablePainter(canvas, comparison).draw()
     return canvas

@@ -41,13 +41,18 @@ MIN_TRIAL_SLICE_S, MAX_TRIAL_SLICE_S = 0.03, 0.25
 
 
 class DiskTable(Widget):
-    """Shows one card for each disk."""
+    """A widget that shows the results of a disk comparison, with one column for each disk. A click posts `Selected`.
+
+    Args:
+        comparison: The experiments whose results to draw. Call `refresh` when it has new results.
+        palette: The colors.
+    """
 
     ALLOW_SELECT = False
 
     @dataclass
     class Selected(Message):
-        """The user clicked a disk."""
+        """A message that the user clicked the column of the disk `profile`."""
 
         profile: DiskProfile
 
@@ -72,7 +77,11 @@ class DiskTable(Widget):
 
 
 class DiskScreen(Screen[Scenario | None]):
-    """Compares all disks. The result is the scenario that the user wants to run, or None."""
+    """The Compare disks screen, which simulates each type of disk while it is open and shows the results.
+
+    The constructor takes the color palette. If the user presses Enter, the screen's result is the scenario of a cluster
+    on the selected disk. After Escape, it is None.
+    """
 
     AUTO_FOCUS = ""
     BINDINGS: ClassVar[list[BindingType]] = [

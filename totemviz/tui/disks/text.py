@@ -68,7 +68,7 @@ _OUTCOME_CLAUSES = {
 
 
 def format_rate(fsyncs_per_second: float) -> str:
-    """Format a rate as a whole number, or with decimals if it is small."""
+    """Format a rate without its unit, as in `1,250`, `4.5` (below 10), or `0.25` (below 1)."""
     return f"{fsyncs_per_second:,.{0 if fsyncs_per_second >= 9.95 else 1 if fsyncs_per_second >= 0.995 else 2}f}"
 
 
@@ -88,7 +88,11 @@ def judge_selection(comparison: DiskComparison) -> tuple[str, bool]:
 
 
 def describe_selection(comparison: DiskComparison) -> tuple[str, str]:
-    """Return the name and load of the selected disk, and sentences about its trials so far."""
+    """Return the (heading, text) of the caption for the selected disk.
+
+    The heading names the disk and says whether a backup is running. The text summarizes the simulated cluster runs on
+    that disk that have finished so far.
+    """
     profile, sentences = comparison.selected, []
     for host_model in MODEL_HEADINGS:
         if (result := comparison.results.get(comparison.get_trial(profile, host_model))) is None:

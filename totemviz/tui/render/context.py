@@ -63,7 +63,7 @@ class RenderContext(msgspec.Struct, frozen=True):
 
     @property
     def branch_name(self) -> str:
-        """The display name of the current branch, or "" if there is only one branch."""
+        """The display name of the current branch (a variant of the simulation), or "" unless there are several."""
         branch = self.session.branch
         return (
             replace_node_ids(branch.name, self.nodes) if branch is not None and len(self.session.branches) > 1 else ""
@@ -78,6 +78,7 @@ class RenderContext(msgspec.Struct, frozen=True):
 def choose_displayed_node(selected_node: int, state: ClusterState) -> int:
     """Return the ID of the node whose details to show, or 0 if the cluster has no nodes.
 
-    This is `selected_node` unless that is 0. The fallback is the token holder, and then the node with the lowest ID.
+    This is `selected_node` unless that is 0. The fallback is the node that has or last sent the token, and then the
+    node with the lowest ID.
     """
     return selected_node or state.token.node or min(state.nodes, default=0)

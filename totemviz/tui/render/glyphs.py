@@ -58,7 +58,11 @@ def draw_node_label(state: ClusterState, node: NodeSnapshot, selected_node: int)
 
 
 def draw_status_glyphs(state: ClusterState, node: NodeSnapshot) -> Line:
-    """Return (glyph, style role) spans: ◆ if the node has the token or else its state, and then ⏳ if it is blocked."""
+    """Return a node's status as (glyph, style role) spans.
+
+    The first glyph is ◆ if the node has the token, and otherwise that of `draw_state_glyph`. ⏳ follows if a process on
+    the node is blocked.
+    """
     line: Line = [(TOKEN_GLYPH, TOKEN) if state.has_token(node.info.nodeid) else draw_state_glyph(node)]
     if node.is_blocked:
         line.append((BLOCKED_GLYPH, ERROR))

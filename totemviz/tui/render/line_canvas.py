@@ -20,9 +20,10 @@ class LineCanvas:
         self._backgrounds = [""] * width
 
     def write(self, column: int, text: str, role: str) -> int:
-        """Write text at `column` in a style role from `render.spans`, and return the column at which it starts.
+        """Write text at the zero-based `column`, and return the column at which it actually starts.
 
-        Text that would extend beyond the right edge is shifted left.
+        `role` is a style role from `render.spans`, such as `DIM`. Text that would extend beyond an edge is shifted to
+        fit, and text that is wider than the line is truncated.
         """
         cells = _split_into_cells(text, self.width)
         column = max(0, min(column, self.width - len(cells)))
@@ -31,7 +32,10 @@ class LineCanvas:
         return column
 
     def shade(self, column: int, width: int, background: str) -> None:
-        """Give `width` cells, starting at `column`, a background role such as `spans.ON_CURSOR`."""
+        """Give `width` cells, starting at the zero-based `column`, a background role such as `spans.ON_CURSOR`.
+
+        Cells outside of the line are ignored.
+        """
         for x in range(max(0, column), min(self.width, column + width)):
             self._backgrounds[x] = background
 

@@ -112,7 +112,10 @@ def join_columns(left: list[Line], right: list[Line], width: int) -> list[Line]:
 
 
 def wrap_text(text: str, width: int, rows: int) -> list[str]:
-    """Wrap `text` at spaces into at most `rows` lines of `width` cells, with an ellipsis on overflow."""
+    """Wrap `text` at spaces into at most `rows` lines of `width` cells. If text is left over, end with an ellipsis.
+
+    A word that is wider than `width` isn't split, so its line can be too long.
+    """
     lines: list[str] = []
     current = ""
     words = escape_controls(text).split(" ")

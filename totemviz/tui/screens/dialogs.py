@@ -80,7 +80,7 @@ class Dialog(ModalScreen[ScreenResultType]):
         raise NotImplementedError
 
     def dismiss(self, result: ScreenResultType | None = None) -> AwaitComplete:
-        """Close the dialog, unless it is already closed. A double click can ask twice."""
+        """Close the dialog with `result`. Do nothing unless it is the top screen, so that a double click is safe."""
         return super().dismiss(result) if self.is_active else AwaitComplete()
 
     def on_resize(self) -> None:
@@ -203,8 +203,9 @@ class MenuDialog(Dialog[MenuChoice[T] | None]):
     Args:
         heading: The title of the dialog.
         items: The rows of the menu.
-        initial: The value of the item to highlight first.
-        keys: The caption for each key that chooses the highlighted item, by Textual key name. It must include "enter".
+        keys: The caption for each key that chooses the highlighted item, such as `{"enter": "open", "d": "delete"}`. It
+            must include `enter`.
+        initial: The value of the item to highlight first, or None for the first item.
     """
 
     AUTO_FOCUS = "OptionList"
@@ -304,7 +305,7 @@ class JobRunner:
 
 
 class ProgressDialog(Dialog[bool]):
-    """A dialog that runs a job between frames and shows its progress.
+    """A dialog that runs a long job in slices between frames, and shows its progress.
 
     Its result is True if the job has finished or failed, or None if the user canceled it.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from textual import on
 from textual.binding import Binding, BindingType
@@ -26,14 +26,17 @@ from totemviz.tui.widget_messages import (
 from totemviz.tui.widgets.base import Navigable
 from totemviz.tui.workspace import Workspace
 
-if TYPE_CHECKING:
-    pass
-
 ANSWER_KEYS = "abcdef"
 
 
 class SimulatorScreen(WorkspaceScreen):
-    """The main screen, with an `action_*` method for each command. See `WorkspaceScreen` for the arguments."""
+    """The main screen, with an `action_*` method for each command.
+
+    Args:
+        session: The initial session.
+        settings: The user's settings.
+        throttle: Delays redraws until the terminal has displayed the previous frame.
+    """
 
     BINDINGS: ClassVar[list[BindingType]] = [
         *build_bindings(is_global=False),
@@ -43,9 +46,10 @@ class SimulatorScreen(WorkspaceScreen):
     # What is allowed now
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """Return whether an action is enabled. Only `answer` can be disabled, if no multiple-choice question is open.
+        """Return whether Textual can run an action for a key. `parameters` is ignored.
 
-        Textual calls this before it runs a key's action. Without a question, the letters keep their other bindings.
+        All actions are enabled except `answer`, which requires that a multiple-choice question is open and no text
+        field has the focus. Otherwise, the letters keep their other bindings.
         """
         if action != "answer":
             return True
@@ -153,9 +157,10 @@ class SimulatorScreen(WorkspaceScreen):
         self.action_show(message.name)
 
     def action_show(self, name: str) -> None:
-        """Switch to a view or to a page of the Details view, unless that would give away the answer to a challenge.
+        """Switch to a view or to a page of the Details view.
 
-        `name` is a `Page` value, or `details` for the page of the Details view that was shown last.
+        `name` is a `Page` value, or `details` for the page of the Details view that was shown last. While the user has
+        to diagnose an outage, any page other than Log and Node only shows a notice.
         """
         page = self._details_page if name == "details" else Page(name)
         if not self.hides_cause or page in CHALLENGE_PAGES or self._can_inspect():
@@ -163,12 +168,18 @@ class SimulatorScreen(WorkspaceScreen):
             self.workspace.session.panel = "" if page is Page.CLUSTER else page.value
 
     def action_cycle_page(self, step: int) -> None:
-        """Show the next (`step` is 1) or previous (-1) page of the Details view, or first switch to that view."""
+        """Show the next (`step` is 1) or previous (-1) page of the Details view, wrapping around at the ends.
+
+        From another view, switch to the page of the Details view that was shown last.
+        """
         pages = CHALLENGE_PAGES if self.hides_cause else DETAILS_PAGES
         self.action_show(pages[(pages.index(self.page) + step) % len(pages)] if self.page in pages else "details")
 
     def action_cycle_node(self, step: int) -> None:
-        """Select the next (`step` is 1) or previous (-1) node. After the last node, no node is selected."""
+        """Select the next (`step` is 1) or previous (-1) node, wrapping around at the ends.
+
+        Between the last node and the first, no node is selected, except on the Node and Files pages.
+        """
         nodeids, current = [0, *sorted(self.workspace.state.nodes)], self.selected_node
         if self.page in (Page.NODE, Page.FILES) and len(nodeids) > 1:  # These pages always show a node.
             nodeids, current = nodeids[1:], choose_displayed_node(current, self.workspace.state)
@@ -200,7 +211,7 @@ class SimulatorScreen(WorkspaceScreen):
     def action_back(self) -> None:
         """Handle Escape: close the event filter, leave the "why" page, or deselect the node, whichever applies first.
 
-        If none of these applies, go to the start screen.
+        If none of these applies, go to the start screen. During a lesson, the "why" page stays open.
         """
         if self._filter.display:
             self._clear_filter()
@@ -311,7 +322,11 @@ class SimulatorScreen(WorkspaceScreen):
     # Lessons
 
     def action_confirm(self) -> None:
-        """Handle Enter: continue the lesson, return to it from free play, or activate the current row of the view."""
+        """Handle Enter, which continues a lesson or acts on the current row of the view.
+
+        A lesson has priority if it is waiting for Enter, or if it is showing the Timeline view. Otherwise, a view with
+        rows activates its current row. In the Cluster view, Enter returns to a lesson that the user has left.
+        """
         view, run = self.views.current, self.workspace.lesson
         is_guided = run is not None and not run.in_free_play
         # Activating the Timeline view would leave the page that the step is about.

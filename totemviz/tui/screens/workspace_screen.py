@@ -139,7 +139,7 @@ class WorkspaceScreen(Screen[None]):
 
     @property
     def revealed(self) -> frozenset[Layer]:
-        """The layers of the Cluster view that the lesson has introduced, or all layers outside of a lesson."""
+        """The kinds of detail (layers) that the Cluster view shows: those that the lesson has introduced, or all."""
         return ALL_LAYERS if self.workspace.guiding_lesson is None else resolve_layers(self.lessons.shown_names)
 
     @on(Workspace.Changed)

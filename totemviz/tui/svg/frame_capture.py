@@ -51,11 +51,13 @@ def capture_screen(screen: Screen[Any]) -> list[list[Segment]]:
 def choose_keyframes(timeline: Timeline, events: range, max_frames: int = MAX_FRAMES) -> list[Keyframe]:
     """Return the points in a timeline that become the frames of an animation.
 
+    The animation goes step by step if the range covers at most `MAX_STEPPED_NS` and its steps fit. Otherwise, it is a
+    time lapse with evenly spaced frames.
+
     Args:
         timeline: The timeline to animate.
         events: The IDs of the events to cover. The range must not be empty.
-        max_frames: The maximum number of frames. A short range is shown step by step. If that would take more frames,
-            the animation becomes a time lapse.
+        max_frames: The maximum number of frames, which must be at least 2.
     """
     keyframes = (
         _list_steps(timeline, events, StepSize.STAGE, max_frames)
@@ -88,16 +90,21 @@ def _list_even_times(timeline: Timeline, events: range, max_frames: int) -> list
 def capture_keyframes_job(
     screen: Screen[Any], session: Session, keyframes: list[Keyframe], redraw: Callable[[], None]
 ) -> Job[list[Frame]]:
-    """Return a job that captures a frame of a screen at each of several points in time, and then restores the cursor.
+    """Capture a screenshot at each of several points in time, and then restore the cursor.
+
+    This is a generator, so the work happens only while it is iterated.
 
     Args:
         screen: The screen that displays the session.
         session: The session whose cursor is moved.
-        redraw: Updates the widgets of the screen immediately.
         keyframes: The points in time, in the order of the frames.
+        redraw: Updates the widgets of the screen immediately.
 
     Yields:
-        The progress, from 0 to 1. The work happens only while the job is iterated.
+        The progress, from 0 to 1.
+
+    Returns:
+        One frame for each keyframe.
     """
     origin, frames = (session.cursor.position, session.cursor_time_ns), list[Frame]()
 

@@ -51,7 +51,7 @@ def build_rectangle_path(x: float, y: float, width: float, height: float, paint:
 def build_glyph_paths(character: str, count: int = 1) -> tuple[GlyphPath, ...] | None:
     """Return the SVG paths that draw a block, box-drawing, or braille character `count` times in a row.
 
-    Return None for any other character, which a font must draw.
+    Return None for double and diagonal lines and for any other character, which a font must draw.
     """
     if "▀" <= character <= "▟":
         return _trace_block(character, count)

@@ -57,12 +57,13 @@ class SequenceDiagramFigure:
 
     Args:
         timeline: The events to draw.
-        begin: A time or condition at which to start. "" means the first event.
-        until: A time or condition at which to end. "" means the last event.
+        begin: Where to start, as a time since the start of the run (`4.7s`), a time of day (`00:51:38`), or a
+            breakpoint condition (`node(2).state == GATHER`). "" means the first event.
+        until: Where to end, in the same format. "" means the last event.
         last_rows: If not 0, draw only this many rows from the end.
 
     Raises:
-        UserError: A condition never becomes true, or the range has no rows or more than `MAX_ROWS`.
+        UserError: A condition is invalid or never becomes true, or the range has no rows or more than `MAX_ROWS`.
     """
 
     def __init__(self, timeline: Timeline, begin: str = "", until: str = "", last_rows: int = 0) -> None:

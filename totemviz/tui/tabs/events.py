@@ -36,9 +36,10 @@ from totemviz.tui.widgets.base import ScrollablePanel
 class FilteredEventIndex(IncrementalIndex):
     """A mapping between row numbers and the IDs of the events that match a predicate.
 
-    A predicate of None matches all events.
-
     Call `sync` with a timeline to update the index. Its length is the number of matching events so far.
+
+    Args:
+        predicate: Returns whether an event gets a row. None matches all events.
     """
 
     def __init__(self, predicate: Callable[[Event], bool] | None = None) -> None:
@@ -91,11 +92,13 @@ def measure_name_column(context: RenderContext) -> int:
 
 
 class EventListPanel(ScrollablePanel):
-    """A panel with a list of events that scrolls to follow the cursor.
+    """A panel with a list of events that scrolls to follow the cursor. Assign to `render_context` to draw it.
 
-    The arrow keys browse without moving the cursor, and Enter seeks to the browsed event.
+    The arrow keys highlight a row without moving the cursor, and Enter moves the cursor to that row's event.
 
-    `predicate` selects the events to list, and None lists all events.
+    Args:
+        id: The Textual ID of the widget.
+        predicate: Returns whether to list an event. None lists all events.
     """
 
     help_text = "Each line is one event. Select a line without moving in time, and then press Enter to go to its event."
@@ -199,7 +202,7 @@ class EventListPanel(ScrollablePanel):
 
 
 class FilteredEventsPanel(EventListPanel):
-    """The Events page, which lists the events that match the user's filter."""
+    """The Events page. Assign to `render_context` to list the events that match the context's `event_filter`."""
 
     _filter: Callable[[Event], bool] | None = None
 
@@ -215,10 +218,11 @@ class FilteredEventsPanel(EventListPanel):
 
 
 def compile_event_filter(query: str, state: ClusterState) -> Callable[[Event], bool] | None:
-    """Return a predicate for the events that match a filter query, or None if the query is empty.
+    """Return a predicate for the events that match a query such as `B token 39`, or None if the query is empty.
 
-    A node letter (case-sensitive) restricts the filter to that node. Every other word must occur in the kind or the
-    description of the event. Numbers match only whole numbers.
+    Words that are node labels (case-sensitive) restrict the filter to those nodes. Every other word must occur in the
+    kind or the description of the event, ignoring case. A number doesn't match part of a longer number. `state`
+    supplies the node labels.
     """
     letters = {(node.info.letter or node.info.name): nodeid for nodeid, node in state.nodes.items()}
     nodes = {letters[word] for word in query.split() if word in letters}

@@ -34,7 +34,10 @@ MAX_CONTENT_LINES = 400
 
 
 def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
-    """Map each path in either tree to `SAME`, `DIFFERS`, `ONLY_LOCAL`, or `ONLY_ON_PEER`, in tree order."""
+    """Compare two nodes' copies of /etc/pve, and return a mark for each path in either copy, in tree order.
+
+    The marks are `SAME`, `DIFFERS` (in content or metadata), `ONLY_LOCAL` (only in `tree`), and `ONLY_ON_PEER`.
+    """
     marks: dict[str, str] = {}
     for path in sorted({*tree, *peer_tree}, key=lambda path: path.split("/")):
         if path not in peer_tree:
@@ -47,9 +50,10 @@ def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
 
 
 class FilesPanel(ScrollablePanel):
-    """The Files page, which shows the selected node's /etc/pve as a tree, compared with that of another node.
+    """The Files page, which compares the selected node's /etc/pve with the newest copy on any other node.
 
-    The right side shows the content of the selected file, or its differences from the other node's file.
+    The left side shows the tree. The right side shows the content of the selected file, or its differences from the
+    other node's file. Assign to `render_context` to draw the page.
     """
 
     help_text = (

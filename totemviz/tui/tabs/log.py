@@ -28,7 +28,11 @@ EXPLANATION_ROWS = 2
 
 
 class LogPanel(EventListPanel):
-    """The Log page, which lists the log messages of the selected node, or of all nodes if none is selected."""
+    """The Log page, which lists the log messages of the selected node, or of all nodes if none is selected.
+
+    Debug and trace messages are left out, and the bottom rows explain the current message. Assign to `render_context`
+    to draw the page.
+    """
 
     help_text = (
         "The log from the selected node, or from all nodes. The bottom rows explain the current line, and name the "
@@ -52,13 +56,13 @@ class LogPanel(EventListPanel):
         self.redraw()
 
     def format_timestamp(self, event: Event, context: RenderContext) -> str:
-        """Return the time on the node's own wall clock, or the virtual time if the run has no date."""
+        """Return the event's time of day on its node's own clock, or its virtual time if the run has no date."""
         if context.state.run is None or not context.state.run.epoch_ns:
             return super().format_timestamp(event, context)
         return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event))}"
 
     def choose_initial_row(self, context: RenderContext) -> int | None:
-        """Return row 0 during a challenge, so that the log is read from its start, or None to follow the cursor."""
+        """Return the row to highlight: 0 while the user has to diagnose an outage, or else None for the cursor's."""
         return 0 if context.hides_cause else None
 
     def _is_log(self, event: Event) -> bool:
@@ -112,7 +116,8 @@ class LogPanel(EventListPanel):
 def draw_log_explanation(event: Event, context: RenderContext, width: int) -> list[Line]:
     """Return `EXPLANATION_ROWS` + 2 lines with the upstream source, the meaning, and the cause of a log message.
 
-    `event` must be a `Log` event, and `width` is in cells. During a challenge, the line with the cause is empty.
+    `event` must have a `Log` body, and `width` is in cells. While the user has to diagnose an outage
+    (`context.hides_cause`), the line with the cause is empty.
     """
     body = event.body
     assert isinstance(body, totem.Log)

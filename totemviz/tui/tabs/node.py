@@ -54,9 +54,10 @@ MIN_WIDTH_FOR_TWO_COLUMNS = 110
 
 
 class NodeDetailsPanel(TextPanel):
-    """The Node page, which shows one node's Totem state, timers, quorum, and disk.
+    """The Node page, which shows the selected node's Totem state, timers, quorum, and disk.
 
-    During a challenge, it shows the output of `ha-manager status` and `pvecm status` instead.
+    Without a selection, it shows the node that has the token. While the user has to diagnose an outage, it shows the
+    output of `ha-manager status` and `pvecm status` instead. Assign to `render_context` to draw the page.
     """
 
     help_text = "The state, timers, quorum, and disk of the selected node."
@@ -264,7 +265,8 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
 def draw_status_commands(context: RenderContext, nodeid: int, trees: FileTreeIndex) -> list[Line]:
     """Return the styled lines that `ha-manager status` and `pvecm status` would print on a node at the cursor.
 
-    `trees` supplies the node's /etc/pve, and must already be synchronized with the timeline.
+    `trees` supplies the node's /etc/pve, and must already be synchronized with the timeline. If neither corosync nor
+    pmxcfs is running, the only line says that the node doesn't respond.
     """
     from totemviz.narration.status_commands import render_ha_manager_status, render_pvecm_status  # noqa: PLC0415 - needed only in challenges
 

@@ -87,7 +87,7 @@ LIFELINE_STYLES = {
 class SequenceDiagramPanel(ScrollablePanel):
     """The Sequence view, which draws the packets around the cursor, with one column per node and time running down.
 
-    The arrow keys move the cursor by one row.
+    Assign to `render_context` to draw the view. The up and down arrow keys move the cursor by one row.
     """
 
     help_text = (
@@ -197,7 +197,7 @@ class SequenceDiagramPanel(ScrollablePanel):
         return Drawing([renderer.draw_heading(), *renderer.draw_rows()], tuple(renderer.iter_click_regions()))
 
     def zoom(self) -> None:
-        """Switch to the next more detailed zoom level, wrapping around to the least detailed."""
+        """Cycle to the next level of detail (notable events only, token rotations, or all packets), and redraw."""
         self.zoom_level = (self.zoom_level + 1) % len((ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS))
         self.redraw()
 

@@ -190,9 +190,12 @@ def _list_log_literals() -> tuple[tuple[tuple[str, int], tuple[str, ...]], ...]:
 
 @lru_cache(maxsize=256)
 def find_log_source(text: str) -> tuple[SourceFunction, ...]:
-    """Return the totemviz function whose string literal best matches a log message, in a tuple that is empty if none.
+    """Find the function of the simulated daemons that logs the message `text`, by searching their string literals.
 
     Literals that match the start of the message are preferred, and then longer ones.
+
+    Returns:
+        A tuple with the best match, or an empty tuple if no literal matches.
     """
 
     def score(candidate: tuple[object, tuple[str, ...]]) -> tuple[bool, int]:
@@ -271,7 +274,10 @@ def highlight_syntax(function: SourceFunction) -> tuple[Line, ...]:
 
 
 class SourcePanel(TextPanel):
-    """The Source page, which shows the code of the totemviz functions that could have emitted the current event."""
+    """The Source page, which shows the code of the totemviz functions that could have emitted the current event.
+
+    Assign to `render_context` to draw the page.
+    """
 
     help_text = "The function in totemviz that produced the current event, and its counterpart in corosync or pmxcfs."
 

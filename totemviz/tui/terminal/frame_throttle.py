@@ -75,7 +75,10 @@ class FrameThrottle:
             self.draw_when_ready(self._deferred_redraw)
 
     def exit_when_idle(self, exit_app: Callable[[], None]) -> None:
-        """Call `exit_app` as soon as the terminal has acknowledged the last frame, or after `EXIT_TIMEOUT_S`."""
+        """Call `exit_app` as soon as the terminal has acknowledged the last frame, or after `EXIT_TIMEOUT_S`.
+
+        If an earlier call is still waiting, this call is ignored.
+        """
         if self._pending_exit is not None:
             return
         if self._is_awaiting_reply:

@@ -32,7 +32,10 @@ class SanitizingFilter(LineFilter):
     """A line filter that escapes control characters and removes hyperlinks."""
 
     def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
-        """Return the sanitized segments, or the same list if it is already safe."""
+        """Return a line's segments with control characters escaped and links removed, at the same total width.
+
+        `background` is ignored.
+        """
         if all(_is_safe(segment) for segment in segments):
             return segments
         width = sum(segment.cell_length for segment in segments)
@@ -89,7 +92,7 @@ class ConsoleGlyphFilter(LineFilter):
     """A line filter that replaces the glyphs that the Linux console lacks with others of equal width."""
 
     def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
-        """Return the segments with unsupported glyphs replaced."""
+        """Return a line's segments with the glyphs that the Linux console lacks replaced. `background` is ignored."""
         return [
             Segment(segment.text.translate(CONSOLE_TRANSLATION), segment.style, segment.control) for segment in segments
         ]
@@ -134,5 +137,5 @@ class NearestColorFilter(LineFilter):
     """A line filter that replaces each color with the nearest one in the 256-color palette."""
 
     def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
-        """Return the segments with their colors replaced."""
+        """Return a line's segments with each RGB color replaced by one of the 256 colors. `background` is ignored."""
         return [Segment(text, style and _use_nearest_colors(style), control) for text, style, control in segments]

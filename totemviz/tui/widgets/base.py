@@ -68,7 +68,11 @@ class Panel(FastRenderWidget):
         self.redraw()
 
     def redraw(self) -> None:
-        """Draw the panel again and repaint the rows that changed."""
+        """Call `draw` again, and repaint the rows that changed.
+
+        Nothing happens if the panel has no `render_context`, has no size, or is hidden. A hidden panel is redrawn when
+        it is shown.
+        """
         size = width, height = self.size
         self._drawn_size = Size()
         if self.render_context is None or not width or not height or not self.is_on_screen:

@@ -65,7 +65,8 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
 class Header(Panel):
     """The top line of the screen, with the four views or the lesson's title, the name of the run, and the clock.
 
-    The constructor takes the user's keymap, which supplies the keys of the views.
+    The constructor takes the user's keymap, which supplies the keys of the views. Set `page` to the visible page and
+    `lesson_title` to the lesson's title or "", and then assign to `render_context` to draw the header.
     """
 
     page = var(Page.CLUSTER, init=False)
@@ -102,7 +103,8 @@ class Header(Panel):
 class PageTabs(Panel):
     """The row of clickable tabs for the pages of the Details view.
 
-    Its right end has a button for each node or, on pages that don't show a node, the number of the current event.
+    Its right end has a button for each node or, on pages that don't show a node, the number of the current event. Set
+    `page` to the visible page, and then assign to `render_context` to draw the row.
     """
 
     page = var(Page.EVENTS, init=False)

@@ -47,9 +47,10 @@ def render_inline_markup(text: str) -> Content:
 
 
 class ParagraphList(Widget):
-    """A widget that shows the lesson text that is assigned to `paragraphs`, with each mark hanging in the margin.
+    """A widget that shows the paragraphs of a lesson, each with its bullet or answer letter in the left margin.
 
-    A click chooses an answer, runs a paragraph's command, or opens a glossary entry.
+    Assign the `Paragraph` objects to `paragraphs`. A click chooses an answer, runs a paragraph's command, or opens a
+    glossary entry.
     """
 
     DEFAULT_CSS = "ParagraphList { height: auto; }"
@@ -90,7 +91,10 @@ class ParagraphList(Widget):
 
 
 class LessonHeading(Widget):
-    """A widget that shows the title of the lesson's step and its position, such as "step 1 of 4", from `text`."""
+    """A widget that shows the title of a lesson's step and its position, such as "step 1 of 4".
+
+    Assign a `LessonText` to `text` to update it, or None to clear it.
+    """
 
     text: reactive[LessonText | None] = reactive(None)
 

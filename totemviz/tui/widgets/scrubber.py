@@ -36,7 +36,10 @@ ANOMALY_GAP_NS = SECOND
 
 
 def get_tick_glyph(event: Event) -> str:
-    """Return the glyph that marks an event on the time bar, or "" if the event isn't marked."""
+    """Return the glyph that marks an event on the time bar, or "" if the event isn't marked.
+
+    The glyph is ▲ for an action of the user, ╂ for a new membership, or ✖ for a failure or a scripted action.
+    """
     match event.body:
         case ev.Intervened(is_scripted=False):
             return "▲"
@@ -91,7 +94,10 @@ class TickIndex(IncrementalIndex):
             self.times[mark].append(event.time_ns)
 
     def list_anomaly_times(self) -> list[int]:
-        """Return the virtual time in ns of each fault or membership change, merging those less than 1 s apart."""
+        """Return the virtual times in ns of the failures and membership changes, in ascending order.
+
+        A time that is less than 1 s after the previous one is left out.
+        """
         times = sorted((*self.times["✖"], *self.times["╂"]))
         return [
             current for previous, current in pairwise([-ANOMALY_GAP_NS, *times]) if current - previous >= ANOMALY_GAP_NS
@@ -100,7 +106,8 @@ class TickIndex(IncrementalIndex):
     def find_mark(self, start_ns: int, end_ns: int) -> str:
         """Return the glyph of the most important event in `start_ns <= time < end_ns`, or "" if none is marked.
 
-        The order of importance is ▲, ✖, ■, and ╂.
+        The order of importance is ▲ (the user's action), ✖ (a failure), ■ (a recovered guest), and ╂ (a new
+        membership).
         """
         for mark in MARK_ROLES:
             times = self.times[mark]
@@ -111,7 +118,10 @@ class TickIndex(IncrementalIndex):
 
 
 class Scrubber(Panel):
-    """A time bar for the whole run. The user can click or drag it to seek."""
+    """A time bar for the whole run, with marks for notable events.
+
+    Assign to `render_context` to draw the bar. A click or a drag posts `SeekToTime`.
+    """
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
@@ -149,7 +159,10 @@ class Scrubber(Panel):
         return Drawing([[*joined, (end, DIM)]])
 
     def list_problem_times(self, timeline: Timeline) -> list[int]:
-        """Return the virtual time in ns at which each fault or membership change in a timeline starts, in order."""
+        """Return the virtual times in ns of a timeline's failures and membership changes, in ascending order.
+
+        A time that is less than 1 s after the previous one is left out.
+        """
         self.ticks.sync(timeline, len(timeline))
         return self.ticks.list_anomaly_times()
 

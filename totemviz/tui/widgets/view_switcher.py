@@ -47,7 +47,14 @@ class ClusterPage(Vertical):
         yield self.cluster
 
     def show(self, context: RenderContext, palette: Palette, revealed: frozenset[Layer], phase: float) -> None:
-        """Redraw the Cluster view and the strip below it. The arguments are the same as for `ViewSwitcher.show`."""
+        """Redraw the Cluster view and the compact timeline below it.
+
+        Args:
+            context: The session and the playback state.
+            palette: The colors.
+            revealed: The kinds of detail (layers) that the Cluster view shows.
+            phase: The wall-clock time in seconds, which moves the token during fast playback.
+        """
         self.cluster.palette = palette
         self.cluster.revealed = revealed
         self.cluster.selected_node = context.selected_node
@@ -169,7 +176,7 @@ class ViewSwitcher(Container):
         Args:
             context: The session and the playback state.
             palette: The colors of the Cluster and Timeline views.
-            revealed: The layers that the Cluster view shows.
+            revealed: The kinds of detail (layers) that the Cluster view shows.
             phase: The wall-clock time in seconds, which moves the token during fast playback.
         """
         view = self.current
