@@ -32,11 +32,13 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
         since_ns: The virtual time at which the wait began.
         is_for_disk: Whether the process waits for the disk. Otherwise, it is paused.
         thread: The names of all processes that are blocked together because they share a thread.
+        reason: Why the process is blocked, such as `stopped (SIGSTOP)`.
     """
 
     since_ns: int
     is_for_disk: bool
     thread: tuple[str, ...]
+    reason: str
 
 
 class NodeSnapshot(msgspec.Struct):
@@ -151,7 +153,10 @@ class NodeSnapshot(msgspec.Struct):
 
     @property
     def ring_members(self) -> tuple[int, ...]:
-        """The node IDs in the node's ring, or in the ring that is forming. Empty in gather or without corosync."""
+        """The node IDs in the node's ring. In the commit and recovery states, these are the members of the new ring.
+
+        The result is empty in the gather state, and if corosync isn't running or its state is unknown.
+        """
         if self.state in ("COMMIT", "RECOVERY"):
             return tuple(nodeid for nodeid in self.proc if nodeid not in self.failed)
         return self.members if self.state == "OPERATIONAL" else ()
@@ -167,11 +172,11 @@ class NodeSnapshot(msgspec.Struct):
         return self.blocked_since_ns >= 0 and self.state != "DOWN"
 
     def is_disk_hung(self, now_ns: int) -> bool:
-        """Return whether the node's disk is unresponsive at the given time."""
+        """Return whether the node's disk is stuck, or is in a stall that lasts beyond the virtual time `now_ns`."""
         return self.disk_fault == "stuck" or self.stalled_until_ns > now_ns
 
     def on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
-        """Record that corosync or pmxcfs is running, and that the node is powered on."""
+        """Record that the node is powered on and, if the process is corosync or pmxcfs, that it is running."""
         self.is_powered_off = False
         if body.process == "pmxcfs":
             self.pmxcfs_alive = True
@@ -199,19 +204,27 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         """Record which processes are blocked, since when, and whether they wait for the disk."""
-        self.blocked_since_ns = event.time_ns
-        self.blocked_reason = body.reason
-        self.waits_for_disk = bool(body.disk)
-        self.blocked_processes = body.processes
-        wait = ProcessWait(event.time_ns, bool(body.disk), body.processes)
+        wait = ProcessWait(event.time_ns, bool(body.disk), body.processes, body.reason)
         self.waits = self.waits | dict.fromkeys(body.processes, wait)
+        self._set_current_wait(wait)
+
+    def _set_current_wait(self, wait: ProcessWait) -> None:
+        self.blocked_since_ns, self.blocked_reason = wait.since_ns, wait.reason
+        self.waits_for_disk, self.blocked_processes = wait.is_for_disk, wait.thread
 
     def on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed | ev.ProcessKilled) -> None:
-        """Record that processes are no longer blocked, because they resumed or were killed."""
+        """Record that processes are no longer blocked, because they resumed or were killed.
+
+        The node stays blocked if corosync or pmxcfs is still waiting on a thread of its own.
+        """
         resumed = body.processes if isinstance(body, ev.ProcessResumed) else (body.process,)
         self.waits = {process: wait for process, wait in self.waits.items() if process not in resumed}
-        self.blocked_since_ns = -1
-        self.blocked_reason, self.blocked_processes, self.queued_packets = "", (), 0
+        self.blocked_since_ns, self.blocked_reason, self.blocked_processes = -1, "", ()
+        for daemon in ("pmxcfs", "corosync"):
+            if (wait := self.waits.get(daemon)) is not None and set(wait.thread).isdisjoint(resumed):
+                self._set_current_wait(wait)
+        if "corosync" not in self.blocked_processes:
+            self.queued_packets = 0
 
     def on_qdevice_vote_requested(self, event: ev.Event, body: corosync.QdeviceVoteRequested) -> None:
         """Record that the node has asked the QDevice for its vote and is waiting for the answer."""
@@ -272,12 +285,15 @@ class NodeSnapshot(msgspec.Struct):
         self.lrm_state = body.new
 
     def on_log(self, event: ev.Event, body: totem.Log) -> None:
-        """Mark the watchdog as disarmed if this log message says that the LRM closed it. No event reports this."""
+        """Mark the watchdog as disarmed if the local HA resource manager (LRM) logs that it closed the watchdog.
+
+        All other log messages are ignored.
+        """
         if body.subsystem == "pve-ha-lrm" and body.text == WATCHDOG_CLOSED:
             self.watchdog_fed_ns = self.ha_lock_renewed_ns = -1
 
     def on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
-        """Record that the LRM has renewed its HA lock and updated the watchdog."""
+        """Record that the node's local HA resource manager (LRM) has renewed its HA lock and updated the watchdog."""
         self.watchdog_fed_ns = self.ha_lock_renewed_ns = event.time_ns
         self.clock_ahead_at_feed_ns = self.clock_ahead_ns
         self.reset_is_certain = False
@@ -301,7 +317,7 @@ class NodeSnapshot(msgspec.Struct):
         self.quorum = body.quorum
 
     def on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
-        """Record the new mode of the pmxcfs state machine that replicates /etc/pve (dcdb)."""
+        """Set `dcdb_mode` if the event is about the pmxcfs state machine that replicates /etc/pve. Ignore others."""
         if body.machine == "dcdb":
             self.dcdb_mode = body.mode
 

@@ -71,7 +71,11 @@ def _iter_list_fields(message: wire.TotemMessage) -> Iterator[str]:
 
 
 def dissect_packet(data: bytes) -> Iterator[PacketField]:
-    """Yield the fields of a Totem packet, or raise `wire.WireError` if the packet is malformed."""
+    """Yield the fields of an unencrypted Totem packet in order, without the payload of a multicast message.
+
+    Raises:
+        WireError: The packet is malformed.
+    """
     message, offset = wire.decode(data), 0
     for field in (*HEADER_FIELDS.split(), *BODY_FIELDS[wire.TYPE_NAMES[data[3]]].split(), *_iter_list_fields(message)):
         name, _, code = field.rpartition(":")
@@ -100,7 +104,10 @@ def find_related_packet(timeline: Timeline, position: int) -> Event | None:
 
 
 class PacketPanel(TextPanel):
-    """The Packet page, which lists the offset, bytes, name, and value of each field of the current event's packet."""
+    """The Packet page, which lists the fields and bytes of the packet that caused the event at the cursor.
+
+    Assign to `render_context` to draw the page.
+    """
 
     help_text = "The fields and bytes of the packet that caused the current event."
 
@@ -110,7 +117,7 @@ class PacketPanel(TextPanel):
             return Drawing([[(" This event wasn't caused by a packet.", DIM)]])
         body = event.body
         route = f"{format_node(context.state, body.source)} → {format_node(context.state, body.target)}"
-        size = f", {len(body.data)} bytes" + ("" if event.id == context.position else f" (event {event.id})")
+        size = f", {len(body.data)} bytes" + ("" if event.id == context.position else f" (event #{event.id + 1})")
         head: Line = [
             (f" {body.kind}", HEADING),
             (f"  {PACKET_LABELS.get(body.kind, body.kind)}: {route}", PLAIN),

@@ -84,18 +84,18 @@ def has_arrived(outcome: Event | None) -> bool:
 
 
 class DiagramRow(msgspec.Struct, eq=False):
-    """One row of the sequence diagram.
+    """One row of the sequence diagram. `DiagramRowBuilder` creates these.
 
     Attributes:
         first: The first event in the row.
-        until_ns: The time of the last event in the row.
-        kind: The packet type, "again" for a retransmitted token, or "" if the row has no packets.
+        until_ns: The virtual time of the last event in the row.
+        kind: The packet type, such as `orf_token`, or `again` for a retransmitted token, or "" without packets.
         packets: The packets that are drawn in the row.
-        labels: The events that are described beside the row, with their labels.
+        labels: The events that are described beside the row, each with its (text, style role).
         is_notable: Whether the row is more than a repetition, so that it is never collapsed.
         repeat_count: The number of repetitions that a collapsed row represents.
-        passed_mask: One bit for each column that a token passes through in this row.
-        open_mask: One bit for each column from which a token can continue in this row.
+        passed_mask: The node columns that a token passes through in this row. Bit 0 is the leftmost column.
+        open_mask: The node columns from which a token can continue in this row, with the same bits.
     """
 
     first: Event
@@ -116,7 +116,7 @@ class DiagramRowBuilder:
 
     Args:
         nodes: The node IDs, in column order.
-        end: The ID of the next event to be added.
+        end: The ID of the first event that will be added. `add_events` advances the attribute of the same name.
         all_packets: Also include duplicate tokens and the `HIDDEN_PACKET_KINDS`.
     """
 
@@ -400,6 +400,7 @@ class LifelineIndex(IncrementalIndex):
     def _reset(self) -> None:
         self._ids: dict[int, list[int]] = {}
         self._states: dict[int, list[LifelineState]] = {}
+        self._blocked_processes: defaultdict[int, set[str]] = defaultdict(set)
 
     def get_state(self, node: int, event_id: int) -> LifelineState:
         """Return the state of the node with the ID `node` just after an event. If it is unknown, its `state` is ""."""
@@ -424,6 +425,7 @@ class LifelineIndex(IncrementalIndex):
         body, node = event.body, event.node
         states = self._states.setdefault(node, [])
         current = states[-1] if states else LifelineState()
+        blocked = self._blocked_processes[node]
         match body:
             case totem.StateEntered():
                 current = current._replace(state=body.state)
@@ -432,11 +434,17 @@ class LifelineIndex(IncrementalIndex):
             case ev.ProcessStarted(process="corosync"):
                 current = LifelineState("STARTING")
             case ev.ProcessKilled(process="corosync") | corosync.DaemonExited():
+                blocked.clear()
                 current = LifelineState("DOWN")
+            case ev.ProcessKilled(process=process) if process in blocked:
+                blocked.remove(process)
+                current = current._replace(blocked=bool(blocked))
             case ev.ProcessBlocked() if current.state != "DOWN":
+                blocked.update(body.processes)
                 current = current._replace(blocked=True)
             case ev.ProcessResumed():
-                current = current._replace(blocked=False)
+                blocked.difference_update(body.processes)
+                current = current._replace(blocked=bool(blocked))
             case _:
                 return
         states.append(current)
