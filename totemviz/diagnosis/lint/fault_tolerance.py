@@ -147,7 +147,7 @@ def _describe_tolerated_failures(
 def simulate_failures(conf: CorosyncConf) -> tuple[NodeFailureTrialResult, ...]:
     """Simulate the loss of each node, of growing groups of nodes, and of the QDevice.
 
-    Each `FailureTrial` says which side had quorum. The first trial is a baseline with all nodes online. The result is
+    Each trial says which side had quorum. The first trial is a baseline with all nodes online. The result is
     empty if the file has no quorum provider or the simulation would take too long.
     """
     # This speeds up the simulation and doesn't affect which side wins.
