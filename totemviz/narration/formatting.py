@@ -28,6 +28,11 @@ MAX_LISTED_NODES = 5
 """Maximum number of nodes that are listed individually. Longer lists use ranges."""
 
 
+def format_seconds(duration_ns: int) -> str:
+    """Format a duration in whole seconds, rounded down. Every countdown to a fence uses this, so that they agree."""
+    return f"{duration_ns // SECOND} s"
+
+
 def format_duration(time_ns: int) -> str:
     """Format a duration in a suitable unit, such as `160 µs`, `685 ms`, or `3.65 s`."""
     if round(time_ns / US) < 1000:

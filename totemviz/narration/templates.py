@@ -41,7 +41,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
 from totemviz.totem.states import GatherReason
 from totemviz.trace.events import UNKNOWN
-from totemviz.units import MS, SECOND
+from totemviz.units import MS
 
 MAX_NAMED_GUESTS = 2
 """The maximum number of guests that are listed by name. Larger groups are counted."""
@@ -124,7 +124,7 @@ ENGINE = TemplateEngine(
         "pluralize": lambda items, singular, plural: singular if _count(items) == 1 else plural,
         "quantity": lambda items, noun: formatting.format_count(_count(items), noun),
         "ranges": formatting.format_seqs,
-        "seconds": lambda duration_ns: f"{duration_ns // SECOND} s",
+        "seconds": formatting.format_seconds,
         "write_name": formatting.format_write_number,
     },
     context_filters={

@@ -9,6 +9,8 @@ import pytest
 from tests.tui.cluster.situations import HANG, SITUATIONS, simulate
 from tests.tui.harness import drive
 from tests.tui.sessions import started
+from tests.tui.synthetic import Story
+from totemviz.session.session import Session
 from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
 
@@ -37,6 +39,20 @@ async def test_all_countdowns_to_a_fence_agree() -> None:
     async with drive(TotemvizApp(SITUATIONS["hung-disk"]())) as user:
         assert "will be fenced" in user.text
         assert re.findall(r" in (\d+) s\b", user.text) == ["30", "30", "30"]
+        await user.press("g")
+        await user.submit("+25s")
+        assert re.findall(r" in ([\d.]+) s\b", user.text) == ["5", "5"]
+
+
+async def test_narration_gives_up_its_margins_so_that_32_nodes_have_a_row_each() -> None:
+    story = Story(32)
+    story.boot()
+    story.rotate()
+    session = Session(story.timeline)
+    session.cursor.move_to(len(story.timeline) - 1)
+    async with drive(TotemvizApp(session)) as user:
+        assert "pve32" in user.text
+        assert "more nodes" not in user.text
 
 
 async def test_header_does_not_call_five_nodes_three() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node
+from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node, format_seconds
 from totemviz.narration.guest_down_reasons import classify_guest
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
@@ -123,7 +123,7 @@ class HostLabels:
         share = 1 - left_ns / WATCHDOG_RESET_NS
         if not self._threat:
             return create_label("watchdog_armed", Tone.FAINT, "armed"), share
-        left, name = format_countdown(left_ns), format_node(self._state, self._nodeid)
+        left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
         wordings = [f"fences {name} in {left}", f"fence in {left}", f"fence {left}", left]
         return create_label("watchdog_fences", Tone.PROBLEM, *wordings, value=left_ns), share
 
@@ -146,7 +146,7 @@ class HostLabels:
         if self._node.ha_lock_renewed_ns < 0:
             return create_label("lock_free", Tone.FAINT, "not held")
         age_ns = self._now_ns - self._node.ha_lock_renewed_ns
-        age = f"{age_ns // SECOND} s"
+        age = format_seconds(age_ns)
         if self._threat:
             wordings = [f"last renewed {age} ago", f"renewed {age} ago", f"{age} old"]
             return create_label("lock_overdue", Tone.PROBLEM, *wordings, value=age_ns)
@@ -273,9 +273,8 @@ class HostLabels:
             return LayerLabels(NO_LABEL, file, label_unrecorded(self._state))
         if node.is_disk_hung(now_ns):
             duration = format_countdown(now_ns - node.disk_hung_since_ns)
-            hung = create_label(
-                "disk_hung", Tone.PROBLEM, f"hung for {duration}", f"hung {duration}", "hung", solid=True
-            )
+            wordings = [f"hung for {duration}", f"hung {duration}"] if now_ns > node.disk_hung_since_ns else []
+            hung = create_label("disk_hung", Tone.PROBLEM, *wordings, "hung", solid=True)
             return LayerLabels(hung, file, create_label("disk_silent", Tone.PROBLEM, "no response"))
         return LayerLabels(self._label_disk_activity(), file, self._label_durability())
 

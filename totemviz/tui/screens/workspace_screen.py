@@ -44,6 +44,9 @@ if TYPE_CHECKING:
     from totemviz.tui.controllers.sharing import SharingController
     from totemviz.tui.widgets.lesson import LessonPanel
 
+FRAME_HEIGHT = 9
+"""The rows of a tall screen that aren't for nodes. If the nodes need more rows, the narration loses its margins."""
+
 HIDDEN_CAUSE_TEXT = "You see only what an admin would see: the log and the status of each node."
 
 
@@ -220,6 +223,7 @@ class WorkspaceScreen(Screen[None]):
             self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
         self.narration.palette, self.narration.revealed, self.narration.notice = self.palette, revealed, notice
         self.narration.render_context = context if context.state.nodes and not context.hides_cause else None
+        self.set_class(len(context.state.nodes) + FRAME_HEIGHT > self.size.height, "-many-nodes")
         self._update_comparison()
         self.views.show(context, self.palette, revealed, time.monotonic() if context.playing else 0.0)
         self.footer.hints = self._choose_key_hints(context)

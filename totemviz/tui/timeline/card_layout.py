@@ -14,7 +14,7 @@ from rich.cells import cell_len
 from totemviz.analysis.history.domino_graph import find_nearest_causes
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.history_data import TimelineSource
-from totemviz.tui.cluster.scene import format_countdown
+from totemviz.narration.formatting import format_seconds
 from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.run_canvas import ROLE_TONES, RunCanvas
 
@@ -155,7 +155,7 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> Card:
     if domino.kind == "no_timeout":
         time = "so far" if scene.can_grow else ""
     elif domino.kind == "watchdog_due":  # The narration and the Cluster view show the same countdown.
-        time = f"in {format_countdown(domino.time_ns - surface.cursor_ns)}"
+        time = f"in {format_seconds(domino.time_ns - surface.cursor_ns)}"
         verb += f" {time}" if height < 3 else ""
     elif surface.data.source is TimelineSource.LOG and not surface.data.start.epoch_ns and not domino.time_ns:
         time = ""  # The log has no timestamps.

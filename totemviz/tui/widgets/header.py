@@ -90,8 +90,9 @@ class Header(Panel):
                 left += [(f" {key} {name}", SELECTED)] if is_current else [(f" {key} ", HEADING), (name, DIM)]
         right = _draw_clock(context)
         title, kind = _describe_run(context)
+        is_unrealistic = context.state.run is not None and context.state.run.host_model == "article"
         if measure_line_width([*left, *right]) + len(kind) + 3 <= width:
-            right.insert(0, (f"  {kind} ", DIM))
+            right.insert(0, (f"  {kind} ", HEADING if is_unrealistic else DIM))
         if title and (room := width - measure_line_width([*left, *right]) - 2) >= MIN_TITLE_WIDTH:
             right[:0] = clip_line([(title, USER if context.branch_name else DIM)], room)
         return Drawing([_join_ends(left, right, width)], tuple(regions))
