@@ -160,7 +160,9 @@ def test_gather_headline_names_silent_nodes_and_time_left():
     story.state(B, "GATHER", 2, "The token was lost in the OPERATIONAL state.", (1, 2, 3))
     state.apply(story.timeline[story.last])
     state.nodes[C].blocked_since_ns = -1
-    assert render_headline(state).startswith("Gather: B hasn't seen the token for 3.65 s and starts a new membership.")
+    assert render_headline(state).startswith(
+        "Gather: B hasn't seen the token for 3.65 s and starts forming a new membership."
+    )
     assert render_headline(state, state.time_ns + 380 * MS) == (
         "Gather: B waits for A and C to answer its join messages. "
         "When the consensus timeout expires in 4 s, B will exclude A and C."

@@ -92,7 +92,7 @@ def test_damaged_share_string_gives_one_line_error(session: Simulation) -> None:
             loaded, _ = load_scenario_from_share_string(text)
         except ScenarioError as error:
             assert "\n" not in str(error)
-            assert "share string" in str(error)
+            assert "shared scenario" in str(error)
         else:  # The last base64 character has unused bits.
             assert loaded == load_scenario_from_share_string(good)[0]
 

@@ -87,11 +87,11 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
         return make_default_scenario(conf), conf
     if is_share_string(name):
         if options.conf is not None:
-            raise UserError("A share string includes its own corosync.conf. Remove --conf.")
+            raise UserError("A shared scenario includes its own corosync.conf. Remove --conf.")
         return load_scenario_from_share_string(name)
     if resembles_share_string(name) and not Path(name).exists():
         raise UserError(
-            f"{name[:40]} is neither a file nor a share string. A share string starts with {SHARE_STRING_PREFIX}"
+            f"{name[:40]} is neither a file nor a shared scenario, which would start with {SHARE_STRING_PREFIX}"
         )
     scenario, conf = load_scenario(Path(name))
     if options.conf is not None:

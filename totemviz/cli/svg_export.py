@@ -87,7 +87,7 @@ def add_svg_options(command: CommandT) -> CommandT:
             help="Write an animated SVG image. Short ranges are shown step by step, and long ranges as a time lapse.",
         ),
         click.option("--timeline", metavar="FILE", help="Write the Timeline view of the incident in SVG format."),
-        click.option("--diagram", metavar="FILE", help="Write a space-time diagram in SVG format."),
+        click.option("--diagram", metavar="FILE", help="Write a sequence diagram of the messages in SVG format."),
     ):
         command = option(command)
     return command

@@ -421,7 +421,7 @@ def _validate_task(step: LessonStep, conf: CorosyncConf) -> None:
         if name and name not in check_names:
             raise LessonFieldError(
                 (field,),
-                f"No earlier event check is named {name!r}. Available names: {', '.join(check_names) or 'none'}.",
+                f"No earlier check is named {name!r}. Available names: {', '.join(check_names) or 'none'}.",
             )
 
     for number, check in enumerate(step.check):

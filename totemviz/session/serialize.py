@@ -41,7 +41,7 @@ SHARE_URL_FRAGMENT = "#run="
 """The text that precedes a share string in a link to the web version."""
 
 CHECKSUM_BYTES = 4
-SHARE_STRING_LABEL = "share string"
+SHARE_STRING_LABEL = "shared scenario"
 REPLAYED_BY_TIME_WARNING = "The simulator has changed since this session was saved, so the run might differ slightly."
 
 

@@ -69,7 +69,7 @@ def parse_toml(
         TomlError: The text is malformed, doesn't fit the schema, or exceeds a limit.
     """
     if len(text) > MAX_SCENARIO_BYTES:
-        raise TomlError(f"1: the file is larger than {MAX_SCENARIO_BYTES // MIB} MiB; make it smaller")
+        raise TomlError(f"1: the file is larger than {MAX_SCENARIO_BYTES // MIB} MiB; reduce its size")
     if long_key := _LONG_KEY.search(text):
         number = text.count("\n", 0, long_key.start()) + 1
         raise TomlError(f"{number}: this dotted key has too many parts; remove it")

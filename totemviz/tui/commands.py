@@ -157,7 +157,7 @@ COMMANDS = (
         Command("branches", "Branches", "branches", description="Switch between the variants of this run"),
         Command(
             "model",
-            "Switch the host model",
+            "Switch the simulation model",
             "switch_host_model",
             description="Measured model or article model",
         ),

@@ -28,8 +28,8 @@ from totemviz.tui.cluster.scene import (
 from totemviz.tui.color_palette import HUES, TINT, Blend, Paint, Tone
 
 _NOTES = {
-    LayoutRow.WATCHDOG_NOTE: ("resets the node if it expires", "a reset timer"),
-    LayoutRow.LOCK_NOTE: ("proves that the node is alive", "proof of life"),
+    LayoutRow.WATCHDOG_NOTE: ("resets the node if it expires", "a fencing timer"),
+    LayoutRow.LOCK_NOTE: ("proves that the node is alive", "heartbeat"),
     LayoutRow.COROSYNC_NOTE: ("orders messages, tracks members",),
 }
 _PMXCFS_ROLE = create_label("role", Tone.FAINT, "file system for /etc/pve", "/etc/pve", "")

@@ -99,7 +99,7 @@ class ComparisonController:
         session = self.workspace.session
         if not isinstance(session, Simulation):
             return self._list_example_options(session)
-        options = [_Option("The same run in the other host model", partial(compare.compare_host_models, session))]
+        options = [_Option("The same run in the other simulation model", partial(compare.compare_host_models, session))]
         if compare.find_root_cause(session) is not None:
             create = partial(compare.compare_without_root_cause, session)
             options.append(_Option("The same run without its root cause", create))

@@ -182,7 +182,7 @@ class InterventionController:
         For `ha-manager status`, which changes nothing, this returns the output of the command.
         """
         if isinstance(intervention, SetExpectedVotes) and self._is_blocked_by_qdevice(intervention):
-            return "The command would silently have no effect, because corosync also expects the QDevice's vote."
+            return "The command would be silently ignored, because corosync also expects the QDevice's vote."
         if (
             isinstance(intervention, RunHaManager)
             and intervention.command.removeprefix("ha-manager").strip() == "status"
