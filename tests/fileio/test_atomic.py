@@ -61,3 +61,11 @@ def test_commands_overwrite_files_only_with_force(tmp_path):
         assert (result.returncode, result.stdout, result.stderr.count("\n")) == (2, "", 1), result
     assert {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} == before
     assert run_totemviz(*short, "--out", "scenario.toml", "--force", cwd=tmp_path).returncode == 0
+
+
+def test_private_file_does_not_inherit_the_permissions_of_the_file_that_it_replaces(tmp_path):
+    path = tmp_path / "config.db"
+    path.write_text("old")
+    path.chmod(0o644)
+    write_atomic(path, "private keys", private=True)
+    assert path.stat().st_mode & 0o777 == 0o600

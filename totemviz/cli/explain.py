@@ -50,7 +50,7 @@ def explain(
     """Explain what happened in a cluster, based on its logs.
 
     \b
-    For the best result, save the full log of each node for the same period:
+    For best results, save each node's full log for the same period:
       journalctl --since yesterday -o short-iso-precise > NODE.log
 
     You can also pass a corosync.conf, a forum post, or the output of pvecm status, ha-manager status, or

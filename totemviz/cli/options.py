@@ -24,7 +24,7 @@ from_option = click.option(
     "--from",
     "start",
     metavar="WHEN",
-    help="Skip everything before this time (such as 4.69s or 00:51:38), or before this condition becomes true.",
+    help="Show events starting at this time (such as 4.69s or 00:51:38), or when this condition becomes true.",
 )
 transcript_option = click.option("--transcript", is_flag=True, help="Print one line for each event.")
 narrate_option = click.option("--narrate", is_flag=True, help="Print the transcript in plain English sentences.")

@@ -35,7 +35,7 @@ def write_atomic(path: Path, content: str | bytes | Iterable[bytes], *, private:
     Args:
         path: The file to create or replace.
         content: Text (written as UTF-8), bytes, or chunks of bytes.
-        private: Make a new file accessible only to its owner.
+        private: Make the file accessible only to its owner, even if it replaces one that others can read.
 
     Raises:
         OSError: The write failed. The error names `path`, and the old file is unchanged.
@@ -52,7 +52,7 @@ def write_atomic(path: Path, content: str | bytes | Iterable[bytes], *, private:
             file.writelines(chunks)
             file.flush()
             os.fsync(file.fileno())
-        if target.exists():
+        if target.exists() and not private:
             temporary.chmod(target.stat().st_mode & 0o7777)
         temporary.replace(target)
     except BaseException as error:

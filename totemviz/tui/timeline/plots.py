@@ -247,4 +247,4 @@ class TokenPlot:
         reduced = [severity is LaneSeverity.WARNING for severity in severities]
         _annotate(surface, y, reduced, ["the new membership has its own token"], Tone.DIM)
         split = [severity is LaneSeverity.FAULT for severity in severities]
-        _annotate(surface, y, split, ["a token circulates without a majority"], Tone.DIM)
+        _annotate(surface, y, split, ["only a minority still passes a token"], Tone.DIM)
