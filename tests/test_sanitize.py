@@ -22,7 +22,7 @@ ALLOWED_WRITERS = {
     "sanitize.py",
     "cli/output.py",
     "tui/app.py",
-    "tui/disks/picture.py",
+    "tui/disk_comparison/renderer.py",
     "tui/terminal/line_filters.py",
     "tui/terminal/frame_throttle.py",
     "web/__main__.py",
@@ -34,7 +34,7 @@ ALLOWED_WRITERS = {
 
 Textual's output passes through `tui/terminal/line_filters.py`. The `web` modules are the browser's Textual driver and
 build scripts whose output is captured. `tui/app.py` only asks the browser's driver for a file picker, and
-`tui/disks/picture.py` renders digits into memory.
+`tui/disk_comparison/renderer.py` renders digits into memory.
 """
 ALLOWED_SUBPROCESS_USERS = {"version.py"}
 """The modules that run another program and capture its output."""

@@ -14,8 +14,8 @@ import pytest
 from tests.analysis.histories import index_world, run_demo, start_demo
 from totemviz.tui.color_palette import create_palette
 from totemviz.tui.theme import DARK
-from totemviz.tui.timeline.picture import draw_timeline
-from totemviz.tui.timeline.scene import Run, Scene
+from totemviz.tui.timeline.scene import DisplayedRun, TimelineScene
+from totemviz.tui.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
 
 pytestmark = pytest.mark.skipif(os.environ.get("TOTEMVIZ_SEARCH") != "deep", reason="needs TOTEMVIZ_SEARCH=deep")
@@ -36,7 +36,7 @@ def test_a_redraw_costs_about_the_same_after_ten_times_the_run() -> None:
     def redraw(until_s: int) -> None:
         history = run_demo(1, until_s)
         history.update(history.end_ns)
-        canvas = draw_timeline(Scene((Run(history),), history.end_ns, can_grow=True), 120, 36).canvas
+        canvas = draw_timeline(TimelineScene((DisplayedRun(history),), history.end_ns, can_grow=True), 120, 36).canvas
         for y in range(canvas.height):
             canvas.render_row(y, palette)
 

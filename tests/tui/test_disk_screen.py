@@ -7,8 +7,8 @@ from totemviz.session import disk_comparison
 from totemviz.session.disk_comparison import DiskComparison, TrialOutcome, TrialResult
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.disks.picture import draw_comparison, place_cards
-from totemviz.tui.disks.text import OUTCOME_LABELS, describe_selection, judge_selection
+from totemviz.tui.disk_comparison.renderer import draw_comparison, place_cards
+from totemviz.tui.disk_comparison.text import OUTCOME_LABELS, describe_selected_disk, judge_selection
 from totemviz.units import MS, SECOND
 
 
@@ -66,7 +66,7 @@ def test_only_fsyncs_longer_than_the_token_timeout_are_above_its_line(comparison
 def test_sentence_describes_the_result(result: TrialResult, expected: str) -> None:
     comparison = DiskComparison()
     comparison.results[comparison.get_trial(comparison.selected, HostModel.MEASURED)] = result
-    assert expected in describe_selection(comparison)[1]
+    assert expected in describe_selected_disk(comparison)[1]
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,8 @@ from tests.tui.synthetic import Playable
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.trace.events import DatagramReceived
+from totemviz.tui.details.packet_page import PacketPage
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.tabs.packet import PacketPanel
 from totemviz.units import SECOND
 
 
@@ -18,5 +18,5 @@ def test_the_sending_event_has_the_number_that_go_to_accepts() -> None:
     received = next(event for event in world.timeline[:] if isinstance(event.body, DatagramReceived))
     session = Playable(world.timeline)
     session.cursor.move_to(received.id)
-    heading = PacketPanel().draw_content(RenderContext(session, received.time_ns), 100).lines[0]
+    heading = PacketPage().draw_content(RenderContext(session, received.time_ns), 100).lines[0]
     assert heading[-1][0].endswith(f"(event #{received.body.sent + 1})")

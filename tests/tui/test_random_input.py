@@ -16,7 +16,7 @@ from tests.tui.sessions import started
 from tests.tui.synthetic import recording
 from totemviz.lessons.catalog import find_lesson
 from totemviz.session.session import Session
-from totemviz.tui import workspace
+from totemviz.tui import workspace_state
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands import COMMANDS, CommandGroup
 from totemviz.tui.screens import dialogs
@@ -68,7 +68,9 @@ def send_random_input(user: User, random: Random) -> None:
 @pytest.mark.slow
 async def test_random_input_does_not_crash_the_app(name: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.05)  # Long jobs get a dialog, which the input then cancels.
-    monkeypatch.setattr(workspace, "FRAMES_PER_SECOND", 2)  # On a busy computer, playback would take all the time.
+    monkeypatch.setattr(
+        workspace_state, "FRAMES_PER_SECOND", 2
+    )  # On a busy computer, playback would take all the time.
     for action in "action_quit", "action_suspend_process":  # A click on the footer or in the palette can run these.
         monkeypatch.setattr(TotemvizApp, action, lambda self: None)
     random, remaining = Random(f"{name}/{seed}"), INPUT_COUNT

@@ -13,27 +13,27 @@ from totemviz.session.session import Simulation
 from totemviz.sim.interventions import CutLinks, WriteFile
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
+from totemviz.tui.details.events_page import compile_event_filter
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.svg.sequence_diagram import SequenceDiagramFigure
-from totemviz.tui.tabs.events import compile_event_filter
-from totemviz.tui.tabs.sequence_diagram import (
+from totemviz.tui.sequence_diagram.model import DiagramRow, DiagramRowBuilder, LifelineIndex, collapse_repeats
+from totemviz.tui.sequence_diagram.view import (
     ZOOM_ALL_PACKETS,
     ZOOM_NOTABLE_EVENTS,
     ZOOM_ROTATIONS,
-    SequenceDiagramPanel,
+    SequenceDiagramView,
 )
-from totemviz.tui.tabs.sequence_diagram_model import DiagramRow, DiagramRowBuilder, LifelineIndex, collapse_repeats
+from totemviz.tui.svg.sequence_diagram import SequenceDiagramFigure
 from totemviz.units import MS, SECOND
 
 WIDTH = 100
 
 
 def panel_at(
-    story: Story, position: int, height: int = 30, zoom: int = ZOOM_ROTATIONS, panel: SequenceDiagramPanel | None = None
-) -> tuple[SequenceDiagramPanel, list[str]]:
+    story: Story, position: int, height: int = 30, zoom: int = ZOOM_ROTATIONS, panel: SequenceDiagramView | None = None
+) -> tuple[SequenceDiagramView, list[str]]:
     session = Playable(story.timeline)
     session.cursor.move_to(position)
-    panel = panel or SequenceDiagramPanel()
+    panel = panel or SequenceDiagramView()
     panel.zoom_level = zoom
     drawing = panel.draw(RenderContext(session, session.cursor.state.time_ns), WIDTH, height)
     return panel, ["".join(text for text, _ in line) for line in drawing.lines]
@@ -61,7 +61,7 @@ def test_lifelines_match_the_cluster_state_at_every_event():
 @pytest.mark.parametrize("zoom", [ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS])
 @pytest.mark.parametrize("height", [2, 3, 8, 30])
 def test_cursor_is_visible_at_every_event(zoom, height):
-    story, stepping = domino(), SequenceDiagramPanel()
+    story, stepping = domino(), SequenceDiagramView()
     for position in range(0, len(story.timeline), 9):
         _, lines = panel_at(story, position, height, zoom)
         assert panel_at(story, position, height, zoom, stepping)[1] == lines, "the cache must not change the result"
@@ -136,7 +136,7 @@ def test_click_region_refers_to_the_event_of_its_node():
     story = domino()
     session = Playable(story.timeline)
     session.cursor.move_to(story.marks["applied"])
-    drawing = SequenceDiagramPanel().draw(RenderContext(session, session.cursor.state.time_ns), WIDTH, 20)
+    drawing = SequenceDiagramView().draw(RenderContext(session, session.cursor.state.time_ns), WIDTH, 20)
     column = "".join(text for text, _ in drawing.lines[0]).index("B")
     row = next(y for y, line in enumerate(drawing.lines) if "".join(text for text, _ in line).startswith("▸"))
     hit = next(hit for hit in drawing.regions if hit.y == row and hit.x <= column < hit.x + hit.width)
@@ -146,7 +146,7 @@ def test_click_region_refers_to_the_event_of_its_node():
 def test_filter_hides_other_events():
     session = Playable(domino().timeline)
     session.cursor.move_to(len(session.timeline) - 1)
-    panel = SequenceDiagramPanel()
+    panel = SequenceDiagramView()
     every = len(panel.draw(RenderContext(session, 10**12), WIDTH, 200).lines)
     keep = compile_event_filter("A", session.cursor.state)
     drawn = panel.draw(RenderContext(session, 10**12, event_filter=keep), WIDTH, 200).lines

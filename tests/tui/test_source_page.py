@@ -10,9 +10,14 @@ from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.totem import effects as totem
 from totemviz.trace.events import get_event_kind
+from totemviz.tui.details.source_code_page import (
+    SourceCodePage,
+    find_callers,
+    find_event_sources,
+    find_upstream_reference,
+)
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import ON_CURSOR
-from totemviz.tui.tabs.source import SourcePanel, find_callers, find_event_sources, find_upstream_reference
 
 PROTOCOL = [module.__name__ for module in (totem, corosync, pmxcfs)]
 
@@ -75,7 +80,7 @@ def test_a_log_line_is_found_by_its_text(run):
 
 
 def test_page_shows_the_highlighted_lines_at_every_event():
-    session, panel = Playable(domino().timeline), SourcePanel()
+    session, panel = Playable(domino().timeline), SourceCodePage()
     for position in range(0, len(session.timeline), 5):
         session.cursor.move_to(position)
         if find_event_sources(session.cursor.event):

@@ -7,7 +7,7 @@ import pytest
 from rich.segment import Segment
 from rich.style import Style
 
-from totemviz.tui.svg.glyphs import build_glyph_paths
+from totemviz.tui.svg.glyph_paths import build_glyph_paths
 from totemviz.tui.svg.renderer import Frame, render_svg
 
 SVG = "{http://www.w3.org/2000/svg}"

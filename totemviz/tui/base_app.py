@@ -26,8 +26,8 @@ from totemviz.tui.terminal.input_queue import InputQueue
 from totemviz.tui.terminal.line_filters import (
     NearestColorFilter,
     SanitizingFilter,
-    create_console_filters,
     create_error_console,
+    create_linux_console_filters,
 )
 from totemviz.tui.theme import THEMES
 
@@ -54,7 +54,7 @@ class BaseApp(App[None]):
         self.throttle = FrameThrottle(self)
         self.input_queue = InputQueue(self)
         self.error_console = create_error_console()
-        self._output_filters = [SanitizingFilter(), *create_console_filters()]
+        self._output_filters = [SanitizingFilter(), *create_linux_console_filters()]
         self._color_filter = NearestColorFilter()
         self._colors: dict[str, str] = {}
         self.set_keymap({name: keys for name, keys in settings.keys.items() if keys})

@@ -21,7 +21,7 @@ from totemviz.sim.scenario import convert_to_toml_table
 from totemviz.sim.strict_toml import decode_duration, parse_validation_error
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import InFlightPacket
-from totemviz.tui.render.glyphs import get_node_letter
+from totemviz.tui.render.node_glyphs import get_node_letter
 
 VALUE_ALIASES = {"here": HOST_PATH}
 """Abbreviations that the user can type in place of a field value."""
@@ -46,7 +46,7 @@ def find_node_id(text: str, nodes: list[NodeSnapshot]) -> int:
     raise FaultInputError(f"There is no node “{text}”. Enter one of these: {', '.join(map(get_node_letter, nodes))}.")
 
 
-def parse_write(nodes: list[NodeSnapshot], node: str, path: str, content: str) -> tuple[WriteFile]:
+def parse_write_prompt(nodes: list[NodeSnapshot], node: str, path: str, content: str) -> tuple[WriteFile]:
     """Build the intervention that writes a file to /etc/pve, from the three fields of the write prompt.
 
     Args:
@@ -159,7 +159,7 @@ def contains_search_terms(text: str, terms: Iterable[str]) -> bool:
     return all(re.search(rf"(?<!\w){re.escape(term)}", text.replace("{node}", ""), re.IGNORECASE) for term in terms)
 
 
-class Fault(NamedTuple):
+class FaultMenuEntry(NamedTuple):
     """An entry in the fault menu. Call `build_intervention` to turn it into an action on the simulation.
 
     Attributes:
@@ -232,18 +232,18 @@ class Fault(NamedTuple):
         return parse_intervention(text, self.kind, nodes, {**node_fields, **self.fixed_fields}, self.default)
 
 
-def list_packet_faults(packet: InFlightPacket) -> tuple[Fault, ...]:
+def list_packet_faults(packet: InFlightPacket) -> tuple[FaultMenuEntry, ...]:
     """Return the fault menu entries that drop, delay, reorder, or duplicate a packet in flight."""
     fields = {"sent_event": packet.send_event_id, "target": packet.target, "kind": packet.kind}
     return (
-        Fault("Drop the packet", do.DropPacket, fixed_fields=fields),
-        Fault("Delay the packet", do.DelayPacket, "Additional delay", "500ms", fields),
-        Fault("Let the next packet overtake this packet", do.ReorderPacket, fixed_fields=fields),
-        Fault("Duplicate the packet", do.DuplicatePacket, fixed_fields=fields),
+        FaultMenuEntry("Drop the packet", do.DropPacket, fixed_fields=fields),
+        FaultMenuEntry("Delay the packet", do.DelayPacket, "Additional delay", "500ms", fields),
+        FaultMenuEntry("Let the next packet overtake this packet", do.ReorderPacket, fixed_fields=fields),
+        FaultMenuEntry("Duplicate the packet", do.DuplicatePacket, fixed_fields=fields),
     )
 
 
-def list_link_faults(source: int, target: int, link_name: str) -> tuple[Fault, ...]:
+def list_link_faults(source: int, target: int, link_name: str) -> tuple[FaultMenuEntry, ...]:
     """Return the fault menu entries that cut, repair, or degrade the links from one node to another.
 
     Args:
@@ -253,10 +253,10 @@ def list_link_faults(source: int, target: int, link_name: str) -> tuple[Fault, .
     """
     fields = {"source": source, "target": target}
     return (
-        *((Fault(f"Cut {link_name}", do.CutLinkOneWay, fixed_fields=fields),) if source and target else ()),
-        Fault(f"Repair {link_name}", do.RestoreLinks, fixed_fields=fields),
-        Fault(f"Set packet loss on {link_name}", do.SetPacketLoss, "Packet loss in percent", "20", fields),
-        Fault(f"Set the delay on {link_name}", do.SetLinkDelay, "One-way delay", "20ms", fields),
+        *((FaultMenuEntry(f"Cut {link_name}", do.CutLinkOneWay, fixed_fields=fields),) if source and target else ()),
+        FaultMenuEntry(f"Repair {link_name}", do.RestoreLinks, fixed_fields=fields),
+        FaultMenuEntry(f"Set packet loss on {link_name}", do.SetPacketLoss, "Packet loss in percent", "20", fields),
+        FaultMenuEntry(f"Set the delay on {link_name}", do.SetLinkDelay, "One-way delay", "20ms", fields),
     )
 
 
@@ -264,7 +264,7 @@ QDEVICE_GROUP = "QDevice"
 """The name of the group that is shown only if the cluster has a QDevice."""
 
 FAULT_GROUPS = {
-    name: tuple(Fault(**{**row, "kind": INTERVENTION_TYPES.get(row.get("kind", ""))}) for row in group)
+    name: tuple(FaultMenuEntry(**{**row, "kind": INTERVENTION_TYPES.get(row.get("kind", ""))}) for row in group)
     for name, group in tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")).items()
 }
 ALL_FAULTS = tuple(fault for group in FAULT_GROUPS.values() for fault in group)

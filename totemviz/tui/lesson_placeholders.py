@@ -14,7 +14,7 @@ from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
 from totemviz.sim.legacy_names import resolve_legacy_action_name
 from totemviz.trace.events import BODY_BY_KIND
-from totemviz.tui.cluster.layers import SHOW_NAMES
+from totemviz.tui.cluster.revealable_layers import SHOW_NAMES
 from totemviz.tui.commands import COMMANDS, Keymap, resolve_command_id
 from totemviz.tui.faults import ALL_FAULTS
 from totemviz.tui.view_names import PAGES_BY_NAME
@@ -70,7 +70,7 @@ def find_mentioned_commands(text: str) -> list[str]:
     return [*dict.fromkeys(map(_resolve_key, _list_key_names(text)))]
 
 
-def find_step_size(text: str) -> StepSize | None:
+def find_mentioned_step_size(text: str) -> StepSize | None:
     """Return the step size that a lesson text asks for, or None if it asks for none.
 
     The size comes from the first placeholder that names one. For example, `{key:hop.next}` gives `StepSize.HOP`.

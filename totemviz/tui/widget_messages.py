@@ -46,5 +46,5 @@ class QuestionAnswered(Message):
     number: int
 
 
-class LessonResized(Message):
+class LessonOverflowChanged(Message):
     """A message that the lesson text has started or stopped needing a scrollbar."""

@@ -19,7 +19,7 @@ from totemviz.tui.color_palette import create_palette
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene
 from totemviz.tui.theme import DARK
-from totemviz.tui.timeline.picture import draw_timeline
+from totemviz.tui.timeline.scene_renderer import draw_timeline
 
 PICTURE_COLUMNS = 100
 MAX_PICTURE_ROWS = 400

@@ -20,9 +20,9 @@ from totemviz.sim import interventions as do
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.cluster.layers import ALL_LAYERS, SHOW_NAMES, resolve_layers
 from totemviz.tui.cluster.layout import lay_out_cards
-from totemviz.tui.cluster.narration import fit_sentences, narrate
+from totemviz.tui.cluster.narration_bar import fit_sentences, narrate
+from totemviz.tui.cluster.revealable_layers import ALL_LAYERS, SHOW_NAMES, resolve_layers
 from totemviz.tui.cluster.scene import TokenMotion
 from totemviz.tui.cluster.scene_builder import build_scene
 from totemviz.tui.cluster.scene_renderer import draw_scene

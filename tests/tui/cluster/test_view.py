@@ -9,7 +9,7 @@ from textual.app import App, ComposeResult
 from tests.tui.cluster.situations import SITUATIONS
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.session import Session
-from totemviz.tui.cluster.narration import NarrationBar, fit_sentences
+from totemviz.tui.cluster.narration_bar import NarrationBar, fit_sentences
 from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.color_palette import HUES, Blend, Tone, create_palette
 from totemviz.tui.render.context import RenderContext

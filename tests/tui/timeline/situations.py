@@ -17,17 +17,17 @@ from totemviz.session.jobs import run_job
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
-from totemviz.tui.timeline.scene import Run, Scene
+from totemviz.tui.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.units import SECOND
 
 CASES = Path(__file__).parents[2] / "diagnosis" / "cases"
 HA = HaSpec(nodes=(1, 2, 3))
 
 
-def show(*histories: History, at_s: float | None = None, can_grow: bool = False) -> Scene:
+def show(*histories: History, at_s: float | None = None, can_grow: bool = False) -> TimelineScene:
     """Return a scene of some runs, by default with the cursor at the end of the first one."""
     cursor_ns = histories[0].end_ns if at_s is None else round(at_s * SECOND)
-    return Scene(tuple(map(Run, histories)), cursor_ns, can_grow=can_grow)
+    return TimelineScene(tuple(map(DisplayedRun, histories)), cursor_ns, can_grow=can_grow)
 
 
 def read_files(paths: Iterable[Path]) -> History:
@@ -46,16 +46,19 @@ def read_capture(recording: str) -> History:
     return read_files([*directory.glob("*.pcap.gz"), directory / "authkey", directory / "corosync.conf"])
 
 
-def stack_logs_and_simulation() -> Scene:
+def stack_logs_and_simulation() -> TimelineScene:
     recording, logs = find_recording("hung-disk"), read_logs("hung-disk")
     fault_ns = recording.get_fault_time_ns(logs.timeline)
     comparison = compare_with_scenario(*recording.load_scenario(), fault_ns)
     run_job(comparison.advance_job(logs.end_ns))
-    runs = Run(logs, note=recording.fault, note_ns=fault_ns), Run(comparison.history, comparison.offset_ns)
-    return Scene(runs, logs.end_ns)
+    runs = (
+        DisplayedRun(logs, note=recording.fault, note_ns=fault_ns),
+        DisplayedRun(comparison.history, comparison.offset_ns),
+    )
+    return TimelineScene(runs, logs.end_ns)
 
 
-def lose_packets() -> Scene:
+def lose_packets() -> TimelineScene:
     history = simulate(
         25,
         do.WriteFile(at=seconds(3), node=1, count=200, interval=seconds(0.1)),
@@ -65,11 +68,11 @@ def lose_packets() -> Scene:
     return show(history, at_s=17)
 
 
-def unplug_one_of_sixteen() -> Scene:
+def unplug_one_of_sixteen() -> TimelineScene:
     return show(simulate(18, do.CutLinks(at=seconds(5), nodes=(11,)), cluster=ClusterSpec(nodes=16)))
 
 
-def split_two_nodes_with_a_qdevice() -> Scene:
+def split_two_nodes_with_a_qdevice() -> TimelineScene:
     return show(
         simulate(
             30,
@@ -80,7 +83,7 @@ def split_two_nodes_with_a_qdevice() -> Scene:
     )
 
 
-_BUILDERS: dict[str, Callable[[], Scene]] = {
+_BUILDERS: dict[str, Callable[[], TimelineScene]] = {
     "hung-disk-midway": lambda: show(run_demo(1, 45), can_grow=True),
     "hung-disk": lambda: show(run_demo(1)),
     "two-models": lambda: show(run_demo(1, 90, HostModel.ARTICLE), run_demo(1), at_s=90),
@@ -99,7 +102,7 @@ SITUATIONS = tuple(_BUILDERS)
 
 
 @cache
-def get_scene(situation: str) -> Scene:
+def get_scene(situation: str) -> TimelineScene:
     """Return one of the `SITUATIONS`, or a switch failure among hosts with long names if given `long-names`."""
     if situation != "long-names":
         return _BUILDERS[situation]()

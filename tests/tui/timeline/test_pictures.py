@@ -20,9 +20,9 @@ from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Blend, create_palette
 from totemviz.tui.theme import DARK
-from totemviz.tui.timeline.picture import draw_timeline, render_timeline
-from totemviz.tui.timeline.scene import Scene
-from totemviz.tui.timeline.time_axis import Axis, fit_incident
+from totemviz.tui.timeline.scene import TimelineScene
+from totemviz.tui.timeline.scene_renderer import draw_timeline, render_timeline
+from totemviz.tui.timeline.time_axis import TimeAxis, fit_axis_to_incident
 from totemviz.tui.timeline.viewport import Viewport
 from totemviz.units import SECOND
 
@@ -94,7 +94,7 @@ def test_a_tiny_size_is_no_error(size):
         assert draw_timeline(get_scene(situation), *size).canvas.height == size[1]
 
 
-def list_card_numbers(scene: Scene, width: int, height: int) -> dict[str, str]:
+def list_card_numbers(scene: TimelineScene, width: int, height: int) -> dict[str, str]:
     """Return the number of each card of the first run, by the card's text."""
     picture = draw_timeline(scene, width, height)
     cards = [target for target in picture.targets if target.region.height > 1 and target.event_id >= 0]
@@ -172,7 +172,7 @@ def test_a_run_that_has_not_started_has_an_axis():
     scene = replace(get_scene("healthy"), cursor_ns=0, planned_end_ns=0)
     (run,) = scene.runs
     scene = replace(scene, runs=(replace(run, origin_ns=run.history.end_ns),))
-    assert fit_incident(scene, 80).column_ns > 0
+    assert fit_axis_to_incident(scene, 80).column_ns > 0
 
 
 def test_scrolling_reveals_the_lanes_that_dont_fit():
@@ -190,20 +190,20 @@ def test_a_timeline_can_be_rendered_without_an_app():
 
 
 def test_columns_and_times_are_inverse_across_compressed_waits():
-    axis = fit_incident(get_scene("failover"), 100).scroll(7)
+    axis = fit_axis_to_incident(get_scene("failover"), 100).scroll(7)
     assert axis.waits
     assert [axis.to_column(axis.to_time_ns(column + 0.5)) for column in range(-20, 120)] == list(range(-20, 120))
 
 
 def test_zooming_keeps_the_anchor_in_its_column():
-    axis, anchor_ns = fit_incident(get_scene("failover"), 100), 140 * SECOND
+    axis, anchor_ns = fit_axis_to_incident(get_scene("failover"), 100), 140 * SECOND
     assert axis.zoom(4, anchor_ns).to_column(anchor_ns) == axis.to_column(anchor_ns)
 
 
 def test_during_playback_the_axis_only_scrolls_and_only_at_its_edge():
     world, viewport = start_demo(1), Viewport()
     history = History(world.timeline)
-    axes: list[Axis] = []
+    axes: list[TimeAxis] = []
     for time_s in range(4, 130):
         world.run_until(time_s * SECOND)
         history.update(world.now_ns)

@@ -14,7 +14,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
-from totemviz.tui.timeline.time_axis import Axis
+from totemviz.tui.timeline.time_axis import TimeAxis
 from totemviz.tui.view_names import Page
 from totemviz.units import SECOND
 
@@ -25,7 +25,7 @@ def run_demo_session(number: int, until_s: int) -> Simulation:
     return session
 
 
-def get_axis(user: User) -> Axis:
+def get_axis(user: User) -> TimeAxis:
     return user.simulator.views.timeline.picture.axis
 
 

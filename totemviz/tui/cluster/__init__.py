@@ -5,8 +5,8 @@ A picture is made in three steps:
 1. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`
    modules.
 2. `layout` decides what fits into the available space.
-3. `scene_renderer` draws the scene on a `Canvas`, with the help of `card`, `ring`, `network`, `tables`, and
-   `compact_node_rows`.
+3. `scene_renderer` draws the scene on a `Canvas`, with the help of `node_card`, `ring`, `network`,
+   `order_and_write_tables`, and `compact_node_rows`.
 
-`view` has the Textual widget, and `narration` has the two lines of text above it.
+`view` has the Textual widget, and `narration_bar` has the two lines of text above it.
 """

@@ -14,10 +14,11 @@ from textual.geometry import Region
 
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.canvas import Canvas, Hotspot
-from totemviz.tui.cluster.card import draw_card, draw_sequence_numbers
 from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
-from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.layout import CardGeometry, LayoutRow, lay_out_single_card
+from totemviz.tui.cluster.node_card import draw_card, draw_sequence_numbers
+from totemviz.tui.cluster.order_and_write_tables import CHECKLIST_COLUMNS, draw_checkmark, draw_tables
+from totemviz.tui.cluster.revealable_layers import Layer
 from totemviz.tui.cluster.ring import (
     PathCell,
     choose_ring_color,
@@ -25,7 +26,7 @@ from totemviz.tui.cluster.ring import (
     draw_ring_line,
     draw_stage_markers,
     draw_token,
-    draw_token_tags,
+    draw_token_labels,
     find_token_column,
     fit_labels,
     list_loop_cells,
@@ -37,10 +38,9 @@ from totemviz.tui.cluster.scene import (
     NodeScene,
     RingScene,
     TokenMotion,
-    choose_wording,
+    choose_fitting_wording,
     create_label,
 )
-from totemviz.tui.cluster.tables import CHECKLIST_COLUMNS, draw_checkmark, draw_tables
 from totemviz.tui.color_palette import HUES, Blend, Tone
 
 _LOOP_LEFT, _BUS_X, _LOOP_RIGHT, _NAME_X = 0, 2, 5, 8
@@ -115,7 +115,7 @@ def _draw_focus_card(
         column = find_token_column(scene, node, x, plan.width)
         draw_token(canvas, scene, token, column, y)
         if LayoutRow.TAGS in plan.rows:
-            draw_token_tags(canvas, token, column, plan.rows[LayoutRow.TAGS], x, right)
+            draw_token_labels(canvas, token, column, plan.rows[LayoutRow.TAGS], x, right)
 
 
 class _RowPainter:
@@ -232,13 +232,16 @@ class _RowPainter:
             text = f"{node.short_name}–{self._scene.nodes[nodeids[-1]].short_name}: {len(nodeids)} more nodes"
             text += f", {problem_count} with problems" if problem_count else ""
             canvas.put(
-                _NAME_X, y, choose_wording(region.width - 1, text), Tone.PROBLEM if problem_count else Tone.FAINT
+                _NAME_X,
+                y,
+                choose_fitting_wording(region.width - 1, text),
+                Tone.PROBLEM if problem_count else Tone.FAINT,
             )
             return
         if node.nodeid == self._focus:
             self.focus_y = y
             canvas.fill(region, Blend(Tone.BLOCK, Tone.TEXT, 0.06))
-        name = choose_wording(self._name_width, self._format_name(node))
+        name = choose_fitting_wording(self._name_width, self._format_name(node))
         canvas.put(_NAME_X, y, name, Tone.PROBLEM if problem_count else Tone.TEXT, bold=node.nodeid == self._focus)
         for column in self._columns:
             self._draw_cell(node, column, y)
@@ -285,7 +288,7 @@ class _RowPainter:
         if token and index is not None:
             text = "✕" if token.motion is TokenMotion.LOST else "◆"
             canvas.put_chip(max(0, path[index].x - 1), path[index].y, text, token.tone)
-            x = draw_token_tags(canvas, token, 0, bottom, x, self._right) + 1
+            x = draw_token_labels(canvas, token, 0, bottom, x, self._right) + 1
         draw_captions(canvas, fit_labels(ring.captions, self._right - x + 2, 4), x, bottom)
 
     def _draw_packet(self, ring: RingScene, lines: list[list[int]], top: int) -> None:

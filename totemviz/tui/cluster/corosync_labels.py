@@ -19,8 +19,8 @@ from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus
 from totemviz.state.stall_detection import STALL_NS, find_process_stall, measure_silence_ns, measure_token_wait_ns
 from totemviz.state.token import TokenVisit
 from totemviz.totem.effects import RingId
-from totemviz.tui.cluster.host_labels import label_unrecorded
-from totemviz.tui.cluster.layers import Layer
+from totemviz.tui.cluster.host_labels import create_not_recorded_label
+from totemviz.tui.cluster.revealable_layers import Layer
 from totemviz.tui.cluster.scene import (
     NO_LABEL,
     Label,
@@ -136,7 +136,7 @@ class CorosyncLabels:
             silence = create_label("no_packets", Tone.PROBLEM, f"no packets for {duration}", duration)
             return create_label("corosync_silent", Tone.PROBLEM, "silent", solid=True), silence
         if not node.state:
-            return NO_LABEL if self._state.is_simulated else label_unrecorded(self._state), NO_LABEL
+            return NO_LABEL if self._state.is_simulated else create_not_recorded_label(self._state), NO_LABEL
         if stall := find_process_stall(node, "corosync", self._now_ns):
             duration = format_countdown(self._now_ns - stall.since_ns)
             word = "blocked" if stall.is_for_disk else "paused"

@@ -40,7 +40,7 @@ _FUSE = create_label("fuse_idle", Tone.FAINT, "│ FUSE: file access", "│ FUSE
 _CPG = create_label("cpg_idle", Tone.FAINT, "│ CPG: group messaging", "│ CPG")
 
 
-def label_unrecorded(state: ClusterState) -> Label:
+def create_not_recorded_label(state: ClusterState) -> Label:
     """Return the label "not in the logs" or "not in the capture", for a value that a recording doesn't contain."""
     source = "logs" if state.is_from_logs else "capture"
     return create_label("unrecorded", Tone.FAINT, f"not in the {source}", f"not in {source}", "unknown", "?")
@@ -117,7 +117,7 @@ class HostLabels:
         if node.watchdog_broken:
             return create_label("watchdog_broken", Tone.PROBLEM, "broken"), 0.0
         if left_ns < 0 and not self._state.is_simulated:
-            return label_unrecorded(self._state), 0.0
+            return create_not_recorded_label(self._state), 0.0
         if left_ns < 0:
             return create_label("watchdog_idle", Tone.FAINT, "not counting down", "idle"), 0.0
         share = 1 - left_ns / WATCHDOG_RESET_NS
@@ -142,7 +142,7 @@ class HostLabels:
         if self._node.is_powered_off:
             return NO_LABEL
         if not self._state.is_simulated:
-            return _LOGGED_LOCK_STATES.get(self._node.lrm_state) or label_unrecorded(self._state)
+            return _LOGGED_LOCK_STATES.get(self._node.lrm_state) or create_not_recorded_label(self._state)
         if self._node.ha_lock_renewed_ns < 0:
             return create_label("lock_free", Tone.FAINT, "not held")
         age_ns = self._now_ns - self._node.ha_lock_renewed_ns
@@ -208,7 +208,9 @@ class HostLabels:
         node = self._node
         if not self._state.is_simulated:
             return LayerLabels(
-                self._label_pmxcfs_mode(), create_label("memdb", Tone.FAINT, "memdb"), label_unrecorded(self._state)
+                self._label_pmxcfs_mode(),
+                create_label("memdb", Tone.FAINT, "memdb"),
+                create_not_recorded_label(self._state),
             )
         if not node.pmxcfs_alive:
             tone = Tone.FAINT if node.is_powered_off or not node.state else Tone.PROBLEM
@@ -270,7 +272,7 @@ class HostLabels:
         node, now_ns = self._node, self._now_ns
         file = create_label("database", Tone.DIM if self._state.is_simulated else Tone.FAINT, "config.db")
         if not self._state.is_simulated:
-            return LayerLabels(NO_LABEL, file, label_unrecorded(self._state))
+            return LayerLabels(NO_LABEL, file, create_not_recorded_label(self._state))
         if node.is_disk_hung(now_ns):
             duration = format_countdown(now_ns - node.disk_hung_since_ns)
             wordings = [f"hung for {duration}", f"hung {duration}"] if now_ns > node.disk_hung_since_ns else []

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple
 
-from totemviz.tui.cluster.layers import HA_LAYERS, Layer
+from totemviz.tui.cluster.revealable_layers import HA_LAYERS, Layer
 from totemviz.tui.cluster.scene import ClusterScene
 
 FULL_CARD_WIDTH = 35

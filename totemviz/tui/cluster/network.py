@@ -9,9 +9,9 @@ from textual.geometry import Region
 
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.canvas import Canvas, Hotspot
-from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.layout import CardLayout, LayoutRow
-from totemviz.tui.cluster.scene import ClusterScene, Label, PacketScene, RingScene, choose_wording
+from totemviz.tui.cluster.revealable_layers import Layer
+from totemviz.tui.cluster.scene import ClusterScene, Label, PacketScene, RingScene, choose_fitting_wording
 from totemviz.tui.color_palette import Blend, Paint, Tone
 
 
@@ -88,10 +88,10 @@ def _draw_split(canvas: Canvas, scene: ClusterScene, layout: CardLayout, left: i
     gap_middle = (layout.columns[left] + layout.plan.width + layout.columns[right] - 1) // 2
     canvas.put(start, y, "┄" * (end - start), Tone.PROBLEM)
     if scene.find_ring(left) is scene.find_ring(right):
-        text = choose_wording(end - start - 4, "✕ network cut", "✕ cut")
+        text = choose_fitting_wording(end - start - 4, "✕ network cut", "✕ cut")
         canvas.put_chip(gap_middle - len(text) // 2 - 1, y, text, Tone.PROBLEM)
     else:
-        text = choose_wording(end - gap_middle - 6, "network cut", "cut", "")
+        text = choose_fitting_wording(end - gap_middle - 6, "network cut", "cut", "")
         canvas.put(gap_middle, y, "✕", Tone.PROBLEM, bold=True)
         canvas.put(gap_middle + 3, y, f" {text} " if text else "", Tone.PROBLEM, bold=True)
     canvas.hotspots.append(Hotspot(Region(start, y, end - start, 1), "partition", link=(left, right)))

@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.cluster.card import place_stage_markers
 from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
-from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.layout import FULL_CARD_WIDTH, CardLayout, LayoutRow
+from totemviz.tui.cluster.node_card import place_stage_markers
+from totemviz.tui.cluster.revealable_layers import Layer
 from totemviz.tui.cluster.scene import ClusterScene, Label, NodeScene, RingScene, TokenMotion, TokenScene
 from totemviz.tui.color_palette import Blend, Paint, Tone
 
@@ -146,7 +146,7 @@ def fit_labels(labels: Sequence[Label], width: int, padding: int) -> list[tuple[
     return fitted
 
 
-def draw_token_tags(canvas: Canvas, token: TokenScene, middle: int, y: int, left: int, right: int) -> int:
+def draw_token_labels(canvas: Canvas, token: TokenScene, middle: int, y: int, left: int, right: int) -> int:
     """Draw the labels of a token, such as its seq and aru, in row `y`, and return the column after them.
 
     They are centered on the column `middle`, as far as the columns from `left` to just before `right` allow.
@@ -241,7 +241,7 @@ def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: Card
         fits_card = sum(len(tag.wordings[0]) + 2 for tag in ring.token.tags) <= plan.width
         is_at_node = ring.token.motion in (TokenMotion.VISITING, TokenMotion.HELD, TokenMotion.UNREAD)
         bounds = (card_x, card_x + plan.width) if is_at_node and fits_card else (left + 1, right)
-        draw_token_tags(canvas, ring.token, cell.x, plan.rows[LayoutRow.TAGS], *bounds)
+        draw_token_labels(canvas, ring.token, cell.x, plan.rows[LayoutRow.TAGS], *bounds)
 
 
 def _find_token_index(scene: ClusterScene, ring: RingScene, layout: CardLayout, path: Sequence[PathCell]) -> int | None:

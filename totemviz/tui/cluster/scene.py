@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from totemviz.narration.formatting import format_duration
 from totemviz.state.rings import RingStatus
-from totemviz.tui.cluster.layers import Layer
+from totemviz.tui.cluster.revealable_layers import Layer
 from totemviz.tui.color_palette import Tone
 from totemviz.units import SECOND
 
@@ -38,7 +38,7 @@ class Label(NamedTuple):
 
     def fit(self, width: int) -> str:
         """Return the longest wording with at most `width` characters, or else the shortest wording, truncated."""
-        return choose_wording(width, *self.wordings)
+        return choose_fitting_wording(width, *self.wordings)
 
 
 NO_LABEL = Label()
@@ -57,7 +57,7 @@ def create_label(kind: str, tone: Tone, *wordings: str, solid: bool = False, val
     return Label(kind, tone, wordings, solid, value)
 
 
-def choose_wording(width: int, *wordings: str) -> str:
+def choose_fitting_wording(width: int, *wordings: str) -> str:
     """Return the first of the wordings that has at most `width` characters, or else the last one, truncated."""
     for wording in wordings:
         if len(wording) <= width:

@@ -17,8 +17,8 @@ from totemviz.tui.cluster.corosync_labels import (
     label_token_fields,
 )
 from totemviz.tui.cluster.host_labels import MAX_CHECKLIST_MESSAGES, HostLabels
-from totemviz.tui.cluster.layers import ALL_LAYERS, HA_LAYERS, Layer
 from totemviz.tui.cluster.network_labels import NetworkLabels
+from totemviz.tui.cluster.revealable_layers import ALL_LAYERS, HA_LAYERS, Layer
 from totemviz.tui.cluster.scene import (
     NO_LABEL,
     ClusterScene,

@@ -8,13 +8,13 @@ from textual.geometry import Region
 
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.cluster.card import draw_card
 from totemviz.tui.cluster.compact_node_rows import draw_node_rows
 from totemviz.tui.cluster.layout import LayoutRow, lay_out_cards
 from totemviz.tui.cluster.network import draw_network, draw_qdevice
+from totemviz.tui.cluster.node_card import draw_card
+from totemviz.tui.cluster.order_and_write_tables import draw_tables, draw_token_legend
 from totemviz.tui.cluster.ring import draw_ring, find_nodes_under_token
 from totemviz.tui.cluster.scene import ClusterScene
-from totemviz.tui.cluster.tables import draw_tables, draw_token_legend
 
 
 def draw_scene(scene: ClusterScene, width: int, height: int, *, selected: int = 0, flat: bool = False) -> Canvas:

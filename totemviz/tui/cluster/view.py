@@ -13,8 +13,8 @@ from textual.strip import Strip
 
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.cluster.canvas import Canvas, Hotspot
-from totemviz.tui.cluster.layers import ALL_LAYERS, Layer
 from totemviz.tui.cluster.layout import measure_ideal_height
+from totemviz.tui.cluster.revealable_layers import ALL_LAYERS, Layer
 from totemviz.tui.cluster.scene import ClusterScene
 from totemviz.tui.cluster.scene_builder import build_scene, is_too_fast_to_follow
 from totemviz.tui.cluster.scene_renderer import draw_scene

@@ -14,10 +14,10 @@ from totemviz.narration.event_text import describe_event, describe_intervention
 from totemviz.session.branches import Branch
 from totemviz.sim.host.threads import HostModel
 from totemviz.state.node import NodeSnapshot
-from totemviz.tui.render.glyphs import get_node_letter, replace_node_ids
+from totemviz.tui.render.node_glyphs import get_node_letter, replace_node_ids
 from totemviz.tui.render.spans import fit_text, wrap_text
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 HOST_MODEL_DESCRIPTIONS = {
     HostModel.ARTICLE: "In this model, each node runs a single event loop, so a slow disk also stops the token.",

@@ -9,7 +9,7 @@ from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
 from totemviz.session.session import Session
 from totemviz.tui.screens.dialogs import MenuDialog, MenuItem, TextDialog
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 MAX_TEXT_WIDTH = 76
 

@@ -19,7 +19,7 @@ from totemviz.tui.svg.frame_capture import capture_keyframes_job, choose_keyfram
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
 from totemviz.tui.timeline.view import TimelineView
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 from totemviz.units import SECOND
 
 DEFAULT_TIMELINE_WIDTH = 120

@@ -26,15 +26,15 @@ from totemviz.tui.faults import (
     ALL_FAULTS,
     FAULT_GROUPS,
     QDEVICE_GROUP,
-    Fault,
+    FaultMenuEntry,
     list_link_faults,
     list_packet_faults,
-    parse_write,
+    parse_write_prompt,
 )
-from totemviz.tui.render.glyphs import get_node_letter, replace_node_ids
+from totemviz.tui.render.node_glyphs import get_node_letter, replace_node_ids
 from totemviz.tui.screens.dialogs import MenuDialog, MenuItem, PromptDialog, PromptField
 from totemviz.tui.screens.fault_menu import FaultMenu
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 from totemviz.units import SECOND
 
 DEFAULT_FILE_CONTENT = r"cores: 2\nmemory: 2048\n"
@@ -127,10 +127,10 @@ class InterventionController:
             PromptField(r"Content (\n starts a new line)", DEFAULT_FILE_CONTENT),
         )
         self.workspace.show_dialog(
-            PromptDialog("Write to /etc/pve", fields, partial(parse_write, nodes), "write"), self.apply
+            PromptDialog("Write to /etc/pve", fields, partial(parse_write_prompt, nodes), "write"), self.apply
         )
 
-    def list_fault_groups(self) -> dict[str, tuple[Fault, ...]]:
+    def list_fault_groups(self) -> dict[str, tuple[FaultMenuEntry, ...]]:
         """Return the entries of the fault menu by group name. The QDevice group is left out if there is no QDevice."""
         has_qdevice = not self.workspace.session.find_intervention_error(CutLinks(nodes=(0,)))
         return {name: group for name, group in FAULT_GROUPS.items() if has_qdevice or name != QDEVICE_GROUP}
@@ -154,7 +154,7 @@ class InterventionController:
         )
 
     def _show_menu(
-        self, heading: str, groups: Mapping[str, Sequence[Fault]], nodeid: int = 0, search: str = ""
+        self, heading: str, groups: Mapping[str, Sequence[FaultMenuEntry]], nodeid: int = 0, search: str = ""
     ) -> None:
         run = self.workspace.guiding_lesson
         texts = [*self._get_task_texts("fault"), run.step.text if run is not None and run.step is not None else ""]

@@ -21,11 +21,11 @@ from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import Intervention, WriteFile
 from totemviz.sim.scenario import build_cluster_conf, make_default_scenario
-from totemviz.tui.cluster.layers import Layer, resolve_layers
-from totemviz.tui.lesson_placeholders import find_mentioned_commands, find_step_size, validate_ui_references
+from totemviz.tui.cluster.revealable_layers import Layer, resolve_layers
+from totemviz.tui.lesson_placeholders import find_mentioned_commands, find_mentioned_step_size, validate_ui_references
 from totemviz.tui.lesson_text import LessonText, build_lesson_text
 from totemviz.tui.screens.dialogs import TextDialog
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 
 class LessonController:
@@ -143,7 +143,7 @@ class LessonController:
     def step_size(self) -> StepSize:
         """The size of an arrow key's step that suits the lesson's current instruction."""
         layers = resolve_layers(self.shown_names)
-        size = find_step_size(" ".join(self._list_instructions()))
+        size = find_mentioned_step_size(" ".join(self._list_instructions()))
         if size is None:
             return StepSize.STAGE if layers & {Layer.STAGES, Layer.PMXCFS} else StepSize.HOP
         return size if layers or size is not StepSize.STAGE else StepSize.HOP

@@ -9,7 +9,7 @@ from functools import partial
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.jobs import Job
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 from totemviz.units import TIME_OF_DAY_PATTERN, Duration, parse_time_of_day
 
 GO_TO_HELP = """\
@@ -146,7 +146,7 @@ class PlaybackController:
         Raises:
             ValueError: The target is invalid, or no event matches it.
         """
-        from totemviz.tui.tabs.events import compile_event_filter  # noqa: PLC0415 - not needed for the first frame
+        from totemviz.tui.details.events_page import compile_event_filter  # noqa: PLC0415 - not needed for the first frame
 
         session, run = self.workspace.session, self.workspace.state.run
         if re.fullmatch(TIME_OF_DAY_PATTERN, target) and run is not None:

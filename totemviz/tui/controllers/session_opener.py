@@ -22,10 +22,10 @@ from totemviz.session.session import Session, Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.controllers.example_recordings import introduce_recording
-from totemviz.tui.render.glyphs import replace_node_ids
+from totemviz.tui.render.node_glyphs import replace_node_ids
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
 from totemviz.tui.view_names import Page
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 MAX_EVENTS_BEFORE_OPENING = 100_000
 

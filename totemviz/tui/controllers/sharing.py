@@ -13,7 +13,7 @@ from totemviz.session.serialize import SHARE_URL_FRAGMENT, describe_private_data
 from totemviz.session.session import Simulation
 from totemviz.sim.scenario import Scenario, dump_scenario
 from totemviz.tui.screens.dialogs import PromptDialog, PromptField
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 MAX_PREVIEW_CHARS = 300
 

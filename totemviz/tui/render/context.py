@@ -11,7 +11,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.render.glyphs import replace_node_ids
+from totemviz.tui.render.node_glyphs import replace_node_ids
 
 
 class RenderContext(msgspec.Struct, frozen=True):

@@ -20,8 +20,8 @@ from textual.widgets import Input, Label, OptionList, Static
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.state.node import NodeSnapshot
-from totemviz.tui.faults import Fault, FaultInputError, contains_search_terms
-from totemviz.tui.render.glyphs import get_node_letter
+from totemviz.tui.faults import FaultInputError, FaultMenuEntry, contains_search_terms
+from totemviz.tui.render.node_glyphs import get_node_letter
 from totemviz.tui.screens.dialogs import Dialog, MenuItem, PromptDialog, PromptField, build_menu_options
 
 ALL_NODES = 0
@@ -82,7 +82,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
     def __init__(
         self,
         heading: str,
-        groups: Mapping[str, Sequence[Fault]],
+        groups: Mapping[str, Sequence[FaultMenuEntry]],
         nodes: list[NodeSnapshot],
         nodeid: int,
         *,
@@ -100,7 +100,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._labels = {node.info.nodeid: get_node_letter(node) for node in nodes}
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
         self._requested, self._search = requested, search
-        self._items: list[MenuItem[Fault]] = []
+        self._items: list[MenuItem[FaultMenuEntry]] = []
         self._list = OptionList(compact=True)
         self._list.can_focus = False
 
@@ -117,7 +117,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         matches = (index for index, item in enumerate(self._items) if item.value and self._is_requested(item.value))
         self._list.highlighted = next(matches, self._list.highlighted)
 
-    def _is_requested(self, fault: Fault) -> bool:
+    def _is_requested(self, fault: FaultMenuEntry) -> bool:
         return self._requested is not None and fault.matches(self._requested)
 
     def watch_nodeid(self) -> None:
@@ -160,7 +160,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         if highlighted is None:
             self._list.action_first()
 
-    def _format_label(self, fault: Fault) -> str:
+    def _format_label(self, fault: FaultMenuEntry) -> str:
         return fault.label.replace("{node}", self._labels.get(self.nodeid, "every node"))
 
     @on(NodeButton.Pressed)
@@ -205,7 +205,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
     def _finish_prompt(self, interventions: tuple[Intervention, ...] | None) -> None:
         self.dismiss(interventions)
 
-    def _build_interventions(self, fault: Fault, text: str) -> tuple[Intervention, ...]:
+    def _build_interventions(self, fault: FaultMenuEntry, text: str) -> tuple[Intervention, ...]:
         """Build the intervention for the chosen node, or for all nodes on which it is possible.
 
         Raises:

@@ -9,7 +9,7 @@ from textual.binding import Binding, BindingType
 from textual.geometry import Region
 
 from totemviz.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
-from totemviz.tui.cluster.layers import Layer
+from totemviz.tui.cluster.revealable_layers import Layer
 from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.commands import build_bindings
 from totemviz.tui.render.context import choose_displayed_node
@@ -24,7 +24,7 @@ from totemviz.tui.widget_messages import (
     SeekToTime,
 )
 from totemviz.tui.widgets.base import Navigable
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 ANSWER_KEYS = "abcdef"
 
@@ -223,10 +223,10 @@ class SimulatorScreen(WorkspaceScreen):
             self.post_message(CommandRequested("menu"))
 
     def action_show_origins(self) -> None:
-        from totemviz.tui.controllers.info_dialogs import show_origins
+        from totemviz.tui.controllers.origin_and_link_dialogs import show_value_origins
 
         if self._can_inspect():
-            show_origins(self.workspace, choose_displayed_node(self.selected_node, self.workspace.state))
+            show_value_origins(self.workspace, choose_displayed_node(self.selected_node, self.workspace.state))
 
     def action_compare(self) -> None:
         if self._can_inspect():
@@ -252,7 +252,7 @@ class SimulatorScreen(WorkspaceScreen):
             show_recording_description(self.workspace)
 
     def action_links(self) -> None:
-        from totemviz.tui.controllers.info_dialogs import format_link_status
+        from totemviz.tui.controllers.origin_and_link_dialogs import format_link_status
 
         session = self.workspace.session
         if not session.can_intervene:

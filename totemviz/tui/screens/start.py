@@ -18,8 +18,8 @@ from textual.widgets import OptionList, Static
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.jobs import Job
 from totemviz.session.session import Simulation
-from totemviz.tui.cluster.layers import resolve_layers
-from totemviz.tui.cluster.narration import narrate
+from totemviz.tui.cluster.narration_bar import narrate
+from totemviz.tui.cluster.revealable_layers import resolve_layers
 from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.color_palette import Palette
 from totemviz.tui.commands import Command, Keymap

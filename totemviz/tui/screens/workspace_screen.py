@@ -17,8 +17,8 @@ from textual.widgets import Input, Static
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.session import Session
 from totemviz.trace.events import Event
-from totemviz.tui.cluster.layers import ALL_LAYERS, Layer, resolve_layers
-from totemviz.tui.cluster.narration import NarrationBar
+from totemviz.tui.cluster.narration_bar import NarrationBar
+from totemviz.tui.cluster.revealable_layers import ALL_LAYERS, Layer, resolve_layers
 from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.controllers.playback import PlaybackController
 from totemviz.tui.key_hints import choose_footer_hints, choose_lesson_footer_hints
@@ -28,17 +28,17 @@ from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.theme import DARK
 from totemviz.tui.view_names import DETAILS_PAGES, PAGES_BY_NAME, Page
 from totemviz.tui.widget_messages import (
-    LessonResized,
+    LessonOverflowChanged,
 )
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header, PageTabs
 from totemviz.tui.widgets.scrubber import Scrubber
 from totemviz.tui.widgets.view_switcher import ViewSwitcher
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 if TYPE_CHECKING:
     from totemviz.tui.controllers.branches import BranchController
-    from totemviz.tui.controllers.comparison import ComparisonController
+    from totemviz.tui.controllers.comparison_run import ComparisonRunController
     from totemviz.tui.controllers.interventions import InterventionController
     from totemviz.tui.controllers.lesson import LessonController
     from totemviz.tui.controllers.sharing import SharingController
@@ -106,10 +106,10 @@ class WorkspaceScreen(Screen[None]):
         return BranchController(self.workspace)
 
     @cached_property
-    def comparison(self) -> ComparisonController:
-        from totemviz.tui.controllers.comparison import ComparisonController
+    def comparison(self) -> ComparisonRunController:
+        from totemviz.tui.controllers.comparison_run import ComparisonRunController
 
-        return ComparisonController(self.workspace)
+        return ComparisonRunController(self.workspace)
 
     @cached_property
     def sharing(self) -> SharingController:
@@ -146,7 +146,7 @@ class WorkspaceScreen(Screen[None]):
         return ALL_LAYERS if self.workspace.guiding_lesson is None else resolve_layers(self.lessons.shown_names)
 
     @on(Workspace.Changed)
-    @on(LessonResized)
+    @on(LessonOverflowChanged)
     def handle_change(self) -> None:
         self._follow_lesson()
         self.redraw()
@@ -245,7 +245,7 @@ class WorkspaceScreen(Screen[None]):
 
     @on(Input.Changed, "#filter")
     def apply_filter(self, event: Input.Changed) -> None:
-        from totemviz.tui.tabs.events import compile_event_filter
+        from totemviz.tui.details.events_page import compile_event_filter
 
         self.event_filter = compile_event_filter(event.value, self.workspace.state)
 

@@ -22,7 +22,13 @@ from rich.style import Style
 from rich.terminal_theme import SVG_EXPORT_THEME, TerminalTheme
 
 from totemviz.sanitize import escape_controls
-from totemviz.tui.svg.glyphs import CELL_HEIGHT_PX, CELL_WIDTH_PX, GlyphPath, build_glyph_paths, build_rectangle_path
+from totemviz.tui.svg.glyph_paths import (
+    CELL_HEIGHT_PX,
+    CELL_WIDTH_PX,
+    GlyphPath,
+    build_glyph_paths,
+    build_rectangle_path,
+)
 
 FONT_FAMILY = "DejaVu Sans Mono,Menlo,Consolas,Liberation Mono,monospace"
 FONT_SIZE_PX, BASELINE_PX = 15, 14

@@ -15,9 +15,9 @@ from totemviz.errors import UserError
 from totemviz.narration.formatting import format_duration
 from totemviz.sanitize import escape_controls
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.render import glyphs
+from totemviz.tui.render import node_glyphs
 from totemviz.tui.render.spans import DIM, ERROR, SUCCESS, USER, format_virtual_time
-from totemviz.tui.tabs.sequence_diagram_model import (
+from totemviz.tui.sequence_diagram.model import (
     ROW_GAP_NS,
     TOKEN_KINDS,
     DiagramPacket,
@@ -70,7 +70,7 @@ class SequenceDiagramFigure:
         cursor, event_ids = select_event_range(timeline, begin, until)
         self.end = event_ids.stop
         self.nodes = [node for _, node in sorted(cursor.state.nodes.items())]
-        self.names = {node.info.nodeid: glyphs.get_node_letter(node) for node in self.nodes}
+        self.names = {node.info.nodeid: node_glyphs.get_node_letter(node) for node in self.nodes}
         builder = DiagramRowBuilder(self.names, event_ids.start)
         builder.add_events(timeline[event_ids.start : self.end])
         self.rows = [*collapse_repeats(builder.rows)][-last_rows:]
@@ -178,7 +178,7 @@ class SequenceDiagramFigure:
         """Return the SVG markup for the labels beside a row, and their length in characters."""
         markup, length = "", 0
         for node_names, label, role, _ in describe_row(row, self.names, self.end):
-            text = " ".join(glyphs.replace_node_ids(label, self.nodes).translate(GLYPH_REPLACEMENTS).split())
+            text = " ".join(node_glyphs.replace_node_ids(label, self.nodes).translate(GLYPH_REPLACEMENTS).split())
             markup += (
                 f'{_render_bold(node_names)} <tspan fill="{ROLE_COLORS.get(role, BLACK)}">'
                 f"{escape(escape_controls(text))}</tspan>&#160;&#160; "

@@ -8,12 +8,12 @@ from totemviz.analysis.history import History
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.color_palette import Palette
 from totemviz.tui.svg.renderer import Frame, render_svg
-from totemviz.tui.timeline.picture import draw_timeline
-from totemviz.tui.timeline.scene import Run, Scene
-from totemviz.tui.timeline.time_axis import Axis
+from totemviz.tui.timeline.scene import DisplayedRun, TimelineScene
+from totemviz.tui.timeline.scene_renderer import draw_timeline
+from totemviz.tui.timeline.time_axis import TimeAxis
 
 
-def build_incident_scene(timeline: Timeline, start_ns: int = 0) -> Scene:
+def build_incident_scene(timeline: Timeline, start_ns: int = 0) -> TimelineScene:
     """Return what the Timeline view needs to draw the incident around the virtual time `start_ns`.
 
     The scene's cursor is at the end of that incident, or at the end of the run if there is no incident.
@@ -21,10 +21,10 @@ def build_incident_scene(timeline: Timeline, start_ns: int = 0) -> Scene:
     history = History(timeline)
     history.update()
     incident = history.find_incident(start_ns)
-    return Scene((Run(history),), max((domino.last_ns for domino in incident), default=history.end_ns))
+    return TimelineScene((DisplayedRun(history),), max((domino.last_ns for domino in incident), default=history.end_ns))
 
 
-def render_timeline_svg(scene: Scene, width: int, palette: Palette, axis: Axis | None = None) -> str:
+def render_timeline_svg(scene: TimelineScene, width: int, palette: Palette, axis: TimeAxis | None = None) -> str:
     """Return an SVG image of the Timeline view that is `width` cells wide and tall enough for the whole scene.
 
     `axis` maps times to columns. By default, it is fitted to the incident.

@@ -3,8 +3,8 @@
 Textual draws text as it is, so `SanitizingFilter` escapes control characters (see `totemviz.sanitize`). It preserves
 the width of each line by truncating the end.
 
-`ConsoleGlyphFilter` is for the Linux virtual console, which draws all glyphs that its font lacks as the same symbol.
-The replacements come from the character tables of Debian's console fonts.
+`LinuxConsoleGlyphFilter` is for the Linux virtual console, which draws all glyphs that its font lacks as the same
+symbol. The replacements come from the character tables of Debian's console fonts.
 
 `NearestColorFilter` is for terminals with 256 colors, which is the default in tmux and over SSH. Rich's own conversion
 turns dark tints into saturated colors, so a healthy node would look red.
@@ -88,7 +88,7 @@ CONSOLE_TRANSLATION = str.maketrans(
 )
 
 
-class ConsoleGlyphFilter(LineFilter):
+class LinuxConsoleGlyphFilter(LineFilter):
     """A line filter that replaces the glyphs that the Linux console lacks with others of equal width."""
 
     def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
@@ -98,9 +98,9 @@ class ConsoleGlyphFilter(LineFilter):
         ]
 
 
-def create_console_filters() -> list[LineFilter]:
-    """Return a `ConsoleGlyphFilter` in a list on the Linux console, or an empty list elsewhere."""
-    return [ConsoleGlyphFilter()] if os.environ.get("TERM") == LINUX_CONSOLE_TERM else []
+def create_linux_console_filters() -> list[LineFilter]:
+    """Return a `LinuxConsoleGlyphFilter` in a list on the Linux console, or an empty list elsewhere."""
+    return [LinuxConsoleGlyphFilter()] if os.environ.get("TERM") == LINUX_CONSOLE_TERM else []
 
 
 _FIXED_COLORS = {number: RichColor.from_ansi(number).get_truecolor() for number in range(16, 256)}

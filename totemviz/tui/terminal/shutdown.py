@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from textual.app import App
 
 from totemviz.session.serialize import describe_private_data, encode_share_string, serialize_session
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 EXIT_SIGNALS = ("SIGHUP", "SIGTERM", "SIGINT")
 AUTOSAVE_INTERVAL_S = 1.0

@@ -1,7 +1,7 @@
 """The Timeline view: a chain of dominoes, state lanes, and plots on one time axis.
 
-`scene` says what to draw, and `picture` draws it without a running app. `view` is the Textual widget. The drawing
-follows these rules:
+`scene` says what to draw, and `scene_renderer` draws it without a running app. `view` is the Textual widget. The
+drawing follows these rules:
 
 - A healthy state is a thin line, a problem is a bar, an offline node is a gray block, and an unknown state is empty.
 - Nodes or guests with the same lanes share their rows, and all healthy nodes share one row.

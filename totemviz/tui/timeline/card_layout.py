@@ -29,7 +29,7 @@ _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
 
 
 @dataclass(eq=False)
-class Card:
+class DominoCard:
     """A domino with its text and its position.
 
     Attributes:
@@ -55,8 +55,8 @@ class Card:
     is_selected: bool
     width: int
     x: int = 0
-    causes: list[Card] = field(default_factory=list)
-    named_causes: list[Card] = field(default_factory=list)
+    causes: list[DominoCard] = field(default_factory=list)
+    named_causes: list[DominoCard] = field(default_factory=list)
 
     @property
     def tone(self) -> Tone:
@@ -69,12 +69,12 @@ class Card:
         return ",".join(cause.badge for cause in self.named_causes)
 
 
-def has_side_chains(dominoes: list[Domino]) -> bool:
+def has_nonadjacent_causes(dominoes: list[Domino]) -> bool:
     """Return whether any domino has a cause other than its predecessor, so that an arrow must pass over a card."""
     return any(cause != index - 1 for index, causes in enumerate(_find_cause_indexes(dominoes)) for cause in causes)
 
 
-def arrange_cards(surface: RunCanvas, dominoes: list[Domino], height: int, *, has_arrow_row: bool) -> list[Card]:
+def arrange_cards(surface: RunCanvas, dominoes: list[Domino], height: int, *, has_arrow_row: bool) -> list[DominoCard]:
     """Return cards for the most important dominoes that fit, in time order, each as close to its time as possible.
 
     Args:
@@ -97,13 +97,13 @@ def arrange_cards(surface: RunCanvas, dominoes: list[Domino], height: int, *, ha
         ranked = kept[:-1]
 
 
-def _rank_cards(surface: RunCanvas, cards: list[Card]) -> list[Card]:
+def _rank_cards(surface: RunCanvas, cards: list[DominoCard]) -> list[DominoCard]:
     """Return the cards from the most to the least important."""
     scene, effect_counts = surface.scene, Counter(cause for card in cards for cause in card.domino.causes)
     others = [dominoes for run, dominoes in zip(scene.runs, scene.dominoes, strict=True) if run is not surface.run]
     other_kinds = {domino.kind for dominoes in others for domino in dominoes}
 
-    def get_importance(card: Card) -> tuple[bool, int]:
+    def get_importance(card: DominoCard) -> tuple[bool, int]:
         domino, weight = card.domino, card.domino.type.weight
         if other_kinds and domino.kind not in other_kinds:  # A comparison is about the differences.
             weight *= 2
@@ -116,7 +116,7 @@ def _rank_cards(surface: RunCanvas, cards: list[Card]) -> list[Card]:
     return sorted(cards, key=get_importance, reverse=True)
 
 
-def _choose_fitting(ranked: list[Card], room: int) -> list[Card]:
+def _choose_fitting(ranked: list[DominoCard], room: int) -> list[DominoCard]:
     """Return the first card, and each further card for which there are still enough columns."""
     kept, used = ranked[:1], ranked[0].width
     for card in ranked[1:]:
@@ -126,7 +126,7 @@ def _choose_fitting(ranked: list[Card], room: int) -> list[Card]:
     return kept
 
 
-def _measure_named_causes(card: Card, height: int) -> int:
+def _measure_named_causes(card: DominoCard, height: int) -> int:
     """Return the columns in front of a card for `from 2 ▶`, which is split into two rows if the card is tall enough."""
     if not card.named_causes:
         return 0
@@ -142,7 +142,7 @@ def _confirm_no_timeout(surface: RunCanvas, dominoes: list[Domino]) -> list[Domi
     return [Domino("no_timeout", max(dominoes[-1].time_ns, surface.edges_ns[-1] - 1))]
 
 
-def _make_card(surface: RunCanvas, domino: Domino, height: int) -> Card:
+def _make_card(surface: RunCanvas, domino: Domino, height: int) -> DominoCard:
     history, scene = surface.run.history, surface.scene
     subject, verb = history.describe(domino)
     badge = str(history.find_number(domino) or _UNNUMBERED_BADGES.get(domino.kind, "•"))
@@ -168,7 +168,7 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> Card:
         2: max(len(badge) + cell_len(subject), cell_len(verb)) + 2,
         3: max(cell_len(subject), cell_len(verb), len(badge) + len(time)) + 2,
     }
-    return Card(domino, badge, subject, verb, time, is_ahead, domino is scene.selected_domino, widths[height])
+    return DominoCard(domino, badge, subject, verb, time, is_ahead, domino is scene.selected_domino, widths[height])
 
 
 def _find_cause_indexes(dominoes: list[Domino]) -> list[list[int]]:
@@ -185,7 +185,7 @@ def _link_cached(dominoes: tuple[Domino, ...], _cause_counts: tuple[int, ...]) -
     return find_nearest_causes(list(dominoes))
 
 
-def _link_cards(cards: list[Card], *, has_arrow_row: bool) -> None:
+def _link_cards(cards: list[DominoCard], *, has_arrow_row: bool) -> None:
     """Set the causes of each card. Arrows above the cards can share a stretch only if they share their cause."""
     arrows: list[tuple[int, int]] = []
     for index, causes in enumerate(_find_cause_indexes([card.domino for card in cards])):
@@ -200,7 +200,7 @@ def _link_cards(cards: list[Card], *, has_arrow_row: bool) -> None:
             card.named_causes.append(cards[index - 1])
 
 
-def _place_cards(surface: RunCanvas, cards: list[Card], gaps: list[int]) -> None:
+def _place_cards(surface: RunCanvas, cards: list[DominoCard], gaps: list[int]) -> None:
     """Minimize the distances between the cards and their times, with the pool adjacent violators algorithm."""
     offsets = [0, *accumulate(card.width + gap for card, gap in zip(cards, (*gaps, 0), strict=False))]
     pools: list[list[int]] = []

@@ -9,7 +9,7 @@ from typing import Any
 
 
 @dataclass(frozen=True)
-class Detail:
+class DetailLevel:
     """The parts of a run that are drawn, and their heights in rows. Stacked runs get the same level of detail.
 
     Attributes:
@@ -86,11 +86,13 @@ COMFORTABLE_UPGRADES = _UPGRADES.index({"token_height": 8}) + 1
 
 
 @lru_cache(1024)
-def _apply_upgrade(detail: Detail, index: int) -> Detail:
+def _apply_upgrade(detail: DetailLevel, index: int) -> DetailLevel:
     return replace(detail, **_UPGRADES[index])
 
 
-def choose_detail(measure: Callable[[Detail], int], height: int | None, *, is_comparison: bool = False) -> Detail:
+def choose_detail(
+    measure: Callable[[DetailLevel], int], height: int | None, *, is_comparison: bool = False
+) -> DetailLevel:
     """Return the richest level of detail that fits.
 
     Args:
@@ -98,9 +100,11 @@ def choose_detail(measure: Callable[[Detail], int], height: int | None, *, is_co
         height: The available rows, or None for a level that shows everything.
         is_comparison: Whether the picture shows more than one run.
     """
-    if height is not None and measure(Detail()) > height:  # The lanes scroll anyway, so all of them can be included.
-        return Detail(show_membership=True, show_guests=True)
-    detail, count = Detail(), COMFORTABLE_UPGRADES if height is None else len(_UPGRADES)
+    if (
+        height is not None and measure(DetailLevel()) > height
+    ):  # The lanes scroll anyway, so all of them can be included.
+        return DetailLevel(show_membership=True, show_guests=True)
+    detail, count = DetailLevel(), COMFORTABLE_UPGRADES if height is None else len(_UPGRADES)
     for index in (*(_COMPARISON_UPGRADES if is_comparison else ()), *range(count)):
         candidate = _apply_upgrade(detail, index)
         if height is None or measure(candidate) <= height:

@@ -10,11 +10,11 @@ from textual.geometry import Region
 from totemviz.analysis.history.dominoes import DominoRole
 from totemviz.narration.formatting import format_duration
 from totemviz.tui.color_palette import Paint, Tone
-from totemviz.tui.timeline.card_layout import Card
-from totemviz.tui.timeline.run_canvas import RunCanvas, Target, choose_label, tint
+from totemviz.tui.timeline.card_layout import DominoCard
+from totemviz.tui.timeline.run_canvas import MouseTarget, RunCanvas, choose_label, tint
 
 
-def draw_badge(surface: RunCanvas, x: int, y: int, card: Card) -> None:
+def draw_badge(surface: RunCanvas, x: int, y: int, card: DominoCard) -> None:
     """Draw the number of a card, beginning at the canvas column `x` in the canvas row `y`."""
     if card.is_ahead:
         surface.canvas.put(x, y, card.badge, card.tone, tint(card.tone, 0.2), bold=True)
@@ -23,15 +23,15 @@ def draw_badge(surface: RunCanvas, x: int, y: int, card: Card) -> None:
     _add_target(surface, Region(x, y, len(card.badge), 1), card)
 
 
-def _add_target(surface: RunCanvas, region: Region, card: Card) -> None:
+def _add_target(surface: RunCanvas, region: Region, card: DominoCard) -> None:
     domino, axis_ns = card.domino, card.domino.time_ns - surface.run.origin_ns
     lines = [f"{card.subject} {card.verb}", f"at {surface.scene.format_time(axis_ns, 3)}"]
     lines += [f"caused by {cause.badge}: {cause.subject} {cause.verb}" for cause in card.causes]
     has_event = domino.event_id >= 0 and surface.run is surface.scene.runs[0]
-    surface.targets.append(Target(region, "\n".join(lines), axis_ns, domino.event_id if has_event else -1))
+    surface.targets.append(MouseTarget(region, "\n".join(lines), axis_ns, domino.event_id if has_event else -1))
 
 
-def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[Card]) -> None:
+def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[DominoCard]) -> None:
     """Draw cards from `arrange_cards` in the `height` rows from `top`. Long arrows use the row above them."""
     for card in cards:
         _draw_card(surface, top, height, card)
@@ -45,11 +45,11 @@ def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[Card]) -> 
                 surface.canvas.put(start, top - 1, f"╭{'─' * (end - start - 1)}▼", _get_arrow_color(card))
 
 
-def _get_arrow_color(effect: Card) -> Tone:
+def _get_arrow_color(effect: DominoCard) -> Tone:
     return Tone.FAINT if effect.is_ahead else Tone.DIM
 
 
-def _draw_card(surface: RunCanvas, top: int, height: int, card: Card) -> None:
+def _draw_card(surface: RunCanvas, top: int, height: int, card: DominoCard) -> None:
     canvas, x, role = surface.canvas, card.x, card.domino.type.role
     text_x = x + len(card.badge) + 1
     share = 0.15 if role in (DominoRole.WARNING, DominoRole.ACTION, DominoRole.NEUTRAL) else 0.26
@@ -73,7 +73,7 @@ def _draw_card(surface: RunCanvas, top: int, height: int, card: Card) -> None:
     draw_badge(surface, x, top + 2 if height > 2 else top, card)
 
 
-def _draw_gap(surface: RunCanvas, top: int, height: int, previous: Card, card: Card) -> None:
+def _draw_gap(surface: RunCanvas, top: int, height: int, previous: DominoCard, card: DominoCard) -> None:
     """Draw what connects two neighboring cards: an arrow, the names of other causes, or dots for a later time."""
     canvas, start, y = surface.canvas, previous.x + previous.width, top + (height - 1) // 2
     room, color = card.x - start, _get_arrow_color(card)

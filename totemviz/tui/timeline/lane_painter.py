@@ -10,8 +10,8 @@ from textual.geometry import Region
 from totemviz.analysis.history.ha_tracker import EXPIRY_NS, UPDATE_INTERVAL_NS
 from totemviz.analysis.history.state_lanes import BEGINNING_NS, Component, LaneKey, LaneSeverity, SpecialLaneState
 from totemviz.tui.color_palette import Blend, Paint, Tone
-from totemviz.tui.timeline.lane_rows import Row, Span
-from totemviz.tui.timeline.run_canvas import RunCanvas, Target, choose_label
+from totemviz.tui.timeline.lane_rows import LaneRow, LaneSegment
+from totemviz.tui.timeline.run_canvas import MouseTarget, RunCanvas, choose_label
 
 _FLAT_FILLS = {LaneSeverity.FAULT: "█", LaneSeverity.WARNING: "▒"}
 """The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
@@ -28,7 +28,7 @@ class _Label(NamedTuple):
         tone: The tone of the span's bar if the span is a problem, and otherwise None.
     """
 
-    span: Span
+    span: LaneSegment
     y: int
     choices: tuple[str, ...]
     color: Paint
@@ -48,7 +48,7 @@ class LanePainter:
         self._row_count = 0
         self.positions: dict[LaneKey, int] = {}
 
-    def draw_row(self, y: int, row: Row, *, fill_above: bool = False) -> None:
+    def draw_row(self, y: int, row: LaneRow, *, fill_above: bool = False) -> None:
         """Draw a row without its labels. If `fill_above` is true, an offline block also covers the line above."""
         surface, canvas = self._surface, self._surface.canvas
         canvas.put(1, y, row.owners, Tone.HEAD if row.keys else Tone.DIM, bold=bool(row.keys))
@@ -71,9 +71,9 @@ class LanePainter:
             if state.labels and span.since_ns != BEGINNING_NS:
                 since = surface.scene.format_time(span.since_ns - surface.run.origin_ns)
                 region = Region(surface.left + span.start, y, span.end - span.start, 1)
-                surface.targets.append(Target(region, f"{row.name}: {state.labels[0]}\nsince {since}"))
+                surface.targets.append(MouseTarget(region, f"{row.name}: {state.labels[0]}\nsince {since}"))
 
-    def _draw_line(self, y: int, row: Row, span: Span) -> None:
+    def _draw_line(self, y: int, row: LaneRow, span: LaneSegment) -> None:
         surface = self._surface
         for start, end in surface.split_at_cursor(span.start, span.end):
             surface.put(start, y, "─" * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
@@ -84,7 +84,7 @@ class LanePainter:
         self._labels.append(_Label(span, y, labels, color))
 
     @staticmethod
-    def _get_tone(row: Row, span: Span) -> Tone:
+    def _get_tone(row: LaneRow, span: LaneSegment) -> Tone:
         if span.state.severity <= LaneSeverity.OFFLINE:
             return Tone.DIM
         is_membership_change = (
@@ -92,7 +92,7 @@ class LanePainter:
         )
         return Tone.MEMBERSHIP if is_membership_change else Tone.PROBLEM
 
-    def _draw_bar(self, y: int, row: Row, span: Span) -> None:
+    def _draw_bar(self, y: int, row: LaneRow, span: LaneSegment) -> None:
         surface, state, tone = self._surface, span.state, self._get_tone(row, span)
         if state.mark is SpecialLaneState.COUNTDOWN:  # The bar gets stronger as the deadline approaches.
             for column in range(span.start, span.end):
@@ -112,7 +112,7 @@ class LanePainter:
             color = Tone.FAINT if span.start > surface.cursor_column else color
             self._labels.append(_Label(span, y, labels, color, tone if state.is_problem else None))
 
-    def _fill(self, y: int, span: Span, tone: Tone, share: float) -> None:
+    def _fill(self, y: int, span: LaneSegment, tone: Tone, share: float) -> None:
         surface = self._surface
         character = _FLAT_FILLS.get(span.state.severity, "░") if surface.canvas.flat else " "
         for start, end in surface.split_at_cursor(span.start, span.end):

@@ -38,7 +38,7 @@ _Shape: TypeAlias = list[tuple[tuple[object, ...], int]]
 """The appearance of a lane, as (what is wrong, first column) pairs."""
 
 
-class Span(NamedTuple):
+class LaneSegment(NamedTuple):
     """The columns from `start` up to `end` that show one state, which began at `since_ns`."""
 
     start: int
@@ -48,7 +48,7 @@ class Span(NamedTuple):
 
 
 @dataclass
-class Row:
+class LaneRow:
     """One line of the picture, for one lane or for several that look the same.
 
     Attributes:
@@ -57,7 +57,7 @@ class Row:
     """
 
     keys: list[LaneKey]
-    spans: list[Span]
+    spans: list[LaneSegment]
     name: str = ""
     owners: str = ""
     is_last: bool = True
@@ -73,16 +73,16 @@ class _Group:
 
     shapes: dict[Component, _Shape]
     owners: list[int | str]
-    rows: dict[Component, Row] = field(default_factory=dict)
+    rows: dict[Component, LaneRow] = field(default_factory=dict)
 
     @property
     def first_problem_column(self) -> int:
         return min((column for shape in self.shapes.values() for problem, column in shape if problem), default=10**6)
 
 
-def sample_lane(lane: Lane, edges_ns: list[int]) -> list[Span]:
+def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
     """Return the states of a lane in the columns between some edges. A column shows the worst state in it."""
-    spans: list[Span] = []
+    spans: list[LaneSegment] = []
     column, count = 0, len(edges_ns) - 1
     while column < count:
         index, end = lane.find_worst_index(edges_ns[column], edges_ns[column + 1]), column + 1
@@ -93,7 +93,7 @@ def sample_lane(lane: Lane, edges_ns: list[int]) -> list[Span]:
         if spans and spans[-1].state == lane.states[index] and spans[-1].since_ns == lane.times_ns[index]:
             spans[-1] = spans[-1]._replace(end=end)
         else:
-            spans.append(Span(column, end, lane.states[index], lane.times_ns[index]))
+            spans.append(LaneSegment(column, end, lane.states[index], lane.times_ns[index]))
         column = end
     return spans
 
@@ -108,18 +108,18 @@ class LaneRows:
 
     def __init__(self, data: HistoryData, edges_ns: list[int], owner_width: int) -> None:
         self._data, self._owner_width, self._edges_ns = data, owner_width, edges_ns
-        rows: dict[LaneKey, Row] = {}
+        rows: dict[LaneKey, LaneRow] = {}
         for key, lane in data.lanes.items():
             spans = sample_lane(lane, edges_ns)
             if any(span.state.severity > LaneSeverity.INACTIVE for span in spans):
-                rows[key] = Row([key], spans, key.component)
+                rows[key] = LaneRow([key], spans, key.component)
         self.membership, self._qdevice = rows.get(MEMBERSHIP_LANE), rows.get(QDEVICE_LANE)
         self.components = {key.component for key in rows}
         guests = sorted(str(key.owner) for key in rows if key.component is Component.GUEST)
         self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows)
 
-    def list_node_rows(self, *, show_context: bool, show_healthy: bool) -> list[Row]:
+    def list_node_rows(self, *, show_context: bool, show_healthy: bool) -> list[LaneRow]:
         """Return the rows of the nodes that have a problem.
 
         Args:
@@ -127,7 +127,7 @@ class LaneRows:
             show_healthy: Add one row for all healthy nodes.
         """
         is_calm = not any(group.shapes for group in self._node_groups)
-        result: list[Row] = []
+        result: list[LaneRow] = []
         healthy: list[int] = []
         for group in self._node_groups:
             nodes = [int(owner) for owner in group.owners]
@@ -158,7 +158,7 @@ class LaneRows:
             return f"{len(nodes)}×"
         return choose_label((f"…{text[start:]}" for start in range(len(text))), width)
 
-    def _summarize_healthy(self, nodes: list[int]) -> Row:
+    def _summarize_healthy(self, nodes: list[int]) -> LaneRow:
         label = _HEALTHY_LABELS[self._data.source]
         guests = sum(len(group.owners) for group in self._guest_groups if not group.shapes)
         # The lanes don't say which node a guest runs on, so the count is right only for the whole cluster.
@@ -167,9 +167,9 @@ class LaneRows:
         lane = Lane()
         lane.append(0, make_lane_state(LaneSeverity.HEALTHY, *labels))
         spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
-        return Row([], spans, owners=self._format_owners(nodes, self._owner_width + 8))
+        return LaneRow([], spans, owners=self._format_owners(nodes, self._owner_width + 8))
 
-    def list_cluster_rows(self, *, show_guests: bool, show_healthy: bool) -> list[Row]:
+    def list_cluster_rows(self, *, show_guests: bool, show_healthy: bool) -> list[LaneRow]:
         """Return the rows of the membership, the QDevice, and the guests that have a problem."""
         rows = [row for row in (self.membership, self._qdevice) if row and (show_healthy or row.has_problem)]
         for group in self._guest_groups if show_guests else ():
@@ -179,7 +179,9 @@ class LaneRows:
         return rows
 
 
-def _group_owners(owners: list[int | str], components: tuple[Component, ...], rows: dict[LaneKey, Row]) -> list[_Group]:
+def _group_owners(
+    owners: list[int | str], components: tuple[Component, ...], rows: dict[LaneKey, LaneRow]
+) -> list[_Group]:
     """Group nodes or guests by the appearance of their problems, in the order in which the problems began."""
     groups: list[_Group] = []
     for owner in owners:
@@ -197,8 +199,8 @@ def _group_owners(owners: list[int | str], components: tuple[Component, ...], ro
     return sorted(groups, key=lambda group: group.first_problem_column)
 
 
-def _get_shape(row: Row) -> _Shape:
-    def get_problem(span: Span) -> tuple[object, ...]:
+def _get_shape(row: LaneRow) -> _Shape:
+    def get_problem(span: LaneSegment) -> tuple[object, ...]:
         return span.state.labels if span.state.is_problem else ()
 
     return [(problem, next(spans).start) for problem, spans in groupby(row.spans, get_problem)]

@@ -14,7 +14,7 @@ from totemviz.analysis.history.state_lanes import MEMBERSHIP_LANE, Lane, LaneSev
 from totemviz.analysis.history.time_series import CountSeries, PeakSeries
 from totemviz.narration.formatting import format_duration
 from totemviz.tui.color_palette import Blend, Paint, Tone
-from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label, find_longest_run, tint
+from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label, find_longest_true_streak, tint
 from totemviz.units import MS, SECOND
 
 SLOW_FSYNC_NS = 50 * MS
@@ -113,7 +113,7 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
     return f"max {plot.format_value(peak)}"
 
 
-def draw_scale(surface: RunCanvas, top: int, height: int, label: str) -> None:
+def draw_plot_scale_label(surface: RunCanvas, top: int, height: int, label: str) -> None:
     """Draw the label that `draw_plot` returned: above the plot's name, or in the plot if that has too few rows."""
     if height > 2:
         surface.put_name(top, label, Tone.FAINT)
@@ -138,7 +138,7 @@ def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], 
 def _annotate(surface: RunCanvas, y: int, allowed: list[bool], labels: Sequence[str], color: Paint) -> None:
     """Write the first label that fits in the middle of the longest empty stretch of the allowed columns."""
     cells = (surface.canvas.get_cell(surface.left + x, y)[0] for x in range(len(allowed)))
-    room = find_longest_run(ok and cell in (" ", "╌") for ok, cell in zip(allowed, cells, strict=True))
+    room = find_longest_true_streak(ok and cell in (" ", "╌") for ok, cell in zip(allowed, cells, strict=True))
     text = choose_label((f" {label} " for label in labels), len(room))
     surface.put(room.start + (len(room) - len(text)) // 2, y, text, color)
 

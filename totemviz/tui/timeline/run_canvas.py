@@ -13,8 +13,8 @@ from textual.geometry import Region
 from totemviz.analysis.history.dominoes import DominoRole
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Blend, Paint, Tone
-from totemviz.tui.timeline.scene import Run, Scene
-from totemviz.tui.timeline.time_axis import Axis
+from totemviz.tui.timeline.scene import DisplayedRun, TimelineScene
+from totemviz.tui.timeline.time_axis import TimeAxis
 
 FADED_SHARE, RECORDED_FADED_SHARE = 0.4, 0.7
 """The share of its color that something keeps after the cursor. A recording opens at its start, so it fades less."""
@@ -34,7 +34,7 @@ _NON_TEXT = frozenset(" ─╌┄┊│▏▁▂▃▄▅▆▇█▒░")
 """The characters of lines and bars, which text can touch or cover."""
 
 
-class Target(NamedTuple):
+class MouseTarget(NamedTuple):
     """An area that reacts to the mouse.
 
     Attributes:
@@ -59,7 +59,7 @@ def choose_label(labels: Iterable[str], width: int) -> str:
     return next((label for label in labels if cell_len(label) <= width), "")
 
 
-def find_longest_run(flags: Iterable[bool], start: int = 0) -> range:
+def find_longest_true_streak(flags: Iterable[bool], start: int = 0) -> range:
     """Return the positions of the first longest run of true values. The first flag has the position `start`."""
     longest = range(start, start)
     for flag, same in groupby(flags):
@@ -80,13 +80,13 @@ class RunCanvas:
         targets: The areas that react to the mouse.
     """
 
-    def __init__(self, canvas: Canvas, scene: Scene, run: Run, axis: Axis, left: int) -> None:
+    def __init__(self, canvas: Canvas, scene: TimelineScene, run: DisplayedRun, axis: TimeAxis, left: int) -> None:
         self.canvas, self.scene, self.run, self.axis, self.left = canvas, scene, run, axis, left
         self.data = run.history.data
         self.cursor_ns = scene.cursor_ns + run.origin_ns
         self.cursor_column = axis.to_column(scene.cursor_ns)
         self.faded_share = FADED_SHARE if scene.runs[0].history.data.is_simulation else RECORDED_FADED_SHARE
-        self.targets: list[Target] = []
+        self.targets: list[MouseTarget] = []
         count = bisect_right(axis.edges_ns, run.end_ns, hi=axis.width)
         self.edges_ns = [edge_ns + run.origin_ns for edge_ns in axis.edges_ns[: count + 1]]
         self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)
@@ -115,7 +115,7 @@ class RunCanvas:
     def find_room(self, y: int, start: int, end: int) -> range:
         """Return the longest stretch of the axis columns from `start` up to `end` where text would touch no text."""
         is_text = [self.canvas.get_cell(self.left + x, y)[0] not in _NON_TEXT for x in range(start - 1, end + 1)]
-        return find_longest_run([not any(is_text[x : x + 3]) for x in range(end - start)], start)
+        return find_longest_true_streak([not any(is_text[x : x + 3]) for x in range(end - start)], start)
 
     def split_at_cursor(self, start: int, end: int) -> list[tuple[int, int]]:
         """Split a range of columns into the part up to the cursor and the part after it."""

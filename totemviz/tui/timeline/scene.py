@@ -14,7 +14,7 @@ from totemviz.units import SECOND
 
 
 @dataclass(frozen=True)
-class Run:
+class DisplayedRun:
     """One run on the time axis.
 
     Attributes:
@@ -51,7 +51,7 @@ class Run:
         return dominoes
 
 
-class Step(NamedTuple):
+class TimedTextLine(NamedTuple):
     """A line of text below the axis. If it belongs to no event, `event_id` is -1."""
 
     text: str
@@ -60,15 +60,15 @@ class Step(NamedTuple):
     is_continuation: bool = False
 
 
-class Explanation(NamedTuple):
+class EventExplanation(NamedTuple):
     """The answer to why an event happened, as dominoes and as detailed steps. Both end with the event itself."""
 
     dominoes: list[Domino]
-    steps: list[Step]
+    steps: list[TimedTextLine]
 
 
 @dataclass(frozen=True)
-class Scene:
+class TimelineScene:
     """The runs on the axis, and the user's position in them.
 
     Attributes:
@@ -82,13 +82,13 @@ class Scene:
         scroll: The rows by which the lanes or the steps are scrolled if not all of them fit.
     """
 
-    runs: tuple[Run, ...]
+    runs: tuple[DisplayedRun, ...]
     cursor_ns: int
     cursor_event_id: int = -1
     can_grow: bool = False
     planned_end_ns: int = 0
     is_compact: bool = False
-    explanation: Explanation | None = None
+    explanation: EventExplanation | None = None
     scroll: int = 0
 
     @cached_property

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from totemviz.analysis.history.state_lanes import Component
 from totemviz.analysis.history.time_series import RESOLUTION_NS
-from totemviz.tui.timeline.scene import Run, Scene
+from totemviz.tui.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.units import SECOND
 
 MIN_TIMEOUT_COLUMNS = 4
@@ -32,7 +32,7 @@ CURSOR_MARGIN = 6
 """The number of columns that scrolling keeps between the cursor and the edge."""
 
 
-class Wait(NamedTuple):
+class CompressedPeriod(NamedTuple):
     """A compressed period, and the number of columns that it takes."""
 
     start_ns: int
@@ -41,7 +41,7 @@ class Wait(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Axis:
+class TimeAxis:
     """A mapping between times and columns, which is linear except for its compressed waits.
 
     Attributes:
@@ -53,7 +53,7 @@ class Axis:
     start_ns: int
     column_ns: float
     width: int
-    waits: tuple[Wait, ...] = ()
+    waits: tuple[CompressedPeriod, ...] = ()
     offset: int = 0
 
     @cached_property
@@ -86,37 +86,37 @@ class Axis:
     def contains(self, time_ns: int) -> bool:
         return self.edges_ns[0] <= time_ns < self.edges_ns[-1]
 
-    def scroll(self, columns: int) -> Axis:
+    def scroll(self, columns: int) -> TimeAxis:
         """Return the axis moved to the future by whole columns, so that no column changes its content."""
         return replace(self, offset=self.offset + columns) if columns else self
 
-    def follow(self, time_ns: int) -> Axis:
+    def follow(self, time_ns: int) -> TimeAxis:
         """Return the axis scrolled just enough to show a time."""
         column, margin = self.to_column(time_ns), min(CURSOR_MARGIN, self.width // 4)
         return self.scroll(column - margin if column < 0 else max(0, column - (self.width - 1 - margin)))
 
-    def zoom(self, factor: float, anchor_ns: int) -> Axis:
+    def zoom(self, factor: float, anchor_ns: int) -> TimeAxis:
         """Return a linear axis that is magnified by a factor, with a time staying in its column."""
         column = min(max(self.to_column(anchor_ns), 0), self.width - 1)
         column_ns = (self.edges_ns[-1] - self.edges_ns[0]) / self.width / factor
         column_ns = min(max(column_ns, RESOLUTION_NS), MAX_COLUMN_NS)
-        return Axis(round(anchor_ns - (column + 0.5) * column_ns), column_ns, self.width)
+        return TimeAxis(round(anchor_ns - (column + 0.5) * column_ns), column_ns, self.width)
 
 
-def fit_whole_run(scene: Scene, width: int) -> Axis:
+def fit_axis_to_whole_run(scene: TimelineScene, width: int) -> TimeAxis:
     """Return a linear axis from the start of the runs to their end."""
     start_ns = min(-run.origin_ns for run in scene.runs)
     end_ns = max(start_ns + SECOND, scene.cursor_ns, *(run.end_ns for run in scene.runs))
-    return Axis(start_ns, (end_ns - start_ns) / max(1, width - 1), width)
+    return TimeAxis(start_ns, (end_ns - start_ns) / max(1, width - 1), width)
 
 
-def fit_incident(scene: Scene, width: int) -> Axis:
+def fit_axis_to_incident(scene: TimelineScene, width: int) -> TimeAxis:
     """Return an axis that shows the cursor and the scene's dominoes, or the recent past if there are none."""
     moments_ns = _list_domino_moments(scene)
     if not moments_ns and not scene.can_grow:
-        return fit_whole_run(scene, width)
+        return fit_axis_to_whole_run(scene, width)
     start_ns, end_ns = _choose_period(scene, moments_ns)
-    linear = Axis(start_ns, (end_ns - start_ns) / width, width)
+    linear = TimeAxis(start_ns, (end_ns - start_ns) / width, width)
     timeout_ns = max(run.history.data.get_timeout_ns("token", run.history.end_ns) for run in scene.runs)
     changes_ns = _list_lane_changes(scene, start_ns, end_ns)
     if not moments_ns or changes_ns is None or timeout_ns >= MIN_TIMEOUT_COLUMNS * linear.column_ns:
@@ -133,15 +133,15 @@ def fit_incident(scene: Scene, width: int) -> Axis:
     # A longer wait gets slightly more room, so that it still looks longer.
     shown_ns = [9 * SECOND + min((end - start) // 12, 6 * SECOND) for start, end in periods]
     column_ns = (end_ns - start_ns - sum(end - start for start, end in periods) + sum(shown_ns)) / width
-    waits = (Wait(start, end, ns / column_ns) for (start, end), ns in zip(periods, shown_ns, strict=True))
-    return Axis(start_ns, column_ns, width, tuple(waits))
+    waits = (CompressedPeriod(start, end, ns / column_ns) for (start, end), ns in zip(periods, shown_ns, strict=True))
+    return TimeAxis(start_ns, column_ns, width, tuple(waits))
 
 
 def _round_to_second(time_ns: int) -> int:
     return round(time_ns / SECOND) * SECOND
 
 
-def _list_domino_moments(scene: Scene) -> list[int]:
+def _list_domino_moments(scene: TimelineScene) -> list[int]:
     """Return the times on the axis at which dominoes fall, and at which the waits that they end began."""
     moments_ns = []
     for run, dominoes in zip(scene.runs, scene.dominoes, strict=True):
@@ -155,7 +155,7 @@ def _list_domino_moments(scene: Scene) -> list[int]:
     return moments_ns
 
 
-def _choose_period(scene: Scene, moments_ns: list[int]) -> tuple[int, int]:
+def _choose_period(scene: TimelineScene, moments_ns: list[int]) -> tuple[int, int]:
     earliest_ns, latest_ns = min(-run.origin_ns for run in scene.runs), max(run.end_ns for run in scene.runs)
     outlook_ns = HA_OUTLOOK_NS if any(map(_has_watchdogs, scene.runs)) else OUTLOOK_NS
     if is_scripted := max(1, latest_ns) <= scene.planned_end_ns <= 2 * HA_OUTLOOK_NS:  # 0 means that no end is planned.
@@ -172,11 +172,11 @@ def _choose_period(scene: Scene, moments_ns: list[int]) -> tuple[int, int]:
     return start_ns, end_ns
 
 
-def _has_watchdogs(run: Run) -> bool:
+def _has_watchdogs(run: DisplayedRun) -> bool:
     return any(key.component in (Component.WATCHDOG, Component.GUEST) for key in run.history.data.lanes)
 
 
-def _list_lane_changes(scene: Scene, start_ns: int, end_ns: int) -> list[int] | None:
+def _list_lane_changes(scene: TimelineScene, start_ns: int, end_ns: int) -> list[int] | None:
     """Return the times on the axis at which a problem begins or ends, or None if there are too many."""
     changes_ns = []
     for run in scene.runs:

@@ -16,9 +16,9 @@ from totemviz.sanitize import escape_controls
 from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.theme import DARK
-from totemviz.tui.timeline.picture import Picture, draw_timeline, measure_axis_width
-from totemviz.tui.timeline.run_canvas import Target
-from totemviz.tui.timeline.scene import Explanation, Run, Scene, Step
+from totemviz.tui.timeline.run_canvas import MouseTarget
+from totemviz.tui.timeline.scene import DisplayedRun, EventExplanation, TimedTextLine, TimelineScene
+from totemviz.tui.timeline.scene_renderer import RenderedTimeline, draw_timeline, measure_axis_width
 from totemviz.tui.timeline.viewport import Viewport
 from totemviz.tui.widget_messages import CommandRequested, SeekToEvent, SeekToTime
 from totemviz.tui.widgets.base import Navigable
@@ -56,7 +56,7 @@ class TimelineView(FastRenderWidget, Navigable):
     ALLOW_SELECT = False
 
     render_context: var[RenderContext | None] = var(None, always_update=True, init=False)
-    comparison: var[Run | None] = var(None, init=False)
+    comparison: var[DisplayedRun | None] = var(None, init=False)
     note: var[tuple[str, int] | None] = var(None, init=False)
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
@@ -71,9 +71,9 @@ class TimelineView(FastRenderWidget, Navigable):
         super().__init__(id=id)
         self._is_compact, self._explains = compact, explains
         self._viewport = Viewport()
-        self._scene: Scene | None = None
-        self._picture: Picture | None = None
-        self._explanation: Explanation | None = None
+        self._scene: TimelineScene | None = None
+        self._picture: RenderedTimeline | None = None
+        self._explanation: EventExplanation | None = None
         self._is_current = False
         self._strips: dict[int, Strip] = {}
         self._scrolled_rows = 0
@@ -81,7 +81,7 @@ class TimelineView(FastRenderWidget, Navigable):
     # Drawing
 
     @property
-    def picture(self) -> Picture | None:
+    def picture(self) -> RenderedTimeline | None:
         """The picture on the screen, or None if there is nothing to show."""
         size = None if self._picture is None else (self._picture.canvas.width, self._picture.canvas.height)
         if not self._is_current or size != self.size:
@@ -89,7 +89,7 @@ class TimelineView(FastRenderWidget, Navigable):
         return self._picture
 
     @property
-    def scene(self) -> Scene | None:
+    def scene(self) -> TimelineScene | None:
         """What the picture on the screen shows, or None if there is no picture."""
         return None if self.picture is None else self._scene
 
@@ -137,17 +137,17 @@ class TimelineView(FastRenderWidget, Navigable):
         else:
             self._strips = {y: strip for y, strip in self._strips.items() if canvas.has_same_row(previous.canvas, y)}
 
-    def _build_scene(self, context: RenderContext) -> Scene:
+    def _build_scene(self, context: RenderContext) -> TimelineScene:
         session = context.session
         history = session.history
         is_complete = history.update(max(session.now_ns, context.now_ns), EVENTS_PER_FRAME)
         if not is_complete:
             self.set_timer(INDEXING_DELAY_S, self._continue_indexing)
         note, note_ns = self.note or ("", 0)
-        runs = (Run(history, note=note, note_ns=note_ns), *filter(None, [self.comparison]))
+        runs = (DisplayedRun(history, note=note, note_ns=note_ns), *filter(None, [self.comparison]))
         scenario = session.branch.scenario if session.branch is not None and not context.in_lesson else None
         can_explain = self._explains and is_complete and not context.playing and context.position >= 0
-        return Scene(
+        return TimelineScene(
             runs,
             context.now_ns,
             context.position,
@@ -163,7 +163,7 @@ class TimelineView(FastRenderWidget, Navigable):
             self._viewport.reset()
         self._request_redraw()
 
-    def _explain(self, context: RenderContext, history: History) -> Explanation:
+    def _explain(self, context: RenderContext, history: History) -> EventExplanation:
         """Return the explanation of the event at the cursor. It stays while the user moves through its steps."""
         known = self._explanation
         is_same_run = self._scene is not None and self._scene.runs[0].history is history
@@ -174,15 +174,15 @@ class TimelineView(FastRenderWidget, Navigable):
             return known
         chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
         steps = [
-            Step(text) if event is None else Step(text, event.id, event.time_ns)
+            TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
             for event, text in narrate_chain(chain, context.state)
         ]
-        self._explanation, self._scrolled_rows = Explanation(history.explain(event_id), steps), 0
+        self._explanation, self._scrolled_rows = EventExplanation(history.explain(event_id), steps), 0
         self._viewport.reset()
         return self._explanation
 
     @staticmethod
-    def _list_stops(explanation: Explanation) -> list[int]:
+    def _list_stops(explanation: EventExplanation) -> list[int]:
         """Return the IDs of the events that an explanation shows, in order."""
         event_ids = {step.event_id for step in explanation.steps} | {one.event_id for one in explanation.dominoes}
         return sorted(event_ids - {-1})
@@ -250,7 +250,7 @@ class TimelineView(FastRenderWidget, Navigable):
 
     # The mouse
 
-    def _find_target(self, offset: Offset) -> Target | None:
+    def _find_target(self, offset: Offset) -> MouseTarget | None:
         targets = reversed(self._picture.targets) if self._picture is not None else ()
         return next((target for target in targets if target.region.contains(*offset)), None)
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from totemviz.tui.timeline.scene import Scene
-from totemviz.tui.timeline.time_axis import Axis, fit_incident, fit_whole_run
+from totemviz.tui.timeline.scene import TimelineScene
+from totemviz.tui.timeline.time_axis import TimeAxis, fit_axis_to_incident, fit_axis_to_whole_run
 
 ZOOM_FACTOR = 4
 ZOOM_STEPS = 2
@@ -19,7 +19,7 @@ class Viewport:
     """
 
     def __init__(self) -> None:
-        self._axis: Axis | None = None
+        self._axis: TimeAxis | None = None
         self._is_manual = False
         self._zoom_step = 0
         self._cursor_ns = 0
@@ -28,16 +28,16 @@ class Viewport:
         """Fit the axis to the incident in the next picture."""
         self._axis, self._is_manual, self._zoom_step = None, False, 0
 
-    def choose_axis(self, scene: Scene, width: int, *, is_playing: bool) -> Axis:
+    def choose_axis(self, scene: TimelineScene, width: int, *, is_playing: bool) -> TimeAxis:
         """Return the axis for a picture of a scene."""
         axis, has_moved, self._cursor_ns = self._axis, scene.cursor_ns != self._cursor_ns, scene.cursor_ns
         if axis is None or axis.width != width:
             self.reset()
-            axis = fit_incident(scene, width)
+            axis = fit_axis_to_incident(scene, width)
         elif is_playing or (self._is_manual and has_moved and not axis.contains(scene.cursor_ns)):
             axis = axis.follow(scene.cursor_ns)
         elif not self._is_manual and not _shows_everything(axis, scene):
-            axis = fit_incident(scene, width)
+            axis = fit_axis_to_incident(scene, width)
         self._axis = axis
         return axis
 
@@ -46,7 +46,7 @@ class Viewport:
         if self._axis is not None:
             self._axis, self._is_manual = self._axis.zoom(factor, anchor_ns), True
 
-    def scroll(self, columns: int, scene: Scene) -> None:
+    def scroll(self, columns: int, scene: TimelineScene) -> None:
         """Scroll the axis, unless that would move all runs out of view."""
         if self._axis is None:
             return
@@ -55,7 +55,7 @@ class Viewport:
         if axis.edges_ns[-1] > first_ns and axis.edges_ns[0] < last_ns:
             self._axis, self._is_manual = axis, True
 
-    def cycle_zoom(self, scene: Scene) -> None:
+    def cycle_zoom(self, scene: TimelineScene) -> None:
         """Switch to the next zoom level."""
         if self._axis is None or self._zoom_step > ZOOM_STEPS:
             self.reset()
@@ -63,14 +63,14 @@ class Viewport:
         self._zoom_step += 1
         axis = self._axis
         if self._zoom_step > ZOOM_STEPS:
-            axis = fit_whole_run(scene, axis.width)
+            axis = fit_axis_to_whole_run(scene, axis.width)
         else:
             axis = axis.zoom(ZOOM_FACTOR, scene.cursor_ns)
             axis = axis.scroll(axis.to_column(scene.cursor_ns) - axis.width // 2)
         self._axis, self._is_manual = axis, True
 
 
-def _shows_everything(axis: Axis, scene: Scene) -> bool:
+def _shows_everything(axis: TimeAxis, scene: TimelineScene) -> bool:
     return axis.contains(scene.cursor_ns) and all(
         axis.contains(domino.time_ns - run.origin_ns)
         for run, dominoes in zip(scene.runs, scene.dominoes, strict=True)

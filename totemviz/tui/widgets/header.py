@@ -7,7 +7,7 @@ from textual.reactive import var
 from totemviz.narration.formatting import format_duration, format_thousands, format_wall_time
 from totemviz.tui.commands import Keymap
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.render.glyphs import get_node_letter
+from totemviz.tui.render.node_glyphs import get_node_letter
 from totemviz.tui.render.spans import (
     DIM,
     HEADING,

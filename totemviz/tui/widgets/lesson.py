@@ -18,7 +18,7 @@ from totemviz.lessons.quiz import CHOICE_KEYS, parse_typed_duration
 from totemviz.narration.formatting import format_sentence
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.lesson_text import LessonText, Paragraph
-from totemviz.tui.widget_messages import CommandRequested, LessonResized, QuestionAnswered
+from totemviz.tui.widget_messages import CommandRequested, LessonOverflowChanged, QuestionAnswered
 
 CODE_STYLE = "bold $secondary"
 _INLINE_MARKUP = re.compile(r"\*\*(.+?)\*\*|\*(.+?)\*|`(.+?)`")
@@ -127,7 +127,7 @@ class LessonPanel(Container):
         self.watch_text()
 
     def _report_resize(self) -> None:
-        self.post_message(LessonResized())
+        self.post_message(LessonOverflowChanged())
 
     def watch_text(self) -> None:
         text = self._heading.text = self.text

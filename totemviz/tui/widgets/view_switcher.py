@@ -11,7 +11,7 @@ from textual.widget import Widget
 
 from totemviz.debugger.cursor import STAGE_END_TYPES
 from totemviz.session.session import Session
-from totemviz.tui.cluster.layers import ALL_LAYERS, Layer
+from totemviz.tui.cluster.revealable_layers import ALL_LAYERS, Layer
 from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.color_palette import Palette
 from totemviz.tui.render.context import RenderContext
@@ -25,7 +25,7 @@ MIN_STRIP_HEIGHT, GOOD_STRIP_HEIGHT, MAX_STRIP_HEIGHT = 6, 10, 12
 MAX_EVENTS_PER_CHECK = 40_000
 
 
-class ClusterPage(Vertical):
+class ClusterViewContainer(Vertical):
     """The container of the Cluster view, which adds a compact timeline (the history strip) below it if there is room.
 
     Until something happens to the cluster, the strip has little to show, so it gets only the rows that the Cluster view
@@ -118,19 +118,25 @@ def _create_timeline(*, compact: bool = False, explains: bool = False) -> Timeli
 def _create_view(page: Page) -> Widget:
     """Create the widget of a page. The imports are local, because the first frame needs only the Cluster view."""
     if page is Page.CLUSTER:
-        return ClusterPage()
+        return ClusterViewContainer()
     if page.view == Page.TIMELINE:
         return _create_timeline(explains=page is Page.WHY)
-    from totemviz.tui.tabs import events, files, log, node, packet, sequence_diagram, source
+    from totemviz.tui.details.events_page import EventsPage
+    from totemviz.tui.details.files_page import FilesPage
+    from totemviz.tui.details.log_page import LogPage
+    from totemviz.tui.details.node_page import NodePage
+    from totemviz.tui.details.packet_page import PacketPage
+    from totemviz.tui.details.source_code_page import SourceCodePage
+    from totemviz.tui.sequence_diagram.view import SequenceDiagramView
 
     panels: dict[Page, type[Panel]] = {
-        Page.SEQUENCE: sequence_diagram.SequenceDiagramPanel,
-        Page.EVENTS: events.FilteredEventsPanel,
-        Page.LOG: log.LogPanel,
-        Page.PACKET: packet.PacketPanel,
-        Page.SOURCE: source.SourcePanel,
-        Page.FILES: files.FilesPanel,
-        Page.NODE: node.NodeDetailsPanel,
+        Page.SEQUENCE: SequenceDiagramView,
+        Page.EVENTS: EventsPage,
+        Page.LOG: LogPage,
+        Page.PACKET: PacketPage,
+        Page.SOURCE: SourceCodePage,
+        Page.FILES: FilesPage,
+        Page.NODE: NodePage,
     }
     return panels[page]()
 
@@ -180,7 +186,7 @@ class ViewSwitcher(Container):
             phase: The wall-clock time in seconds, which moves the token during fast playback.
         """
         view = self.current
-        if isinstance(view, ClusterPage):
+        if isinstance(view, ClusterViewContainer):
             view.show(context, palette, revealed, phase)
         elif self.timeline is not None:
             self.timeline.palette, self.timeline.render_context = palette, context

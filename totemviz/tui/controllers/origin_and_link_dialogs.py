@@ -8,10 +8,10 @@ from totemviz.narration.formatting import format_duration, format_node
 from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import HostLinkChanged
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 
 
-def show_origins(workspace: Workspace, nodeid: int) -> None:
+def show_value_origins(workspace: Workspace, nodeid: int) -> None:
     """Pause playback, and open a menu of the current values of a node and of the cluster.
 
     Choosing a value moves the cursor to the event that set it, and shows the causes of that event.

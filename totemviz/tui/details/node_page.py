@@ -22,7 +22,8 @@ from totemviz.state.watchdog_countdown import get_watchdog_countdown
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
-from totemviz.tui.render import glyphs
+from totemviz.tui.details.events_page import FilteredEventIndex
+from totemviz.tui.render import node_glyphs
 from totemviz.tui.render.context import RenderContext, choose_displayed_node
 from totemviz.tui.render.spans import (
     DIM,
@@ -36,7 +37,6 @@ from totemviz.tui.render.spans import (
     format_optional_number,
     join_columns,
 )
-from totemviz.tui.tabs.events import FilteredEventIndex
 from totemviz.tui.widgets.base import TextPanel
 from totemviz.units import MS, SECOND
 
@@ -53,7 +53,7 @@ CRITICAL_TIMERS = (TotemTimer.TOKEN_LOSS, TotemTimer.CONSENSUS, TotemTimer.TOKEN
 MIN_WIDTH_FOR_TWO_COLUMNS = 110
 
 
-class NodeDetailsPanel(TextPanel):
+class NodePage(TextPanel):
     """The Node page, which shows the selected node's Totem state, timers, quorum, and disk.
 
     Without a selection, it shows the node that has the token. While the user has to diagnose an outage, it shows the
@@ -78,7 +78,10 @@ class NodeDetailsPanel(TextPanel):
             return Drawing(draw_status_commands(context, nodeid, self._trees))
         if not self._relevant_events.sync(context.timeline):
             self.set_timer(0.02, self.redraw)
-        head: Line = [(f" {glyphs.get_node_letter(node)} ", HEADING), (f"{node.info.name}, node ID {nodeid}", PLAIN)]
+        head: Line = [
+            (f" {node_glyphs.get_node_letter(node)} ", HEADING),
+            (f"{node.info.name}, node ID {nodeid}", PLAIN),
+        ]
         head += [(f", {format_count(node.info.votes, 'vote')}", DIM)]
         recent_events = self._list_recent_events(context, nodeid)
         totem_lines = _draw_totem_state(node, context)
@@ -180,7 +183,7 @@ def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
 def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     state, now_ns = context.state, context.now_ns
-    state_name, role = glyphs.draw_state_name(node)
+    state_name, role = node_glyphs.draw_state_name(node)
     reason = f": {GATHER_REASONS.get(node.state_text, node.state_text)}" if node.state_text else ""
     lines = [
         _draw_field("state", f"{state_name}{reason}, for {format_duration(max(0, now_ns - node.state_since_ns))}", role)
@@ -211,7 +214,7 @@ def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[
     else:
         status = (" ✓", SUCCESS) if node.quorate else (" ✖ /etc/pve is read-only", ERROR)
         members = [context.state.nodes[nodeid] for nodeid in node.members if nodeid in context.state.nodes]
-        parts = [(glyphs.get_node_letter(member), member.info.votes) for member in members]
+        parts = [(node_glyphs.get_node_letter(member), member.info.votes) for member in members]
         parts += [("QDevice", node.qdevice_votes)] if node.qdevice_votes else []
         is_sum = len(parts) > 1 and sum(count for _, count in parts) == node.votes
         summed = f"{' + '.join(f'{name} {count}' for name, count in parts)} = " if is_sum else ""

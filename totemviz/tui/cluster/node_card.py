@@ -14,15 +14,15 @@ from textual.geometry import Region
 from totemviz.state.rings import FORMING_STATES
 from totemviz.tui.cluster.canvas import Canvas, Hotspot
 from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
-from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.layout import FULL_CARD_WIDTH, CardGeometry, LayoutRow
+from totemviz.tui.cluster.revealable_layers import Layer
 from totemviz.tui.cluster.scene import (
     NO_LABEL,
     ClusterScene,
     Label,
     MessageStatus,
     NodeScene,
-    choose_wording,
+    choose_fitting_wording,
     create_label,
 )
 from totemviz.tui.color_palette import HUES, TINT, Blend, Paint, Tone
@@ -203,13 +203,15 @@ class _CardPainter:
         canvas, node, y = self._canvas, self._node, self._rows[LayoutRow.TITLE]
         right = self._x + self._width
         status = node.status.fit(self._width - min(len(node.short_name), 5) - 4) if node.status else ""
-        name = choose_wording(self._width - 2 - (len(status) + 2 if status else 0), node.short_name)
+        name = choose_fitting_wording(self._width - 2 - (len(status) + 2 if status else 0), node.short_name)
         if is_selected:
             end = canvas.put_chip(self._x, y, name, Tone.TEXT) + 1
         else:
             end = canvas.put(self._x, y, f" {name} ", Tone.HEAD, bold=True)
         if node.host_name != node.short_name:
-            canvas.put(end, y, choose_wording(right - end - len(status) - 2, f"{node.host_name} ", ""), Tone.DIM)
+            canvas.put(
+                end, y, choose_fitting_wording(right - end - len(status) - 2, f"{node.host_name} ", ""), Tone.DIM
+            )
         if status and node.status.solid:
             canvas.put_chip(right - len(status) - 2, y, status, node.status.tone)
         elif status:
@@ -232,11 +234,14 @@ class _CardPainter:
             )
         if node.corosync.detail:
             canvas.put_centered(
-                middle, y + 1, choose_wording(width, "■ has a message to send", "■ wants to send", "■ waits"), Tone.DATA
+                middle,
+                y + 1,
+                choose_fitting_wording(width, "■ has a message to send", "■ wants to send", "■ waits"),
+                Tone.DATA,
             )
         elif delivered := sum(node.checklist.delivered):
             wordings = f"✓ has message {delivered} of {len(node.checklist.delivered)}", f"✓ message {delivered}", "✓"
-            canvas.put_centered(middle, y + 1, choose_wording(width, *wordings), Tone.SUCCESS)
+            canvas.put_centered(middle, y + 1, choose_fitting_wording(width, *wordings), Tone.SUCCESS)
 
     def _draw_high_availability(self) -> None:
         node, canvas, watchdog = self._node, self._canvas, self._node.watchdog

@@ -8,7 +8,7 @@ from totemviz.narration.formatting import format_count, format_node
 from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.state.file_trees import FileTree, FileTreeIndex
 from totemviz.trace.timeline import detect_recording_source
-from totemviz.tui.render import glyphs
+from totemviz.tui.render import node_glyphs
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
     CURSOR,
@@ -49,7 +49,7 @@ def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
     return marks
 
 
-class FilesPanel(ScrollablePanel):
+class FilesPage(ScrollablePanel):
     """The Files page, which compares the selected node's /etc/pve with the newest copy on any other node.
 
     The left side shows the tree. The right side shows the content of the selected file, or its differences from the
@@ -142,14 +142,14 @@ def _draw_heading(
     context: RenderContext, nodeid: int, peer_id: int, tree: FileTree, peer_tree: FileTree | None, marks: dict[str, str]
 ) -> Line:
     node = context.state.nodes[nodeid]
-    line: Line = [(f" {glyphs.get_node_letter(node)} ", SELECTED if context.selected_node == nodeid else HEADING)]
+    line: Line = [(f" {node_glyphs.get_node_letter(node)} ", SELECTED if context.selected_node == nodeid else HEADING)]
     line.append((f" /etc/pve, version {node.version}, {len(tree)} entries", PLAIN))
     if peer_id and peer_tree is not None:
         peer = context.state.nodes[peer_id]
         different = sum(mark != SAME for mark in marks.values())
         line += [
             ("   compared with ", DIM),
-            (glyphs.get_node_letter(peer), HEADING),
+            (node_glyphs.get_node_letter(peer), HEADING),
             (f" (version {peer.version}): ", DIM),
         ]
         line.append(

@@ -8,17 +8,17 @@ from bisect import bisect_right
 from textual.geometry import Region
 
 from totemviz.tui.color_palette import Tone
-from totemviz.tui.timeline.run_canvas import RunCanvas, Target, choose_label
-from totemviz.tui.timeline.scene import Step
+from totemviz.tui.timeline.run_canvas import MouseTarget, RunCanvas, choose_label
+from totemviz.tui.timeline.scene import TimedTextLine
 
 
-def list_log_lines(surface: RunCanvas, count: int) -> list[Step]:
+def list_log_lines(surface: RunCanvas, count: int) -> list[TimedTextLine]:
     """Return the last log lines of a recording up to the cursor."""
     timeline, event_ids = surface.run.history.timeline, surface.data.log_event_ids
     end = bisect_right(event_ids, timeline.position_at(surface.cursor_ns))
     events = (timeline[event_id] for event_id in event_ids[max(0, end - count) : end])
     return [
-        Step(
+        TimedTextLine(
             f"{surface.data.format_nodes([event.node])} {event.body.subsystem}: {event.body.text}",
             event.id,
             event.time_ns,
@@ -27,7 +27,7 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[Step]:
     ]
 
 
-def wrap_steps(steps: list[Step], width: int) -> list[Step]:
+def wrap_text_lines(steps: list[TimedTextLine], width: int) -> list[TimedTextLine]:
     """Split long steps into several lines."""
     return [
         step._replace(text=line, is_continuation=index > 0)
@@ -36,7 +36,7 @@ def wrap_steps(steps: list[Step], width: int) -> list[Step]:
     ]
 
 
-def draw_steps(surface: RunCanvas, top: int, steps: list[Step]) -> None:
+def draw_text_lines(surface: RunCanvas, top: int, steps: list[TimedTextLine]) -> None:
     """Draw lines of text with their times. The line at the cursor is highlighted."""
     canvas, scene = surface.canvas, surface.scene
     current = max((step.event_id for step in steps if step.event_id <= scene.cursor_event_id), default=-1)
@@ -49,4 +49,4 @@ def draw_steps(surface: RunCanvas, top: int, steps: list[Step]) -> None:
         if not step.is_continuation:
             surface.put_name(y, choose_label(times, surface.left - 2), Tone.FAINT)
         canvas.put(surface.left, y, step.text, Tone.HEAD if step.event_id == current else Tone.DIM)
-        surface.targets.append(Target(Region(0, y, canvas.width, 1), step.text, axis_ns, step.event_id))
+        surface.targets.append(MouseTarget(Region(0, y, canvas.width, 1), step.text, axis_ns, step.event_id))

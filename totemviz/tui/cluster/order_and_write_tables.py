@@ -5,9 +5,9 @@ from __future__ import annotations
 from textual.geometry import Region
 
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.cluster.card import draw_sequence_numbers
-from totemviz.tui.cluster.layers import Layer
-from totemviz.tui.cluster.scene import ClusterScene, WriteChecklist, choose_wording
+from totemviz.tui.cluster.node_card import draw_sequence_numbers
+from totemviz.tui.cluster.revealable_layers import Layer
+from totemviz.tui.cluster.scene import ClusterScene, WriteChecklist, choose_fitting_wording
 from totemviz.tui.color_palette import Tone
 
 CHECKLIST_COLUMNS = ("delivered", "applied", "durable")
@@ -18,7 +18,7 @@ _MAX_NAME_WIDTH = 8
 
 def draw_token_legend(canvas: Canvas, left: int, right: int, y: int) -> None:
     """Draw a line that explains the token's fields in row `y`, centered between the columns `left` and `right`."""
-    text = choose_wording(
+    text = choose_fitting_wording(
         right - left,
         "seq: number of the latest message     aru: all received up to     rtr: retransmit requests",
         "seq: latest message   aru: all received up to   rtr: retransmit requests",
@@ -50,7 +50,7 @@ def draw_tables(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
 
 def _draw_names(canvas: Canvas, scene: ClusterScene, x: int, top: int, width: int) -> None:
     for y, node in enumerate(scene.nodes.values(), top):
-        canvas.put(x, y, choose_wording(width, node.short_name), Tone.HEAD, bold=True)
+        canvas.put(x, y, choose_fitting_wording(width, node.short_name), Tone.HEAD, bold=True)
 
 
 def _draw_order(canvas: Canvas, scene: ClusterScene, region: Region, name_width: int) -> None:
@@ -70,7 +70,7 @@ def _draw_order(canvas: Canvas, scene: ClusterScene, region: Region, name_width:
             aru_marker = x, aru
     if aru_marker:
         (x, aru), y = aru_marker, region.bottom - 1
-        text = choose_wording(x - region.x, f"the token's aru is {aru} ╯", f"aru {aru} ╯", "")
+        text = choose_fitting_wording(x - region.x, f"the token's aru is {aru} ╯", f"aru {aru} ╯", "")
         text, x = (text, x + 1 - len(text)) if text else (f"╰ aru {aru}", x)
         canvas.put(x, y, text, Tone.TOKEN)
         canvas.explain(x, y, len(text), "aru")
@@ -94,11 +94,13 @@ def _draw_checklist(canvas: Canvas, scene: ClusterScene, region: Region, name_wi
         _draw_checklist_row(canvas, node.checklist, left, y, pitch)
     y, width = region.bottom - 1, region.width - 2
     if not scene.write:
-        canvas.put(region.x + 1, y, choose_wording(width, "No write is in progress."), Tone.FAINT)
+        canvas.put(region.x + 1, y, choose_fitting_wording(width, "No write is in progress."), Tone.FAINT)
         return
     verdict = scene.verdict.fit(width)
     end = canvas.put(
-        region.x + 1, y, choose_wording(width - len(verdict), f"{scene.write.fit(width - len(verdict) - 2)}  ", "")
+        region.x + 1,
+        y,
+        choose_fitting_wording(width - len(verdict), f"{scene.write.fit(width - len(verdict) - 2)}  ", ""),
     )
     canvas.put(end, y, verdict, scene.verdict.tone, bold=True)
 

@@ -9,6 +9,7 @@ from totemviz.totem import effects as totem
 from totemviz.totem.effects import LogLevel
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
+from totemviz.tui.details.events_page import EventListPanel, FilteredEventIndex
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
     DIM,
@@ -21,13 +22,12 @@ from totemviz.tui.render.spans import (
     measure_line_width,
     wrap_text,
 )
-from totemviz.tui.tabs.events import EventListPanel, FilteredEventIndex
 
 MIN_HEIGHT_FOR_EXPLANATION = 7
 EXPLANATION_ROWS = 2
 
 
-class LogPanel(EventListPanel):
+class LogPage(EventListPanel):
     """The Log page, which lists the log messages of the selected node, or of all nodes if none is selected.
 
     Debug and trace messages are left out, and the bottom rows explain the current message. Assign to `render_context`

@@ -11,13 +11,13 @@ from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.state_lanes import NODE_COMPONENTS, Component
 from totemviz.tui.color_palette import Tone
-from totemviz.tui.timeline.card_layout import Card, arrange_cards, has_side_chains
-from totemviz.tui.timeline.connector_lines import Connector, draw_connectors
-from totemviz.tui.timeline.detail_level import Detail
+from totemviz.tui.timeline.card_layout import DominoCard, arrange_cards, has_nonadjacent_causes
+from totemviz.tui.timeline.card_to_lane_connectors import Connector, draw_connectors
+from totemviz.tui.timeline.detail_level import DetailLevel
 from totemviz.tui.timeline.domino_cards import draw_badge, draw_cards
 from totemviz.tui.timeline.lane_painter import LanePainter
-from totemviz.tui.timeline.lane_rows import LaneRows, Row
-from totemviz.tui.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot, draw_scale
+from totemviz.tui.timeline.lane_rows import LaneRow, LaneRows
+from totemviz.tui.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot, draw_plot_scale_label
 from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label
 from totemviz.units import SECOND
 
@@ -29,7 +29,7 @@ FIRST_DATED_S = 366 * 86_400
 """Earlier Unix times come from logs whose timestamps have no date."""
 
 
-class RunPanel:
+class SingleRunRenderer:
     """One run, which can be measured at any level of detail and then drawn.
 
     Attributes:
@@ -40,7 +40,7 @@ class RunPanel:
         self.surface, self._dominoes = surface, dominoes
         self.hidden_row_count = 0
         self._rows = LaneRows(surface.data, surface.edges_ns, owner_width)
-        self._row_cache: dict[tuple[bool, ...], tuple[list[Row], list[Row]]] = {}
+        self._row_cache: dict[tuple[bool, ...], tuple[list[LaneRow], list[LaneRow]]] = {}
         self._plots = choose_plots(surface, dominoes)
         is_log, edges_ns = surface.data.source is TimelineSource.LOG, surface.edges_ns
         self._has_token_plot = not is_log or bool(surface.data.token_waits.get_peak(edges_ns[0], edges_ns[-1]))
@@ -48,9 +48,9 @@ class RunPanel:
         self._token_plot: TokenPlot | None = None
         self._plot_rows: dict[str, int] = {}
         self._scale_labels: dict[int, str] = {}
-        self._has_side_chains = has_side_chains(dominoes)
+        self._has_side_chains = has_nonadjacent_causes(dominoes)
 
-    def _list_rows(self, detail: Detail) -> tuple[list[Row], list[Row]]:
+    def _list_rows(self, detail: DetailLevel) -> tuple[list[LaneRow], list[LaneRow]]:
         """Return the rows above the plots and the rows below them."""
         key = detail.show_context, detail.show_healthy, detail.show_guests, detail.show_cluster
         if key not in self._row_cache:
@@ -61,17 +61,17 @@ class RunPanel:
         above, below = self._row_cache[key]
         return above, below if detail.show_membership else []
 
-    def _measure_padding(self, detail: Detail) -> int:
+    def _measure_padding(self, detail: DetailLevel) -> int:
         """Return the rows above the cards, which also hold the arrows that pass over a card."""
         return max(detail.top_padding, detail.show_arrow_row and self._has_side_chains)
 
-    def _list_plots(self, detail: Detail) -> list[Plot]:
+    def _list_plots(self, detail: DetailLevel) -> list[Plot]:
         return self._plots[: detail.plot_count]
 
-    def count_lanes(self, detail: Detail) -> int:
+    def count_lanes(self, detail: DetailLevel) -> int:
         return sum(map(len, self._list_rows(detail)))
 
-    def measure(self, detail: Detail) -> int:
+    def measure(self, detail: DetailLevel) -> int:
         """Return the number of rows that the panel needs."""
         (above, below), plot_count = self._list_rows(detail), len(self._list_plots(detail))
         heights = [detail.token_height] * self._has_token_plot + [detail.plot_height] * plot_count
@@ -83,11 +83,11 @@ class RunPanel:
             height += detail.card_height + detail.connector_height
         return height + (not self.surface.scene.is_compact) + self._has_legend(detail)
 
-    def _has_legend(self, detail: Detail) -> bool:
+    def _has_legend(self, detail: DetailLevel) -> bool:
         has_content = bool(self._dominoes) or not self.surface.data.is_simulation
         return detail.show_legend and has_content and not self.surface.scene.is_compact
 
-    def draw(self, top: int, height: int, detail: Detail) -> None:
+    def draw(self, top: int, height: int, detail: DetailLevel) -> None:
         """Draw the panel in some rows. If it needs more of them, some lanes are scrolled out of view."""
         surface, bottom = self.surface, top + height
         surface.canvas.fill(Region(0, top, surface.canvas.width, height), Tone.CARD)
@@ -111,24 +111,26 @@ class RunPanel:
             draw_connectors(surface, cards_top + detail.card_height, detail.connector_height, connectors)
         self._draw_cursor(lanes_top, bottom)
 
-    def _scroll_rows(self, above: list[Row], below: list[Row], excess: int) -> tuple[list[Row], list[Row]]:
+    def _scroll_rows(
+        self, above: list[LaneRow], below: list[LaneRow], excess: int
+    ) -> tuple[list[LaneRow], list[LaneRow]]:
         """Remove `excess` rows. One more gives way to a row that says how many are hidden."""
         rows = [*above, *below]
         if excess <= 0 or not rows:
             return above, below
         self.hidden_row_count = hidden = min(len(rows), excess + 1)
         first = min(max(0, self.surface.scene.scroll), hidden)
-        hint = Row([], [], name=f"{'↕' if 0 < first < hidden else '↑' if first else '↓'} {hidden} more")
+        hint = LaneRow([], [], name=f"{'↕' if 0 < first < hidden else '↑' if first else '↓'} {hidden} more")
         return [*rows[first : first + len(rows) - hidden], *([hint] if excess < len(rows) else [])], []
 
-    def _draw_rows(self, y: int, rows: list[Row], detail: Detail) -> int:
+    def _draw_rows(self, y: int, rows: list[LaneRow], detail: DetailLevel) -> int:
         for index, row in enumerate(rows):
             gap = (detail.section_gap if row.owners else detail.lane_gap) if index else 0
             self._painter.draw_row(y + gap, row, fill_above=bool(gap) and not row.owners)
             y += gap + 1
         return y
 
-    def _draw_plots(self, y: int, detail: Detail) -> int:
+    def _draw_plots(self, y: int, detail: DetailLevel) -> int:
         if self._has_token_plot and detail.token_height:
             self._token_plot = TokenPlot(self.surface, y, detail.token_height)
             self._token_plot.draw()
@@ -171,7 +173,7 @@ class RunPanel:
             return ["Nothing has gone wrong"]
         return [" · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
 
-    def _draw_legend(self, y: int, cards: list[Card]) -> None:
+    def _draw_legend(self, y: int, cards: list[DominoCard]) -> None:
         data, parts = self.surface.data, []
         hidden_count = len(set(self._dominoes) - {card.domino for card in cards})
         if hidden_count:
@@ -207,7 +209,7 @@ class RunPanel:
             None,
         )
 
-    def _draw_badges(self, cards: list[Card]) -> list[Connector]:
+    def _draw_badges(self, cards: list[DominoCard]) -> list[Connector]:
         """Put the number of each card in its lane, and return the lines that connect the two."""
         surface, connectors = self.surface, []
         for card in cards:
@@ -223,13 +225,13 @@ class RunPanel:
                         break
         return connectors
 
-    def _draw_labels(self, detail: Detail) -> None:
+    def _draw_labels(self, detail: DetailLevel) -> None:
         """Draw the text in the lanes and plots, which gives way to the badges."""
         self._painter.draw_labels()
         if self._token_plot is not None:
             self._token_plot.draw_labels()
         for top, label in self._scale_labels.items():
-            draw_scale(self.surface, top, detail.plot_height, label)
+            draw_plot_scale_label(self.surface, top, detail.plot_height, label)
 
     def _draw_cursor(self, top: int, bottom: int) -> None:
         """Draw a vertical line that gives way to text."""

@@ -12,13 +12,13 @@ from totemviz.analysis.history import History
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Palette
-from totemviz.tui.timeline.detail_level import Detail, choose_detail
-from totemviz.tui.timeline.event_lines import draw_steps, list_log_lines, wrap_steps
+from totemviz.tui.timeline.detail_level import DetailLevel, choose_detail
+from totemviz.tui.timeline.log_and_explanation_text import draw_text_lines, list_log_lines, wrap_text_lines
 from totemviz.tui.timeline.ruler import draw_ruler
-from totemviz.tui.timeline.run_canvas import RunCanvas, Target
-from totemviz.tui.timeline.run_panel import RunPanel
-from totemviz.tui.timeline.scene import Run, Scene, Step
-from totemviz.tui.timeline.time_axis import Axis, fit_incident
+from totemviz.tui.timeline.run_canvas import MouseTarget, RunCanvas
+from totemviz.tui.timeline.scene import DisplayedRun, TimedTextLine, TimelineScene
+from totemviz.tui.timeline.single_run_renderer import SingleRunRenderer
+from totemviz.tui.timeline.time_axis import TimeAxis, fit_axis_to_incident
 
 NAME_WIDTH = 11
 """The columns for the name of a lane or a plot, with its margins."""
@@ -30,23 +30,23 @@ LOG_ROWS = 5
 """The rows that a tall picture of one recording reserves for its log lines."""
 
 
-class Picture(NamedTuple):
+class RenderedTimeline(NamedTuple):
     """A drawn scene.
 
     Attributes:
         left: The canvas column at which the axis begins.
         targets: The areas that react to the mouse. Later ones cover earlier ones.
-        scroll_range: The values of `Scene.scroll` that give different pictures.
+        scroll_range: The values of `TimelineScene.scroll` that give different pictures.
     """
 
     canvas: Canvas
-    axis: Axis
+    axis: TimeAxis
     left: int
-    targets: list[Target]
+    targets: list[MouseTarget]
     scroll_range: range
 
 
-def _measure_owner_width(scene: Scene, width: int) -> int:
+def _measure_owner_width(scene: TimelineScene, width: int) -> int:
     """Return the columns for the names of the nodes."""
     names = [name for run in scene.runs for name in run.history.data.names.values()]
     longest = max(map(cell_len, names), default=1)
@@ -57,14 +57,14 @@ def _measure_owner_width(scene: Scene, width: int) -> int:
     return 5 if len(names) <= 3 * len(scene.runs) else 8
 
 
-def measure_axis_width(scene: Scene, width: int) -> int:
+def measure_axis_width(scene: TimelineScene, width: int) -> int:
     """Return the number of columns that the axis gets in a picture of a given width."""
     return max(1, width - _measure_owner_width(scene, width) - NAME_WIDTH - 1)
 
 
 def draw_timeline(
-    scene: Scene, width: int, height: int | None, *, flat: bool = False, axis: Axis | None = None
-) -> Picture:
+    scene: TimelineScene, width: int, height: int | None, *, flat: bool = False, axis: TimeAxis | None = None
+) -> RenderedTimeline:
     """Draw a scene.
 
     Args:
@@ -75,18 +75,18 @@ def draw_timeline(
         axis: The axis, whose width must be that of `measure_axis_width`. By default, it is fitted to the incident.
     """
     owner_width = _measure_owner_width(scene, width)
-    axis = axis or fit_incident(scene, measure_axis_width(scene, width))
+    axis = axis or fit_axis_to_incident(scene, measure_axis_width(scene, width))
     surfaces = [RunCanvas(Canvas(width, 0), scene, run, axis, owner_width + NAME_WIDTH) for run in scene.runs]
-    panels = [RunPanel(*pair, owner_width) for pair in zip(surfaces, scene.dominoes, strict=True)]
+    panels = [SingleRunRenderer(*pair, owner_width) for pair in zip(surfaces, scene.dominoes, strict=True)]
     is_tall = height is None or height >= TALL_ROWS
     ruler_height, gap = (2, 1) if is_tall else (1, 0)
 
-    def measure(detail: Detail) -> int:
+    def measure(detail: DetailLevel) -> int:
         return sum(panel.measure(detail) + gap for panel in panels) - gap + ruler_height
 
-    steps = wrap_steps(scene.explanation.steps, axis.width) if scene.explanation is not None else []
+    steps = wrap_text_lines(scene.explanation.steps, axis.width) if scene.explanation is not None else []
     text_height = _reserve_text_rows(
-        scene, len(steps), height, measure(Detail(card_height=3, token_height=2, show_membership=True))
+        scene, len(steps), height, measure(DetailLevel(card_height=3, token_height=2, show_membership=True))
     )
     detail = choose_detail(measure, None if height is None else height - text_height, is_comparison=len(panels) > 1)
     height = measure(detail) + text_height if height is None else height
@@ -104,10 +104,10 @@ def draw_timeline(
     if len(scroll_range) == 1:
         scroll_range = range(max(panel.hidden_row_count for panel in panels) + 1)
     targets = [target for surface in surfaces for target in surface.targets]
-    return Picture(canvas, axis, surfaces[0].left, targets, scroll_range)
+    return RenderedTimeline(canvas, axis, surfaces[0].left, targets, scroll_range)
 
 
-def _reserve_text_rows(scene: Scene, step_count: int, height: int | None, essential_height: int) -> int:
+def _reserve_text_rows(scene: TimelineScene, step_count: int, height: int | None, essential_height: int) -> int:
     if height is None:
         return step_count
     if step_count:
@@ -116,18 +116,18 @@ def _reserve_text_rows(scene: Scene, step_count: int, height: int | None, essent
     return LOG_ROWS if has_log and height - LOG_ROWS >= max(TALL_ROWS, essential_height) else 0
 
 
-def _draw_text(surface: RunCanvas, steps: list[Step], top: int, bottom: int) -> range:
+def _draw_text(surface: RunCanvas, steps: list[TimedTextLine], top: int, bottom: int) -> range:
     """Fill the remaining rows with the steps of an explanation or with log lines, and return the scroll range."""
     scene, count = surface.scene, max(0, bottom - top)
     if not steps:
-        draw_steps(surface, top + 1, list_log_lines(surface, max(0, count - 1)))
+        draw_text_lines(surface, top + 1, list_log_lines(surface, max(0, count - 1)))
         return range(1)
     # Without scrolling, the last visible step is the one at the cursor.
     reached = [index for index, step in enumerate(steps) if 0 <= step.event_id <= scene.cursor_event_id]
     start = max(0, max(reached, default=0) + 1 - count)
     scroll_range = range(-start, max(0, len(steps) - count) - start + 1)
     first = start + min(max(scene.scroll, scroll_range[0]), scroll_range[-1])
-    draw_steps(surface, top, steps[first : first + count])
+    draw_text_lines(surface, top, steps[first : first + count])
     return scroll_range
 
 
@@ -143,6 +143,6 @@ def render_timeline(
         history.update()
     incidents = [history.find_incident(0) for history in histories]
     ends_ns = [incident[-1].last_ns for incident in incidents if incident] or [histories[0].end_ns]
-    scene = Scene(tuple(map(Run, histories)), max(ends_ns))
+    scene = TimelineScene(tuple(map(DisplayedRun, histories)), max(ends_ns))
     canvas = draw_timeline(scene, width, height, flat=palette.flat).canvas
     return [canvas.render_row(y, palette) for y in range(canvas.height)]

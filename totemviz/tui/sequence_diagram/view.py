@@ -1,7 +1,7 @@
 """The Sequence view, a diagram with one column per node and time running downward.
 
 Node states are shaded, and labels beside each row describe its events. Clicking a row seeks to its event. Events after
-the cursor are drawn faintly. `sequence_diagram_model` groups the events into rows.
+the cursor are drawn faintly. `model` groups the events into rows.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from typing import Any
 from totemviz.narration.formatting import format_duration
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
-from totemviz.tui.render import glyphs
+from totemviz.tui.details.events_page import FilteredEventIndex
+from totemviz.tui.render import node_glyphs
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.line_canvas import LineCanvas
 from totemviz.tui.render.spans import (
@@ -38,8 +39,7 @@ from totemviz.tui.render.spans import (
     escape_and_measure,
     format_virtual_time,
 )
-from totemviz.tui.tabs.events import FilteredEventIndex
-from totemviz.tui.tabs.sequence_diagram_model import (
+from totemviz.tui.sequence_diagram.model import (
     ROW_GAP_NS,
     TOKEN_KINDS,
     DiagramPacket,
@@ -84,7 +84,7 @@ LIFELINE_STYLES = {
 }
 
 
-class SequenceDiagramPanel(ScrollablePanel):
+class SequenceDiagramView(ScrollablePanel):
     """The Sequence view, which draws the packets around the cursor, with one column per node and time running down.
 
     Assign to `render_context` to draw the view. The up and down arrow keys move the cursor by one row.
@@ -188,7 +188,7 @@ class SequenceDiagramPanel(ScrollablePanel):
             context.event_filter,
             self.zoom_level,
             width,
-            tuple(glyphs.get_node_letter(node) for node in context.nodes),
+            tuple(node_glyphs.get_node_letter(node) for node in context.nodes),
         )
         if self._line_cache[0] != cache_key:
             self._line_cache = cache_key, {}
@@ -231,7 +231,7 @@ class _DiagramRenderer:
         self.width, self.cache = width, cache
         self.rows, self.current, self.render_context, self.lifelines = rows, current, context, lifelines
         self.position = context.position
-        self.names = {node.info.nodeid: glyphs.get_node_letter(node) for node in context.nodes}
+        self.names = {node.info.nodeid: node_glyphs.get_node_letter(node) for node in context.nodes}
         self.column_spacing = max(
             MIN_COLUMN_SPACING, min(MAX_COLUMN_SPACING, (width * 6 // 10 - TIME_COLUMN_WIDTH) // len(self.names))
         )
@@ -244,12 +244,12 @@ class _DiagramRenderer:
         for node in self.render_context.nodes:
             x, (name, role) = (
                 self.columns[node.info.nodeid],
-                glyphs.draw_node_label(self.render_context.state, node, self.render_context.selected_node),
+                node_glyphs.draw_node_label(self.render_context.state, node, self.render_context.selected_node),
             )
             hostname = f" {node.info.name}" if node.info.name != name else ""
             for text, text_role in (
                 (name[: max(1, self.column_spacing - 2)], role),
-                *glyphs.draw_status_glyphs(self.render_context.state, node),
+                *node_glyphs.draw_status_glyphs(self.render_context.state, node),
                 (hostname, DIM),
             ):
                 if x + (width := escape_and_measure(text)[1]) < self.columns[node.info.nodeid] + self.column_spacing:
@@ -349,7 +349,7 @@ class _DiagramRenderer:
         x = max(self.columns.values()) + min(self.column_spacing, 6) + 1
         line: Line = []
         for node_names, label, role, is_future in describe_row(row, self.names, self.position):
-            text = glyphs.replace_node_ids(label, self.render_context.nodes)
+            text = node_glyphs.replace_node_ids(label, self.render_context.nodes)
             line += [
                 (node_names and f"{node_names} ", FAINT if is_future else HEADING),
                 (f"{text}   ", FAINT if is_future else role),

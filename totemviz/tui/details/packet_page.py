@@ -103,7 +103,7 @@ def find_related_packet(timeline: Timeline, position: int) -> Event | None:
     return None
 
 
-class PacketPanel(TextPanel):
+class PacketPage(TextPanel):
     """The Packet page, which lists the fields and bytes of the packet that caused the event at the cursor.
 
     Assign to `render_context` to draw the page.

@@ -25,8 +25,8 @@ from totemviz.sim.scenario import Scenario
 from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfile, get_profile
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Palette, create_palette
-from totemviz.tui.disks.picture import draw_comparison, place_cards
-from totemviz.tui.disks.text import ADVICE, HEADLINE, METHOD, describe_selection, judge_selection
+from totemviz.tui.disk_comparison.renderer import draw_comparison, place_cards
+from totemviz.tui.disk_comparison.text import ADVICE, HEADLINE, METHOD, describe_selected_disk, judge_selection
 from totemviz.tui.screens.dialogs import KeyButton, PromptDialog, PromptField
 from totemviz.tui.theme import DARK
 from totemviz.units import MS
@@ -165,7 +165,7 @@ class DiskScreen(Screen[Scenario | None]):
                 return
         self._drawn_result_count, self._drawn_at_s = len(self.comparison.results), time.monotonic()
         self._table.refresh()
-        heading, results = describe_selection(self.comparison)
+        heading, results = describe_selected_disk(self.comparison)
         verdict, is_warning = judge_selection(self.comparison)
         for selector, text in (
             ("#verdict", Content.styled(verdict, "bold $error" if is_warning else "bold")),

@@ -12,7 +12,7 @@ from textual.strip import Strip
 
 from totemviz.narration.headline import NarrationTopics, select_statements
 from totemviz.sanitize import escape_controls
-from totemviz.tui.cluster.layers import ALL_LAYERS, HA_LAYERS, Layer
+from totemviz.tui.cluster.revealable_layers import ALL_LAYERS, HA_LAYERS, Layer
 from totemviz.tui.cluster.scene_builder import is_too_fast_to_follow
 from totemviz.tui.color_palette import Palette, Tone, create_palette
 from totemviz.tui.render.context import RenderContext

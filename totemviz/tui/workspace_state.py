@@ -19,7 +19,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.commands import Keymap
 from totemviz.tui.playback_clock import FRAME_BUDGET_S, FRAMES_PER_SECOND, PlaybackClock
-from totemviz.tui.render.glyphs import replace_node_ids
+from totemviz.tui.render.node_glyphs import replace_node_ids
 from totemviz.tui.screens import dialogs
 from totemviz.tui.screens.dialogs import JobRunner, ProgressDialog, TextDialog
 from totemviz.tui.settings import Settings

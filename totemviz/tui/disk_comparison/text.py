@@ -87,7 +87,7 @@ def judge_selection(comparison: DiskComparison) -> tuple[str, bool]:
     return f"Good enough as a system disk: during a backup, a write takes at most {delay}.", False
 
 
-def describe_selection(comparison: DiskComparison) -> tuple[str, str]:
+def describe_selected_disk(comparison: DiskComparison) -> tuple[str, str]:
     """Return the (heading, text) of the caption for the selected disk.
 
     The heading names the disk and says whether a backup is running. The text summarizes the simulated cluster runs on

@@ -273,7 +273,7 @@ def highlight_syntax(function: SourceFunction) -> tuple[Line, ...]:
     return tuple(lines)
 
 
-class SourcePanel(TextPanel):
+class SourceCodePage(TextPanel):
     """The Source page, which shows the code of the totemviz functions that could have emitted the current event.
 
     Assign to `render_context` to draw the page.

@@ -201,7 +201,7 @@ class EventListPanel(ScrollablePanel):
             self.post_message(SeekToEvent(self.index.get_event_id(row)))
 
 
-class FilteredEventsPanel(EventListPanel):
+class EventsPage(EventListPanel):
     """The Events page. Assign to `render_context` to list the events that match the context's `event_filter`."""
 
     _filter: Callable[[Event], bool] | None = None

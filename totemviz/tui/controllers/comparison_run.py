@@ -11,11 +11,11 @@ from totemviz.session.session import Session, Simulation
 from totemviz.sim.scenario import Scenario, load_scenario
 from totemviz.tui.controllers.branches import HOST_MODEL_DESCRIPTIONS
 from totemviz.tui.playback_clock import FRAME_BUDGET_S
-from totemviz.tui.render.glyphs import replace_node_ids
+from totemviz.tui.render.node_glyphs import replace_node_ids
 from totemviz.tui.screens.dialogs import JobRunner, MenuDialog, MenuItem
-from totemviz.tui.timeline.scene import Run
+from totemviz.tui.timeline.scene import DisplayedRun
 from totemviz.tui.view_names import Page
-from totemviz.tui.workspace import Workspace
+from totemviz.tui.workspace_state import Workspace
 from totemviz.units import SECOND
 
 PAUSED_BUDGET_S = 0.15
@@ -39,7 +39,7 @@ class _Option(NamedTuple):
     note: tuple[str, int] | None = None
 
 
-class ComparisonController:
+class ComparisonRunController:
     """The controller for the second run that the Timeline view shows below the session, for comparison.
 
     The constructor takes the workspace to operate on. Call `update` before each frame.
@@ -53,12 +53,12 @@ class ComparisonController:
         self._scenario: Scenario | None = None
 
     @property
-    def run(self) -> Run | None:
+    def run(self) -> DisplayedRun | None:
         """The second run as the Timeline view draws it, or None if no comparison is active."""
         if self._comparison is None:
             return None
         label = replace_node_ids(self._comparison.label, self.workspace.nodes)
-        return Run(self._comparison.history, self._comparison.offset_ns, label)
+        return DisplayedRun(self._comparison.history, self._comparison.offset_ns, label)
 
     @property
     def note(self) -> tuple[str, int] | None:

@@ -24,7 +24,7 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Blend, Paint, Tone
-from totemviz.tui.disks.text import MODEL_HEADINGS, OUTCOME_LABELS, format_rate
+from totemviz.tui.disk_comparison.text import MODEL_HEADINGS, OUTCOME_LABELS, format_rate
 from totemviz.units import MS, SECOND, US
 
 LABEL_WIDTH = 9
@@ -39,14 +39,14 @@ _BRAILLE_BITS = ((0x01, 0x02, 0x04, 0x40), (0x08, 0x10, 0x20, 0x80))
 """The bit of each dot in a Braille character, by column and row."""
 
 
-class Card(NamedTuple):
+class DiskCard(NamedTuple):
     """One disk's column in the comparison table, with the disk's `profile` and the `region` in table cells."""
 
     profile: DiskProfile
     region: Region
 
 
-def place_cards(comparison: DiskComparison, width: int, height: int) -> list[Card]:
+def place_cards(comparison: DiskComparison, width: int, height: int) -> list[DiskCard]:
     """Return the columns (cards) of the disks that fit in a table of `width` by `height` cells, from left to right.
 
     There is always at least one. If some disks don't fit, the selected disk is near the middle.
@@ -57,7 +57,7 @@ def place_cards(comparison: DiskComparison, width: int, height: int) -> list[Car
     pitch = max(MIN_CARD_WIDTH, min(MAX_CARD_WIDTH, room // count - 1)) + 1
     first = max(0, min(profiles.index(comparison.selected) - count // 2, len(profiles) - count))
     return [
-        Card(profile, Region(LABEL_WIDTH + index * pitch, 0, pitch - 1, height))
+        DiskCard(profile, Region(LABEL_WIDTH + index * pitch, 0, pitch - 1, height))
         for index, profile in enumerate(profiles[first : first + count])
     ]
 
@@ -98,12 +98,12 @@ class _TablePainter:
     def _get_background(self, profile: DiskProfile) -> Tone:
         return Tone.BLOCK if profile == self._comparison.selected else Tone.CARD
 
-    def _start_row(self, label: str, height: int = 1) -> list[Card]:
+    def _start_row(self, label: str, height: int = 1) -> list[DiskCard]:
         """Label the next row, and return the area inside each card."""
         y, self._y = self._y, self._y + height
         self._canvas.put_right(LABEL_WIDTH - 1, y + height // 2, label, Tone.DIM)
         return [
-            Card(profile, Region(region.x + self._padding, y, region.width - 2 * self._padding, height))
+            DiskCard(profile, Region(region.x + self._padding, y, region.width - 2 * self._padding, height))
             for profile, region in self._cards
         ]
 

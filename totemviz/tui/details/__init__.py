@@ -1,0 +1,1 @@
+"""The pages of the Details view, one per module."""
