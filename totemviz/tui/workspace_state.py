@@ -209,6 +209,11 @@ class Workspace:
         self.set_autosave(True)
         self.show_notice(f"Press {self.keymap.describe('play')} to run. The simulation pauses at each key event.")
 
+    def remove_demo_pauses(self) -> None:
+        """Let a demo play to its end without pausing at the key events. This has no effect on other sessions."""
+        for condition in DEMO_BREAKPOINTS if self._demo_end_ns else ():
+            self.session.breakpoints.pop(condition, None)
+
     def set_autosave(self, enabled: bool) -> None:
         """Turn autosave on or off for the open session. Only a simulation can be autosaved.
 

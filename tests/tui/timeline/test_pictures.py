@@ -17,6 +17,7 @@ from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.timeline.situations import CASES, SITUATIONS, get_scene, read_files, show
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
+from totemviz.sim.host.threads import HostModel
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Blend, create_palette
 from totemviz.tui.theme import DARK
@@ -166,6 +167,12 @@ def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
             row = f" {canvas.get_text(y)} "
             assert row[x + 1 : x + 1 + len(text)] == text, f"{text!r} is covered in {row}"
             assert not re.search(r"[\w│┊◂≈]", row[x] + row[x + 1 + len(text)]), f"{text!r} touches something in {row}"
+
+
+def test_no_card_says_that_the_token_is_fine_while_it_is_stuck():
+    for model, expected in ((HostModel.MEASURED, True), (HostModel.ARTICLE, False)):
+        picture = draw_timeline(show(run_demo(1, 7, model), can_grow=True), *LARGE)
+        assert ("no timeout" in get_text(picture.canvas)) == expected
 
 
 def test_a_run_that_has_not_started_has_an_axis():

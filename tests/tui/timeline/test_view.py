@@ -89,6 +89,19 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
     assert (session.timeline.digest(), len(session.branches)) == (digest, 1)
 
 
+async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.press(*["down"] * 4, "enter")
+        await user.press("enter")
+        await user.press("c")
+        user.workspace.session.advance(95 * SECOND)  # Space does the same, at the speed of playback.
+        user.workspace.refresh()
+        await user.wait_until(user.simulator.comparison.update)
+        await user.settle()
+        assert "C fenced at +71.0 s · C removed at +77.4 s" in user.text
+        await user.wait_until(lambda: "C removed at +7.9 s · C fenced at +71.0 s" in user.text)
+
+
 async def test_the_second_run_gets_the_faults_that_are_injected_later():
     session = run_demo_session(6, 2)
     async with drive(TotemvizApp(session)) as user:

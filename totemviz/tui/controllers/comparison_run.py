@@ -169,6 +169,7 @@ class ComparisonRunController:
         if option is None or self._comparison is None:
             workspace.show_notice("The comparison has ended.")
             return
+        workspace.remove_demo_pauses()  # They concern only the first run, and the cards keep every step in view.
         model = self._comparison.world.scenario.host_model
         is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
         remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""

@@ -14,6 +14,7 @@ from rich.cells import cell_len
 from totemviz.analysis.history.domino_graph import find_nearest_causes
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.history_data import TimelineSource
+from totemviz.analysis.history.state_lanes import Component, LaneSeverity
 from totemviz.narration.formatting import format_seconds
 from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.run_canvas import ROLE_TONES, RunCanvas
@@ -139,6 +140,10 @@ def _confirm_no_timeout(surface: RunCanvas, dominoes: list[Domino]) -> list[Domi
     is_known = surface.data.source is not TimelineSource.LOG and surface.scene.explanation is None
     if not is_known or not kinds & _TOKEN_THREATS or kinds & {"token_timeout", "watchdog_due", "fenced"}:
         return []
+    if any(
+        surface.data.get_state(node, Component.COROSYNC).severity is LaneSeverity.FAULT for node in surface.data.names
+    ):
+        return []  # The token is stuck, so a timeout might be imminent.
     return [Domino("no_timeout", max(dominoes[-1].time_ns, surface.edges_ns[-1] - 1))]
 
 
