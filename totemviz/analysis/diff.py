@@ -25,6 +25,7 @@ class DiffRow(msgspec.Struct, frozen=True):
 
     @property
     def differs(self) -> bool:
+        """Whether the two sides have different values."""
         return self.first != self.second
 
 

@@ -194,6 +194,7 @@ class DiskScreen(Screen[Scenario | None]):
 
     @on(events.Click, ".load")
     def choose_load(self, event: events.Click) -> None:
+        """Switch to the load whose tab was clicked."""
         if event.widget is not None and not event.widget.has_class("selected"):
             self.action_toggle_backup()
 

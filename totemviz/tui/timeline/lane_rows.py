@@ -64,6 +64,7 @@ class LaneRow:
 
     @property
     def has_problem(self) -> bool:
+        """Whether any visible state is worse than healthy."""
         return any(span.state.is_problem for span in self.spans)
 
 

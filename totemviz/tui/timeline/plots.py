@@ -174,7 +174,7 @@ class TokenPlot:
         self._tone = Tone.DIM if all(verdict is _Wait.NORMAL for verdict in self._verdicts) else Tone.PROBLEM
 
     def find_y(self, column: int, *, is_timeout: bool) -> int:
-        """Return the canvas row of the timeout, or of the top of the bar in a column."""
+        """Return the canvas row of the top of the bar in an axis `column`, or of the timeout if `is_timeout`."""
         if is_timeout:
             return self._timeout_y
         wait_ns = self._waits_ns[column] if column < len(self._waits_ns) else 0

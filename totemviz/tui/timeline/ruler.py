@@ -14,7 +14,7 @@ _TICK_STEPS_NS = (
 
 
 def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
-    """Draw the ticks, the compressed waits, and the cursor in one or two rows."""
+    """Draw the ticks, the compressed waits, and the cursor from the canvas row `y`. `height` is 1 or 2 rows."""
     axis, scene, canvas = surface.axis, surface.scene, surface.canvas
     is_tall, label_y = height > 1, y + height - 1
     taken: set[int] = set()

@@ -50,12 +50,12 @@ class MouseTarget(NamedTuple):
 
 
 def tint(tone: Tone, share: float) -> Blend:
-    """Return a tone mixed into the background of the view."""
+    """Return a tone mixed into the background of the view. `share` ranges from 0 (background) to 1 (pure tone)."""
     return Blend(Tone.CARD, tone, round(share, 2))
 
 
 def choose_label(labels: Iterable[str], width: int) -> str:
-    """Return the first label that fits, or "" if none does."""
+    """Return the first label that fits in `width` columns, or "" if none does."""
     return next((label for label in labels if cell_len(label) <= width), "")
 
 
@@ -92,32 +92,38 @@ class RunCanvas:
         self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)
 
     def to_column(self, time_ns: int) -> int:
-        """Return the column on the axis that contains a time. It is outside the axis if the time is."""
+        """Return the axis column that contains the run's own time `time_ns`. It is outside the axis if the time is."""
         return self.axis.to_column(time_ns - self.run.origin_ns)
 
     def shade(self, tone: Tone, share: float, column: int) -> Blend:
-        """Return a tint for a column of the axis, faded if the column is after the cursor."""
+        """Return `tint(tone, share)` for a `column` of the axis, faded if the column is after the cursor."""
         return tint(tone, share * self.faded_share if column > self.cursor_column else share)
 
     def put(self, column: int, y: int, text: str, color: Paint, background: Paint | None = None) -> None:
-        """Draw text at a column of the axis."""
+        """Draw text at a `column` of the axis in the canvas row `y`. If `background` is None, it stays as it is."""
         self.canvas.put(self.left + column, y, text, color, background)
 
     def put_name(self, y: int, text: str, color: Paint = Tone.TEXT) -> None:
-        """Draw the name of a row to the left of the axis."""
+        """Draw a name in the canvas row `y`, aligned so that it ends just left of the axis."""
         self.canvas.put_right(self.left - 1, y, text, color)
 
     def is_clear(self, x: int, y: int) -> bool:
-        """Return whether a cell of the canvas and its left and right neighbors are free of text and badges."""
+        """Return whether the canvas cell (`x`, `y`) and its left and right neighbors are free of text and badges."""
         get_cell = self.canvas.get_cell
         return {get_cell(x - 1, y)[0], get_cell(x, y)[0], get_cell(x + 1, y)[0]} <= _NON_TEXT
 
     def find_room(self, y: int, start: int, end: int) -> range:
-        """Return the longest stretch of the axis columns from `start` up to `end` where text would touch no text."""
+        """Return the longest stretch of axis columns in the canvas row `y` where new text would touch no other text.
+
+        Only the columns from `start` up to `end` are considered. The range is empty if there is no room.
+        """
         is_text = [self.canvas.get_cell(self.left + x, y)[0] not in _NON_TEXT for x in range(start - 1, end + 1)]
         return find_longest_true_streak([not any(is_text[x : x + 3]) for x in range(end - start)], start)
 
     def split_at_cursor(self, start: int, end: int) -> list[tuple[int, int]]:
-        """Split a range of columns into the part up to the cursor and the part after it."""
+        """Split the axis columns from `start` up to `end` into the part up to the cursor and the part after it.
+
+        Each part is a (start, end) pair, and an empty part is omitted.
+        """
         middle = min(max(self.cursor_column + 1, start), end)
         return [(first, last) for first, last in ((start, middle), (middle, end)) if first < last]

@@ -36,7 +36,7 @@ class DisplayedRun:
         return self.history.end_ns - self.origin_ns
 
     def find_dominoes(self, axis_ns: int) -> list[Domino]:
-        """Return the incident around a time on the axis, with the note and with a deadline that is running."""
+        """Return the incident around the axis time `axis_ns`, with the note and with a deadline that is running."""
         history = self.history
         dominoes = history.find_incident(axis_ns + self.origin_ns)
         while dominoes[1:] and dominoes[-1].kind == "left" and dominoes[-1].time_ns > axis_ns + self.origin_ns:
@@ -120,6 +120,7 @@ class TimelineScene:
 
     @property
     def has_date(self) -> bool:
+        """Whether the first run has a real date, so that times are shown as the time of day."""
         return bool(self.runs[0].history.data.start.epoch_ns)
 
     def find_next_stop(self, axis_ns: int, event_id: int, *, backward: bool) -> tuple[int, int] | None:
@@ -144,13 +145,19 @@ class TimelineScene:
         return min(stops, key=lambda stop: (stop[0] * direction, stop[1] < 0, stop[1] * direction), default=None)
 
     def format_time(self, axis_ns: int, decimals: int = 1) -> str:
-        """Format a time on the axis like the clock of the first run, as `03:04:05` or as `12.5 s`."""
+        """Format the axis time `axis_ns` like the clock of the first run, as `03:04:05` or as `12.5 s`.
+
+        `decimals` is the number of digits for fractions of a second.
+        """
         if not self.has_date:
             return f"{(axis_ns + self.clock_offset_ns) / SECOND:.{decimals}f} s"
         return format_time_of_day(axis_ns + self.clock_offset_ns)[: 9 + decimals].removesuffix(".")
 
     def format_domino_time(self, axis_ns: int) -> str:
-        """Format the time on a card: the time of day in a single recording, and otherwise the time since the fault."""
+        """Format the axis time `axis_ns` for a card.
+
+        A single recording shows the time of day. Other scenes show the time since the first domino, such as `+1.0 s`.
+        """
         if self.has_date and len(self.runs) == 1:
             return self.format_time(axis_ns, 0)
         if axis_ns == self.fault_ns and not self.has_date:

@@ -136,7 +136,7 @@ def render_timeline(
 ) -> list[list[Segment]]:
     """Return the styled lines of the first incident in one or more complete timelines, which share their time 0.
 
-    If `height` is None, the picture has as many lines as it needs.
+    `width` is in columns and `height` is in lines. If `height` is None, the picture has as many lines as it needs.
     """
     histories = [History(timeline) for timeline in timelines]
     for history in histories:

@@ -62,7 +62,7 @@ class TimeAxis:
         return [self.to_time_ns(column) for column in range(self.width + 1)]
 
     def to_time_ns(self, column: float) -> int:
-        """Return the time at a position, which can be outside the axis."""
+        """Return the time at a `column`, which counts from 0 at the left edge and can be fractional or off the axis."""
         time_ns, remaining = float(self.start_ns), column + self.offset
         for wait in self.waits:
             before = (wait.start_ns - time_ns) / self.column_ns
@@ -74,7 +74,7 @@ class TimeAxis:
         return round(time_ns + remaining * self.column_ns)
 
     def to_column(self, time_ns: int) -> int:
-        """Return the column that contains a time. It is outside the axis if the time is."""
+        """Return the column that contains `time_ns`, counted from 0. It is outside the axis if the time is."""
         if self.contains(time_ns):
             return bisect_right(self.edges_ns, time_ns) - 1
         position = (time_ns - self.start_ns) / self.column_ns
@@ -84,6 +84,7 @@ class TimeAxis:
         return math.floor(position) - self.offset
 
     def contains(self, time_ns: int) -> bool:
+        """Return whether `time_ns` is in one of the visible columns."""
         return self.edges_ns[0] <= time_ns < self.edges_ns[-1]
 
     def scroll(self, columns: int) -> TimeAxis:

@@ -212,7 +212,10 @@ class TimelineView(FastRenderWidget, Navigable):
             self._seek(*stop)
 
     def move_page(self, pages: int) -> None:
-        """Scroll through the lanes or steps that don't fit. If all of them fit, scroll the axis."""
+        """Scroll down by a number of `pages` (up if negative) through the lanes or steps that don't fit.
+
+        If all of them fit, scroll the axis instead.
+        """
         if (picture := self.picture) is None or self._scene is None:
             return
         if len(picture.scroll_range) > 1:
@@ -225,6 +228,7 @@ class TimelineView(FastRenderWidget, Navigable):
         self.post_message(CommandRequested("view.cluster"))
 
     def zoom(self) -> None:
+        """Switch to the next zoom level: two magnifications, the whole run, and then the incident again."""
         if self.picture is not None and self._scene is not None:
             self._viewport.cycle_zoom(self._scene)
             self._request_redraw()

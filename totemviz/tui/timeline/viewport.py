@@ -42,7 +42,7 @@ class Viewport:
         return axis
 
     def zoom(self, factor: float, anchor_ns: int) -> None:
-        """Magnify the axis around a time."""
+        """Magnify the axis by `factor` around the axis time `anchor_ns`. A factor below 1 zooms out."""
         if self._axis is not None:
             self._axis, self._is_manual = self._axis.zoom(factor, anchor_ns), True
 
