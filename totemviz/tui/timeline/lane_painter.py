@@ -49,7 +49,10 @@ class LanePainter:
         self.positions: dict[LaneKey, int] = {}
 
     def draw_row(self, y: int, row: LaneRow, *, fill_above: bool = False) -> None:
-        """Draw a row without its labels. If `fill_above` is true, an offline block also covers the line above."""
+        """Draw a row in the canvas row `y`, without its labels.
+
+        If `fill_above` is true, the gray block of an offline node also covers the canvas row above.
+        """
         surface, canvas = self._surface, self._surface.canvas
         canvas.put(1, y, row.owners, Tone.HEAD if row.keys else Tone.DIM, bold=bool(row.keys))
         surface.put_name(y, row.name, Tone.TEXT if row.has_problem else Tone.DIM)

@@ -171,7 +171,11 @@ class LaneRows:
         return LaneRow([], spans, owners=self._format_owners(nodes, self._owner_width + 8))
 
     def list_cluster_rows(self, *, show_guests: bool, show_healthy: bool) -> list[LaneRow]:
-        """Return the rows of the membership, the QDevice, and the guests that have a problem."""
+        """Return the rows of the membership, the QDevice, and the guests that have a problem.
+
+        The guests are omitted unless `show_guests` is true. If `show_healthy` is true, the membership and the QDevice
+        get a row even without a problem.
+        """
         rows = [row for row in (self.membership, self._qdevice) if row and (show_healthy or row.has_problem)]
         for group in self._guest_groups if show_guests else ():
             if group.shapes:

@@ -13,7 +13,7 @@ from totemviz.tui.timeline.scene import TimedTextLine
 
 
 def list_log_lines(surface: RunCanvas, count: int) -> list[TimedTextLine]:
-    """Return the last log lines of a recording up to the cursor."""
+    """Return the last `count` log lines of a recording up to the cursor. A simulation has none."""
     timeline, event_ids = surface.run.history.timeline, surface.data.log_event_ids
     end = bisect_right(event_ids, timeline.position_at(surface.cursor_ns))
     events = (timeline[event_id] for event_id in event_ids[max(0, end - count) : end])
@@ -28,7 +28,7 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TimedTextLine]:
 
 
 def wrap_text_lines(steps: list[TimedTextLine], width: int) -> list[TimedTextLine]:
-    """Split long steps into several lines."""
+    """Split each step into lines of at most `width` columns."""
     return [
         step._replace(text=line, is_continuation=index > 0)
         for step in steps
@@ -37,7 +37,7 @@ def wrap_text_lines(steps: list[TimedTextLine], width: int) -> list[TimedTextLin
 
 
 def draw_text_lines(surface: RunCanvas, top: int, steps: list[TimedTextLine]) -> None:
-    """Draw lines of text with their times. The line at the cursor is highlighted."""
+    """Draw lines of text with their times, from the canvas row `top`. The line at the cursor is highlighted."""
     canvas, scene = surface.canvas, surface.scene
     current = max((step.event_id for step in steps if step.event_id <= scene.cursor_event_id), default=-1)
     for y, step in enumerate(steps, top):

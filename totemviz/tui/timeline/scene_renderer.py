@@ -58,7 +58,7 @@ def _measure_owner_width(scene: TimelineScene, width: int) -> int:
 
 
 def measure_axis_width(scene: TimelineScene, width: int) -> int:
-    """Return the number of columns that the axis gets in a picture of a given width."""
+    """Return the number of columns that the axis gets in a picture that is `width` columns wide."""
     return max(1, width - _measure_owner_width(scene, width) - NAME_WIDTH - 1)
 
 

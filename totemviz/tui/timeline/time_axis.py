@@ -88,16 +88,19 @@ class TimeAxis:
         return self.edges_ns[0] <= time_ns < self.edges_ns[-1]
 
     def scroll(self, columns: int) -> TimeAxis:
-        """Return the axis moved to the future by whole columns, so that no column changes its content."""
+        """Return the axis moved to the future by a number of `columns`, or to the past if that is negative."""
         return replace(self, offset=self.offset + columns) if columns else self
 
     def follow(self, time_ns: int) -> TimeAxis:
-        """Return the axis scrolled just enough to show a time."""
+        """Return the axis scrolled just enough to show `time_ns` with a margin."""
         column, margin = self.to_column(time_ns), min(CURSOR_MARGIN, self.width // 4)
         return self.scroll(column - margin if column < 0 else max(0, column - (self.width - 1 - margin)))
 
     def zoom(self, factor: float, anchor_ns: int) -> TimeAxis:
-        """Return a linear axis that is magnified by a factor, with a time staying in its column."""
+        """Return a linear axis that is magnified by `factor`, with the time `anchor_ns` staying in its column.
+
+        A factor below 1 zooms out.
+        """
         column = min(max(self.to_column(anchor_ns), 0), self.width - 1)
         column_ns = (self.edges_ns[-1] - self.edges_ns[0]) / self.width / factor
         column_ns = min(max(column_ns, RESOLUTION_NS), MAX_COLUMN_NS)

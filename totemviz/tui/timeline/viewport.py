@@ -29,7 +29,7 @@ class Viewport:
         self._axis, self._is_manual, self._zoom_step = None, False, 0
 
     def choose_axis(self, scene: TimelineScene, width: int, *, is_playing: bool) -> TimeAxis:
-        """Return the axis for a picture of a scene."""
+        """Return the axis of `width` columns for the next picture. While `is_playing`, the axis can only scroll."""
         axis, has_moved, self._cursor_ns = self._axis, scene.cursor_ns != self._cursor_ns, scene.cursor_ns
         if axis is None or axis.width != width:
             self.reset()
@@ -47,7 +47,7 @@ class Viewport:
             self._axis, self._is_manual = self._axis.zoom(factor, anchor_ns), True
 
     def scroll(self, columns: int, scene: TimelineScene) -> None:
-        """Scroll the axis, unless that would move all runs out of view."""
+        """Scroll the axis by `columns` (negative for the past), unless that would move all runs out of view."""
         if self._axis is None:
             return
         axis = self._axis.scroll(columns)
