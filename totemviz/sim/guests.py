@@ -37,9 +37,12 @@ _TYPE_BY_SID_PREFIX = {"vm": "qemu", "ct": "lxc"}
 
 
 class GuestManager:
-    """The running state of all guests, which are identified by HA service IDs such as `vm:100`.
+    """A record of which guests are running on which nodes, with methods that start, stop, and migrate them.
 
-    `clients` gives access to the hosts, and runs the commands that change /etc/pve.
+    Guests are identified by HA service IDs, such as `vm:100`. No guest is running until you call `mark_started`.
+
+    Args:
+        clients: The runner for commands that change /etc/pve, which also gives access to the hosts.
 
     Attributes:
         broken: The (guest, node ID) pairs for which a start fails. Node 0 means every node.
@@ -72,7 +75,11 @@ class GuestManager:
         return nodeid in self._running_on.get(guest, ())
 
     def list_configured(self, pmxcfs: Pmxcfs) -> Mapping[str, syscalls.GuestStatus]:
-        """Return the guests that have a configuration file in a node's pmxcfs, by service ID."""
+        """Return the owner and running state of every guest in the cluster, according to one node's `pmxcfs`.
+
+        The keys are service IDs, such as `vm:100`. A guest counts as running only if it runs on the node that owns its
+        configuration file.
+        """
         owners = {
             f"{_SID_PREFIX_BY_TYPE[guest.type]}:{vmid}": guest.node
             for vmid, guest in pmxcfs.memdb.guests.guests.items()
@@ -108,7 +115,7 @@ class GuestManager:
         return self._clients.hosts[nodeid].record(cause, ev.GuestStarted(guest, source, is_duplicate))
 
     def mark_stopped(self, guest: str, nodeid: int, reason: str, cause: EventId) -> EventId:
-        """Mark `guest`, such as `vm:100`, as stopped on a node.
+        """Mark `guest`, such as `vm:100`, as stopped on a node, and record a `GuestStopped` event.
 
         `reason` is `stopped`, `moved`, `crashed`, or `host` (the node went down).
 
@@ -131,7 +138,8 @@ class GuestManager:
         """Start, stop, or migrate a guest on a node, as the HA manager requests in `call`.
 
         When the task ends, `on_done` is called with the result and the ID of the last event. The result is whether a
-        migration succeeded, or None for a start or stop. `on_done` isn't called if the host loses power first.
+        migration succeeded, or None for a start or stop. A start that fails leaves the guest stopped. `on_done` isn't
+        called if the host loses power first.
         """
         host, guest = self._clients.hosts[nodeid], call.service
         boot = host.reset_count

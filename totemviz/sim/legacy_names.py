@@ -50,12 +50,15 @@ OBSOLETE_KEYS = {"network": ("logged", "log_link_changes")}
 
 
 def resolve_legacy_action_name(name: str) -> str:
-    """Return the current name of an action. Current and unknown names are returned unchanged."""
+    """Return the current name of a scenario action, such as `partition` for the former name `cut`.
+
+    Current and unknown names are returned unchanged.
+    """
     return ACTIONS.get(name, name)
 
 
 def upgrade_names(value: Any, table_name: str = "") -> Any:
-    """Return a copy of a parsed scenario or lesson in which all former names are replaced.
+    """Return a copy of a parsed scenario or lesson in which the former names of actions and keys are updated.
 
     If a table has both the former and the current name of a key, both are kept, so that validation rejects the table.
 

@@ -39,7 +39,10 @@ _PLACEHOLDERS = {int: "<number>", float: "<number>", str: "<text>", tuple[int, .
 
 
 def render_scenario_reference() -> Iterator[str]:
-    """Yield the lines of the scenario reference. Only a long default value can exceed `WIDTH`."""
+    """Yield the lines of the plain-text scenario reference that `totemviz run --actions` prints.
+
+    The lines have no line endings, and are wrapped at `WIDTH` columns, except for long default values.
+    """
     yield from INTRODUCTION.splitlines()
     yield from _render_struct("Top-level settings", Scenario, skip=("interventions", "session"))
     sections = {
@@ -70,12 +73,10 @@ def _render_struct(name: str, struct_type: type[msgspec.Struct], skip: tuple[str
         if field.name not in skip and _is_simple_field(field)
     ]
     yield from _wrap_paragraph(", ".join(field.replace(" ", _NONBREAKING_SPACE) for field in fields), "    ")
-    for base in struct_type.__mro__:
-        if issubclass(base, msgspec.Struct) and base not in (msgspec.Struct, Intervention):
-            for paragraph in (inspect.getdoc(base) or "").split("\n\n"):
-                yield from _wrap_paragraph(paragraph, "      ")
-            for field, text in extract_field_docs(base):
-                yield from _wrap_paragraph(f"`{field}`: {text}", "      ")
+    for paragraph in (inspect.getdoc(struct_type) or "").split("\n\n"):
+        yield from _wrap_paragraph(paragraph, "      ")
+    for field, text in extract_field_docs(struct_type):
+        yield from _wrap_paragraph(f"`{field}`: {text}", "      ")
 
 
 def _wrap_paragraph(text: str, prefix: str) -> Iterator[str]:

@@ -28,7 +28,7 @@ MAX_EVENTS = 5_000_000
 
 
 class Bounds(NamedTuple):
-    """An inclusive range of allowed values."""
+    """A range of allowed numbers from `minimum` to `maximum`, including both."""
 
     minimum: float
     maximum: float
@@ -63,7 +63,14 @@ MAX_WRITTEN_BYTES, WRITE_OVERHEAD_BYTES = 64 * MIB, 4096
 
 
 def find_limit_violation(value: Any) -> LimitViolation | None:
-    """Return the first out-of-range number at any depth of a struct, as (key path, message), or None."""
+    """Return the first number in a msgspec struct that is outside its allowed range, or None if there is none.
+
+    Nested structs, dictionaries, and tuples are also searched. The ranges come from `LIMITS_BY_KEY` and
+    `LIMITS_BY_TYPE`.
+
+    Returns:
+        The keys that lead to the number, such as `["interventions", "0", "count"]`, and an error message.
+    """
     return next(_iter_violations(value, []), None)
 
 

@@ -12,7 +12,10 @@ from typing import Any, NamedTuple
 
 
 class ScheduledAction(NamedTuple):
-    """A pending call of `action(*args)`. `number` orders the actions that have the same time."""
+    """A call of `action(*args)` that is pending in a `Scheduler`, as returned by `Scheduler.iter_pending`.
+
+    It runs at the virtual time `time_ns`. Among actions with the same time, the lowest `number` runs first.
+    """
 
     time_ns: int
     number: int
@@ -25,6 +28,9 @@ _TIMER_ORDER_OFFSET = 1 << 62
 
 class Scheduler:
     """A queue of actions that run in order of virtual time.
+
+    A new scheduler is empty, and its time is 0. Add actions with `at` or `after`, and call `step` to run the next one.
+    Actions with the same time run in the order in which they were added, except that timers run last.
 
     Attributes:
         now_ns: The current virtual time.
@@ -40,13 +46,16 @@ class Scheduler:
         self.steps = 0
 
     def at(self, time_ns: int, action: Callable[..., None], *args: Any) -> None:
-        """Schedule `action(*args)` for `time_ns`, which must not be in the past."""
+        """Schedule `action(*args)` for the virtual time `time_ns`, which must not be in the past."""
         assert time_ns >= self.now_ns
         self._number += 1
         heappush(self._heap, (time_ns, self._number, action, args))
 
     def timer_at(self, time_ns: int, action: Callable[..., None], *args: Any) -> None:
-        """Schedule a timer for `time_ns`. It runs after the other actions that are due at that time."""
+        """Schedule `action(*args)` as a timer for the virtual time `time_ns`, which must not be in the past.
+
+        A timer runs after the actions that `at` and `after` have scheduled for the same time.
+        """
         assert time_ns >= self.now_ns
         self._number += 1
         heappush(self._heap, (time_ns, _TIMER_ORDER_OFFSET + self._number, action, args))
@@ -68,7 +77,7 @@ class Scheduler:
 
     @property
     def next_ns(self) -> int | None:
-        """The time of the next action, or None if no action is pending."""
+        """The virtual time of the next action, or None if no action is pending."""
         return self._heap[0][0] if self._heap else None
 
     def step(self) -> bool:

@@ -34,7 +34,8 @@ class TomlError(UserError):
 def find_line_number(text: str, key_path: list[str]) -> int:
     """Return the line number of a key path, such as `["interventions", "1", "node"]`, in TOML text.
 
-    If the key is missing, this returns the line of the nearest enclosing table, or 1.
+    Lines are counted from 1, and a number in the path is a zero-based index into an array of tables. If the key is
+    missing, this returns the line of the nearest enclosing table, or 1.
     """
     header: list[str] = []
     counts: dict[tuple[str, ...], int] = {}

@@ -32,6 +32,7 @@ class TokenStallCauses:
         """Note that `event` delayed or dropped the encoded Totem packet `datagram`.
 
         If the packet is a token, the event becomes the cause of its ring's stall, unless there is an earlier cause.
+        Other packets are ignored.
         """
         if datagram[3] == ORF_TOKEN:
             token = decode(datagram)
@@ -39,12 +40,15 @@ class TokenStallCauses:
             self._events.setdefault(token.ring_id, event)
 
     def note_node_stopped(self, nodeid: int, event: EventId) -> None:
-        """Note that `event` stopped a node. This stalls the ring only if the node holds the token."""
+        """Note that `event` blocked, paused, or killed corosync on a node.
+
+        If the node holds the token, the event becomes the cause of its ring's stall, unless there is an earlier cause.
+        """
         if nodeid in self._held:
             self._events.setdefault(self._held[nodeid], event)
 
     def note_formation_blocked(self, ring_id: RingId, event: EventId) -> None:
-        """Note that `event` blocks a ring that is forming. This replaces any earlier cause."""
+        """Store `event` as the reason why the new ring `ring_id` can't form, replacing any earlier cause."""
         self._events[ring_id] = event
 
     def get_cause(self, ring_id: RingId, default: EventId) -> EventId:

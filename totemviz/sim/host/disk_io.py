@@ -35,8 +35,13 @@ def get_ring_id_filename(nodeid: int) -> str:
 class HostStorage:
     """The component of a host that performs the disk I/O of its daemons and injects disk faults.
 
-    A process in `processes` is blocked for as long as its I/O takes on `disk`. If `sync_ring_id` is true, corosync
-    syncs its ring ID file, which the real corosync doesn't do.
+    The host must add this object's `effect_handlers` to `processes.effect_handlers`. A daemon that requests I/O is then
+    blocked for as long as the I/O takes.
+
+    Args:
+        processes: The host's process table.
+        disk: The host's disk.
+        sync_ring_id: Whether corosync calls fsync on its ring ID file, which the real corosync doesn't do.
     """
 
     def __init__(self, processes: HostProcesses, disk: Disk, *, sync_ring_id: bool) -> None:
@@ -162,7 +167,7 @@ class HostStorage:
         self._schedule_flusher()
 
     def stall(self, duration_ns: int, cause: EventId) -> None:
-        """Make the disk unresponsive for `duration_ns`."""
+        """Make the disk unresponsive for the next `duration_ns`, and record a `DiskChanged` event."""
         now_ns = self._processes.now_ns
         self.disk.device.hang(now_ns, now_ns + duration_ns)
         self._fault_event = self._processes.record(cause, ev.DiskChanged(self.disk.profile.name, duration_ns))
@@ -201,7 +206,7 @@ class HostStorage:
         self._fault_event = self._processes.record(cause, ev.DiskFaulted(fault))
 
     def get_write_error_cause(self, default: EventId) -> EventId:
-        """Return the ID of the event that made writes fail, or `default` if writes succeed."""
+        """Return the ID of the latest disk fault event if the disk is full or has I/O errors, or else `default`."""
         return self._fault_event if self.disk.full or self.disk.io_error else default
 
     def repair(self, cause: EventId) -> None:
@@ -219,8 +224,8 @@ class HostStorage:
     def power_off(self, rng: Random | None) -> None:
         """Drop pending I/O, and replace `disk` with a disk that holds only the content that was durable.
 
-        If `rng` is given, each unsynced write is randomly kept, lost, or partly written. Otherwise, all of them are
-        lost.
+        If `rng` is given, each unsynced write is randomly kept, lost, or partly written, unless the drive has
+        power-loss protection. Otherwise, all of them are lost.
         """
         self._waiting.clear()
         self._flusher_ns = None

@@ -41,7 +41,8 @@ class FuseClients:
     """The runner for all simulated commands in the cluster that access /etc/pve through FUSE.
 
     A command is a generator from `pve_commands`. The runner passes each of its system calls to the node's pmxcfs, and
-    resumes the command with the result. Add each host to `hosts` before you run a command on it.
+    resumes the command with the result. Create one runner for the cluster, without arguments. Before you run a command
+    on a host, set `hosts[nodeid]` to its `HostProcesses`.
     """
 
     def __init__(self) -> None:
@@ -120,7 +121,10 @@ class FuseClients:
         return path if pmxcfs is None else pmxcfs.resolve_path(path)
 
     def handle_reply(self, nodeid: int, reply: FuseReply, event: EventId) -> None:
-        """Resume the command that is waiting for a reply from the node's pmxcfs. `event` recorded the reply."""
+        """Resume the command that is waiting for `reply` from the node's pmxcfs, or do nothing if none is waiting.
+
+        `event` is the ID of the event that recorded the reply.
+        """
         client = self._in_call.pop(reply.call_id, None)
         if client is not None:
             client.result = reply.result
@@ -130,7 +134,10 @@ class FuseClients:
                 self.hosts[nodeid].scheduler.after(SYSCALL_GAP_NS, self._resume, client, event)
 
     def handle_pmxcfs_exit(self, nodeid: int, event: EventId) -> None:
-        """Fail a node's pending calls with ECONNABORTED (Linux `fs/fuse/dev.c: fuse_abort_conn`)."""
+        """Fail the pending system calls on a node's /etc/pve with ECONNABORTED, because its pmxcfs has exited.
+
+        `event` is the ID of the event that recorded the exit. The source is Linux `fs/fuse/dev.c: fuse_abort_conn`.
+        """
         for call_id, client in list(self._in_call.items()):
             if client.node == nodeid:
                 del self._in_call[call_id]
@@ -138,7 +145,7 @@ class FuseClients:
                 self._resume(client, event)
 
     def power_off(self, nodeid: int, cause: EventId) -> None:
-        """Terminate all programs on a node that has lost power."""
+        """Terminate all commands on a node that has lost power, without calling their `on_done` callbacks."""
         self._in_call = {call_id: client for call_id, client in self._in_call.items() if client.node != nodeid}
         for client in [client for client in self._running.values() if client.node == nodeid]:
             client.on_done = None

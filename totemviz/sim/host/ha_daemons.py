@@ -30,8 +30,14 @@ START_DELAY_S: Mapping[str, int] = {WATCHDOG_MUX: 2, PVE_HA_CRM: 2, PVE_HA_LRM: 
 class HaDaemons:
     """The pve-ha-crm, pve-ha-lrm, and watchdog-mux daemons of one host.
 
-    `quorum_event` returns the ID of the node's last quorum change. `reset` is called with an event ID when the watchdog
-    resets the host.
+    No daemon runs until you call `start_all` or `start`.
+
+    Args:
+        processes: The host's process table.
+        clients: The runner for the daemons' system calls on /etc/pve.
+        guests: The cluster's guests, which the LRM starts, stops, and migrates.
+        quorum_event: Returns the ID of the event at which the node last gained or lost quorum, or -1.
+        reset: Called with an event ID when the watchdog resets the host.
     """
 
     def __init__(
@@ -54,10 +60,10 @@ class HaDaemons:
     # Starting and stopping
 
     def start_all(self, cause: EventId, rng: Random | None = None) -> None:
-        """Schedule the start of all HA daemons, in systemd's order.
+        """Schedule the start of watchdog-mux and pve-ha-crm in 2 seconds, and of pve-ha-lrm in 3 seconds.
 
-        With `rng`, the first round of each daemon has a random length. This spreads the lock renewals of the nodes over
-        time, as in a real cluster whose nodes booted at different times.
+        With `rng`, the first iteration of each daemon's main loop is cut short after a random 1 to 10 seconds. This
+        spreads the lock renewals of the nodes over time, as in a real cluster whose nodes booted at different times.
         """
         for name in reversed(HA_DAEMONS):
             first_round_s = 1 + rng.randrange(10) if rng is not None else 0
@@ -69,7 +75,7 @@ class HaDaemons:
         Args:
             name: `pve-ha-crm`, `pve-ha-lrm`, or `watchdog-mux`.
             cause: The ID of the event that caused this call.
-            first_round_s: The maximum duration of the first round of its main loop, or 0 for the normal duration.
+            first_round_s: The maximum duration of the first iteration of its main loop, or 0 for the normal duration.
         """
         if name in self._daemons or not self.processes.powered:
             return
@@ -106,7 +112,8 @@ class HaDaemons:
     def kill(self, name: str, event: EventId) -> None:
         """Terminate the HA daemon `name`, such as `pve-ha-lrm`, immediately. Do nothing if it isn't running.
 
-        If the daemon has an open watchdog connection, the host is reset soon afterward. `event` recorded the kill.
+        If the daemon has an open watchdog connection, the host is reset soon afterward. `event` is the ID of the event
+        that recorded the kill.
         """
         if (process := self._daemons.get(name)) is not None:
             process.last_event = event
@@ -298,7 +305,7 @@ class HaDaemons:
     # State changes
 
     def record_state_change(self, process: HaProcess, subject: str, name: str, old: str, new: str) -> None:
-        """Record an HA state change as the process's latest event (`LRM.pm: set_local_status`).
+        """Record an event for an HA state change, and store its ID in `process.last_event`.
 
         Args:
             process: The process that made the change.

@@ -26,9 +26,13 @@ PENDING = object()
 
 
 class HaFileAccess:
-    """Handler for the /etc/pve calls of the HA daemons on one host.
+    """The handler for the /etc/pve calls of the HA daemons on one host. Pass each call to `handle_call`.
 
-    When a blocking call completes, `resume` is called with the task, the result, and the event ID.
+    Args:
+        processes: The host's process table.
+        clients: The runner for system calls on /etc/pve.
+        guests: The cluster's guests.
+        resume: Called as `resume(task, result, event_id)` when a call that had to wait completes.
     """
 
     def __init__(

@@ -25,13 +25,21 @@ StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str], Non
 class HaProcess:
     """The simulated process of an HA daemon or one of its workers. It implements `syscalls.DaemonProcessApi`.
 
+    `HaDaemons` creates the process and runs its tasks.
+
+    Args:
+        processes: The host's process table, which assigns the PID.
+        on_state_change: Called with this process and the arguments of each `report_state_change` call.
+        name: The name of the daemon, such as `pve-ha-lrm`.
+        cause: The ID of the event that started the process.
+        parent: The process that forked this worker, or None for a daemon.
+
     Attributes:
         last_event: The ID of the event that caused the process's current activity.
         in_call: Whether the process is waiting for an operation on /etc/pve.
         is_watched: Whether the process has an open connection to watchdog-mux.
-        daemon: The name of the daemon, such as `pve-ha-lrm`.
-        name: The name of the node.
-        parent: The process that forked this worker, or None for a daemon.
+        daemon: The name of the daemon, from the `name` argument.
+        name: The name of the node that the process runs on.
     """
 
     def __init__(
@@ -84,7 +92,11 @@ class HaProcess:
 
 
 class HaTask:
-    """A coroutine in an HA process: either its main program or a signal handler.
+    """A coroutine in an HA process: either its main program or a signal handler. `HaDaemons` runs it.
+
+    Args:
+        process: The process that the task belongs to.
+        program: The coroutine, which yields system calls and receives their results.
 
     Attributes:
         alarm_id: The number of the latest sleep, which is used to ignore stale wake-ups.

@@ -71,7 +71,7 @@ class HostSettings(NamedTuple):
     Attributes:
         model: Whether corosync and pmxcfs share a thread, and how often SQLite syncs.
         pmxcfs_quirks: The known pmxcfs bugs that are reproduced.
-        pmxcfs_delay_ns: The time after the start of the run before which pmxcfs doesn't start.
+        pmxcfs_delay_ns: The time after the start of the run before which `Host.boot` doesn't start pmxcfs.
         boot_ns: The duration of a reboot. If it is 0, a fenced host stays off, and a planned reboot takes `BOOT_NS`.
     """
 
@@ -82,7 +82,19 @@ class HostSettings(NamedTuple):
 
 
 class HostEnvironment(KnetEnvironment, Protocol):
-    """The parts of the simulated world that a host uses. `World` implements this protocol."""
+    """The parts of the simulated world that a host uses. `World` implements this protocol.
+
+    Attributes:
+        conf_at_start: The corosync configuration with which the run started.
+        conf_text: That configuration as the content of a corosync.conf.
+        conf_overrides: The functions that change the configuration of every corosync, regardless of its file.
+        epoch_s: The true time at the start of the run, as a Unix time.
+        has_ha: Whether the hosts run the HA daemons.
+        guests: The cluster's guests.
+        stall_causes: The tracker of the events that stalled the token.
+        knet: The knet link monitor, or None if links aren't monitored.
+        qnetd: The QNetd host, or None if the cluster has no QDevice.
+    """
 
     conf_at_start: CorosyncConf
     conf_text: bytes
@@ -96,10 +108,13 @@ class HostEnvironment(KnetEnvironment, Protocol):
 
     @property
     def now_ns(self) -> int:
-        """The current virtual time."""
+        """The current virtual time, counted from the start of the run."""
 
     def send(self, source: int, target: int, data: bytes, cause: EventId) -> None:
-        """Record and send the Totem packet `data` between two node IDs. A `target` of 0 selects all nodes."""
+        """Send the encoded Totem packet `data` over the network, and record a `DatagramSent` event.
+
+        `source` and `target` are node IDs. A `target` of 0 sends the packet to all nodes, including the sender.
+        """
 
     def record_packet_drop(
         self, source: int, target: int, sent: EventId, data: bytes, reason: str, cause: EventId
@@ -126,6 +141,12 @@ class Host:
     """One simulated cluster node, with its disk, corosync, pmxcfs, and HA daemons.
 
     A new host is powered on, but runs no daemons until you call `boot` or one of the `start_*` methods.
+
+    Args:
+        world: The simulation that the host belongs to.
+        info: The node's ID and name.
+        settings: The scenario settings that apply to every host.
+        disk: The host's disk, which holds its config.db.
 
     Attributes:
         processes: The threads and timers of the daemons.
@@ -200,9 +221,10 @@ class Host:
     # Starting and stopping
 
     def start_corosync(self, cause: EventId, *, links_up: bool = False) -> None:
-        """Start corosync with the stored ring sequence number, unless it is running or the host is off.
+        """Start corosync and any QDevice daemon, unless corosync is already running or the host is off.
 
-        With `links_up`, the knet links are up immediately, as they are at the start of a run.
+        If the host's corosync.conf is invalid or doesn't list this node, corosync logs an error and exits. With
+        `links_up`, the knet links are up immediately, as they are at the start of a run.
         """
         if self.daemon is not None or not self.processes.powered:
             return
@@ -228,7 +250,7 @@ class Host:
             self.qdevice.start(event)
 
     def load_conf(self) -> CorosyncConf:
-        """Return the host's /etc/corosync/corosync.conf, with the cluster-wide overrides applied.
+        """Parse the host's /etc/corosync/corosync.conf, and return it with the changes from `World.override_conf`.
 
         Raises:
             ConfError: The file is invalid.
@@ -270,7 +292,10 @@ class Host:
         self.processes.call_corosync(event, lambda daemon: daemon.reload_config(self.world.now_ns), handle_result)
 
     def set_clock(self, ahead_ns: int, cause: EventId) -> None:
-        """Set the wall clock's offset from true time. The offset survives a reboot, and timers ignore it."""
+        """Set the host's wall clock `ahead_ns` ahead of true time, or behind it if `ahead_ns` is negative.
+
+        The offset replaces any earlier offset, and survives a reboot. Corosync's timers aren't affected.
+        """
         event = self.record(cause, ev.ClockSet(ahead_ns))
         self.processes.clock.set(ahead_ns, self.world.now_ns, event)
         if self.pmxcfs is not None:
@@ -316,6 +341,8 @@ class Host:
         A host that is off boots only when its system disk responds. systemd starts pmxcfs before corosync
         (`pve-cluster.service` has `Before=corosync.service`). The first attempt of pmxcfs to connect therefore fails,
         and the next attempt follows 6 seconds later.
+
+        Until `settings.pmxcfs_delay_ns` has passed since the start of the run, this method doesn't start pmxcfs.
         """
         if not self.processes.powered:
             if self.disk.device.is_unresponsive(self.world.now_ns):
@@ -400,6 +427,8 @@ class Host:
         """Send SIGKILL to the daemon named `process`, such as `corosync`, and discard its pending input.
 
         A process that is waiting for the disk dies only when the disk responds or the host loses power.
+
+        Nothing happens if the daemon isn't running.
         """
         if not self.processes.is_alive(process):
             return
@@ -414,7 +443,8 @@ class Host:
     def power_cut(self, cause: EventId, rng: Random | None = None) -> None:
         """Cut the power, which kills all processes and loses unsynced data.
 
-        If `rng` is given, each unsynced write is instead randomly kept, lost, or partly written.
+        If `rng` is given, each unsynced write is instead randomly kept, lost, or partly written, unless the drive has
+        power-loss protection.
         """
         if self.processes.powered or self._is_boot_stalled:
             self.record(cause, ev.NodePoweredOff())

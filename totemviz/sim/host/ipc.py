@@ -227,8 +227,9 @@ class _CpgConnection:
 class LocalIpc:
     """The IPC connections between corosync and pmxcfs on one host.
 
-    It passes the CPG calls of pmxcfs to corosync, and passes CPG events and quorum changes back. The host must register
-    `effect_handlers` and `listeners` with `processes`.
+    It passes the CPG calls of pmxcfs to corosync, and passes CPG events and quorum changes back. Create it with the
+    host's process table, `processes`, and then add this object's `effect_handlers` and `listeners` to the dictionaries
+    with the same names in `processes`.
     """
 
     def __init__(self, processes: HostProcesses) -> None:
@@ -295,7 +296,7 @@ class LocalIpc:
             connection.resume_requests()
 
     def notify_quorum_change(self, body: corosync.QuorumChanged, event: EventId) -> None:
-        """Notify pmxcfs that the node has gained or lost quorum. `event` recorded the change."""
+        """Pass the quorum state in `body` on to pmxcfs, if it is running. `event` is the ID of the change's event."""
         self.quorum_event = event
         self._processes.post_pmxcfs(event, lambda pmxcfs: pmxcfs.set_quorum(self._processes.now_ns, body.quorate))
 
@@ -304,7 +305,10 @@ class LocalIpc:
         self.connect_pmxcfs(event)
 
     def connect_pmxcfs(self, cause: EventId) -> None:
-        """Notify pmxcfs that corosync accepts connections, and send it the current quorum state."""
+        """Notify pmxcfs that corosync accepts connections, and send it the current quorum state.
+
+        Nothing happens if pmxcfs isn't running.
+        """
         daemon = self._processes.daemon
         votes = daemon is None or daemon.conf.has_quorum
         if daemon is not None and votes:

@@ -60,10 +60,18 @@ class DaemonAbortError(Exception):
 class HostProcesses:
     """The processes, threads, and timers of one host, and the executor of the effects that its daemons return.
 
+    An effect is an action that a daemon requests, such as sending a packet. An observation is a fact that it reports.
     Methods identify a process by its name, such as `corosync`, `pmxcfs`, or `pve-ha-lrm`.
 
-    Attributes:
+    Args:
+        info: The node's ID and name.
+        model: The host model, which determines whether corosync and pmxcfs share a thread.
+        scheduler: The scheduler of the simulation.
         record: Records an event of this host, given its cause and body, and returns the event ID.
+        stall_causes: The tracker that is notified when corosync is blocked.
+        clock: The host's wall clock.
+
+    Attributes:
         daemon: The corosync daemon, or None if it isn't running.
         pmxcfs: The pmxcfs daemon, or None if it isn't running.
         threads: The thread of each process, by process name.
@@ -116,7 +124,7 @@ class HostProcesses:
 
     @property
     def now_ns(self) -> int:
-        """The current virtual time."""
+        """The current virtual time, counted from the start of the run."""
         return self.scheduler.now_ns
 
     @property
@@ -125,7 +133,10 @@ class HostProcesses:
         return self.clock.read_s(self.now_ns)
 
     def get_state_machine(self, process: str) -> CorosyncDaemon | Pmxcfs | None:
-        """Return the state machine of corosync or pmxcfs, or None if `process` has none or isn't running."""
+        """Return the daemon object for the name `corosync` or `pmxcfs`.
+
+        The result is None if that daemon isn't running, and for any other name.
+        """
         return self.daemon if process == COROSYNC else self.pmxcfs if process == PMXCFS else None
 
     def is_alive(self, process: str) -> bool:
@@ -154,7 +165,10 @@ class HostProcesses:
         self.threads.pop(process, None)
 
     def post(self, task: ThreadTask) -> None:
-        """Run or queue a task on its process's thread. The task is dropped if the thread is gone."""
+        """Run a task on its process's thread now, or queue it if the thread is blocked.
+
+        The task is dropped if the process has no thread, which is the case for an HA daemon that isn't running.
+        """
         thread = self.threads.get(task.process)
         if thread is not None:
             thread.post(task)
@@ -162,8 +176,8 @@ class HostProcesses:
     def run_on_worker_thread(self, process: str, run: Callable[[], None]) -> None:
         """Call `run` outside the main loop of the process named `process`, as pmxcfs does for a FUSE request.
 
-        The call is deferred only if the process is stopped, or if the host model has a single loop and that loop is
-        blocked.
+        The call normally happens immediately. It is queued if the process is paused, or if the process shares its
+        thread with another process and that thread is blocked.
         """
         thread = self.threads[process]
         if thread.paused or (thread.blocked and len(thread.processes) > 1):
@@ -184,13 +198,16 @@ class HostProcesses:
         thread.pending_effects = deque(item for item in thread.pending_effects if item[0] != process)
 
     def release_thread(self, process: str) -> None:
-        """Unblock the thread of the exited daemon named `process`, unless it is paused or still in use."""
+        """Unblock the thread of the daemon named `process` (`corosync` or `pmxcfs`), after the daemon has exited.
+
+        Nothing happens if the thread is paused, or if another daemon still runs on it.
+        """
         thread = self.threads[process]
         if thread.blocked and not thread.paused and not any(self.is_alive(name) for name in thread.processes):
             thread.blocked, thread.wait = False, None
 
     def power_off(self) -> None:
-        """Unblock all threads and discard their queued input."""
+        """Unblock all threads, discard their queued input, and increment `reset_count`, after a power loss."""
         self.reset_count += 1
         for thread in self.threads.values():
             thread.blocked = thread.paused = False
@@ -258,7 +275,10 @@ class HostProcesses:
         self.scheduler.after(IPC_NS, self.post, ThreadTask(COROSYNC, run))
 
     def submit_syscall(self, call_id: int, cause: EventId, call: SystemCall) -> None:
-        """Pass a system call on /etc/pve to pmxcfs, which answers with a `FuseReply` that has the same `call_id`."""
+        """Pass a system call on /etc/pve to pmxcfs, which answers with a `FuseReply` that has the same `call_id`.
+
+        The reply is recorded as an event. There is no reply if pmxcfs isn't running.
+        """
 
         def run() -> None:
             if self.pmxcfs is not None:
@@ -271,7 +291,8 @@ class HostProcesses:
     def execute_effects(self, process: str, outputs: Iterable[Any], cause: EventId) -> None:
         """Execute the effects that a daemon returned, in order, and record its observations as events.
 
-        If an effect blocks the daemon's thread, the remaining effects run when the thread resumes.
+        An effect is a requested action, such as sending a packet, and an observation is a reported fact. If an effect
+        blocks the daemon's thread, the remaining effects run when the thread resumes.
 
         Args:
             process: The name of the daemon, `corosync` or `pmxcfs`.
@@ -394,12 +415,19 @@ class HostProcesses:
         return True
 
     def pause(self, process: str, duration_ns: int, cause: EventId) -> None:
-        """Send SIGSTOP to a process now, and SIGCONT after `duration_ns`."""
+        """Send SIGSTOP to the process named `process` now, and SIGCONT after `duration_ns`.
+
+        A process that shares its thread is also paused. Nothing happens if the process isn't running or is already
+        paused.
+        """
         if self.is_alive(process):
             self._stop(self.threads[process], duration_ns, cause, "stopped (SIGSTOP)")
 
     def freeze(self, duration_ns: int, cause: EventId) -> None:
-        """Stop all threads of the host for `duration_ns`, as when a VM is paused."""
+        """Stop all threads of the host for `duration_ns`, as when a VM is paused.
+
+        A thread that is already paused keeps its original end time.
+        """
         for thread in dict.fromkeys(self.threads.values()):
             if any(map(self.is_alive, thread.processes)):
                 is_recorded = not any(process in HA_DAEMONS for process in thread.processes)

@@ -52,7 +52,7 @@ class SystemCall(NamedTuple):
 
 
 class SleepStep(NamedTuple):
-    """A step that suspends the command for `delay_ns`."""
+    """A step that a simulated command yields to suspend itself for `delay_ns` of virtual time."""
 
     delay_ns: int
 
@@ -73,7 +73,7 @@ ReadFile: TypeAlias = Callable[[str], bytes | None]
 
 
 class GuestRef(NamedTuple):
-    """A guest and the node that owns its configuration. `kind` is `qemu`, `lxc`, or `openvz`."""
+    """A guest's `vmid`, its `kind` (`qemu`, `lxc`, or `openvz`), and the `node_name` of the node that holds it."""
 
     vmid: int
     kind: str
@@ -88,10 +88,15 @@ class GuestRef(NamedTuple):
 class ClientProcess(NamedTuple):
     """The process that runs a command, with the values that appear in temporary files and task IDs.
 
+    Use `HostProcesses.make_client_process` to create one.
+
     Attributes:
         read_file: Returns the content of a file in the node's /etc/pve, or None if it is missing.
         start_s: The time at which the process started, as a Unix time.
         uptime_ns: The virtual time at which the process started.
+        pid: The process ID.
+        node_name: The name of the node that the process runs on.
+        user: The user who runs the command, which is `root@pam` by default.
     """
 
     read_file: ReadFile
@@ -102,7 +107,10 @@ class ClientProcess(NamedTuple):
     user: str = "root@pam"
 
     def make_upid(self, kind: str, vmid: int) -> str:
-        """Return the unique ID of a task of type `kind`, such as `qmcreate` (`PVE/Tools.pm: upid_encode`)."""
+        """Return the UPID (unique task ID) for a task that this process runs on the guest `vmid`.
+
+        `kind` is the task type, such as `qmcreate`. The format follows `PVE/Tools.pm: upid_encode`.
+        """
         jiffies = self.uptime_ns // 10_000_000
         return f"UPID:{self.node_name}:{self.pid:08X}:{jiffies:08X}:{self.start_s:08X}:{kind}:{vmid}:{self.user}:"
 
@@ -153,10 +161,11 @@ def _write(path: str, content: bytes, result: int = 0) -> ClientProgram:
 
 
 def file_set_contents(process: ClientProcess, path: str, content: bytes) -> ClientProgram:
-    """Write `path.tmp.PID` and rename it to `path` (`PVE/File.pm: file_set_contents`).
+    """Replace a file's content atomically, by writing `path.tmp.PID` and renaming it to `path`.
 
-    `path` is relative to /etc/pve. The generator yields each system call. On failure, it deletes the temporary file and
-    returns a negative errno.
+    `path` is relative to /etc/pve, and `process` supplies the PID. Run the generator with `FuseClients.run`. Its result
+    is a negative errno on failure, in which case the temporary file is deleted. The source is `PVE/File.pm:
+    file_set_contents`.
     """
     temporary = f"{path}.tmp.{process.pid}"
     for _ in range(_OPEN_TRIES):
@@ -178,7 +187,7 @@ def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
     """Acquire the cluster-wide lock `name`, which is a directory in /etc/pve/priv/lock.
 
     The generator yields system calls and sleeps, and uses `read_file` to check whether the lock exists. While it waits,
-    it asks about once per second whether the lock has expired, by setting its mtime to 0. That call fails with EACCES.
+    it asks about once per second whether the lock has expired, by setting its mtime to 0.
 
     Returns:
         0 on success, `-ETIMEDOUT` if the lock is still held after 10 seconds, or another negative errno.
@@ -236,7 +245,8 @@ def create_guest(
 ) -> ClientProgram:
     """Create a guest as `qm create` does: reserve the VMID, create the disks, and write the config.
 
-    The generator yields each step. If a step fails, it deletes the configuration file and returns a negative errno.
+    Run the generator with `FuseClients.run`. Its result is a negative errno on failure. If a step fails after the VMID
+    was reserved, the configuration file is deleted again.
 
     Args:
         process: The process that runs the command.
@@ -301,7 +311,10 @@ def unlock_guest(process: ClientProcess, guest: GuestRef) -> ClientProgram:
 
 
 def set_config_option(config: bytes, option: str, value: str) -> bytes:
-    """Return a `key: value` configuration with an option set, or removed if `value` is empty."""
+    """Return `config`, which consists of `key: value` lines, with `option` set to `value`.
+
+    An empty `value` removes the option. The lines are sorted, except for a `[PENDING]` section, which is unchanged.
+    """
     current, mark, pending = config.decode(errors="replace").partition(_PENDING_SECTION)
     lines = [line for line in current.splitlines() if line.partition(":")[0] != option]
     lines = sorted([*lines, f"{option}: {value}"] if value else lines)

@@ -42,10 +42,18 @@ def get_heartbeat_interval_ns(conf: CorosyncConf) -> int:
 
 
 class QnetdConnection:
-    """A node's TCP connection to QNetd. Messages arrive in order once both directions work.
+    """A node's TCP connection to QNetd, which carries messages in both directions.
+
+    The node's daemon creates a connection for each attempt to connect, and both ends call `send`. Messages arrive in
+    order, but only while the network works in both directions and the QNetd host is on.
+
+    Args:
+        node: The corosync-qdevice daemon at the node's end.
+        server: The QNetd host at the other end.
 
     Attributes:
         heard_ns: The virtual time at which QNetd last received a message on this connection.
+        is_closed: Whether the node has closed the connection.
     """
 
     def __init__(self, node: QdeviceDaemon, server: QnetdServer) -> None:
@@ -59,6 +67,7 @@ class QnetdConnection:
         """Send a message, which calls `handler(connection, *args)` on arrival.
 
         If the network path is down, the message is retried after `retry_ns`, and the delay doubles with each attempt.
+        The message is lost if the connection is closed or either host has lost power since it was opened.
         """
         self._unsent.append((handler, args))
         if len(self._unsent) == 1:
@@ -88,10 +97,17 @@ class QnetdConnection:
 
 
 class QnetdServer:
-    """The external host that runs corosync-qnetd.
+    """The external host that runs corosync-qnetd, which decides which nodes get the QDevice's vote.
 
-    `conf` is the cluster's initial configuration. `record(cause, body)` records an event, and `streams(name)` returns a
-    seeded random generator.
+    A new server is powered on. Pass it to the `QdeviceDaemon` of each node, which connects to it.
+
+    Args:
+        conf: The cluster's initial configuration.
+        network: The network, which must have links to the QNetd host.
+        scheduler: The scheduler of the simulation.
+        streams: Returns the seeded random generator with a given name.
+        record: Records an event, given its cause and body, and returns the event ID.
+        cause: The ID of the event that powered on the host.
     """
 
     def __init__(
@@ -110,7 +126,7 @@ class QnetdServer:
         self.set_power(True, cause)
 
     def set_power(self, powered: bool, cause: EventId) -> None:
-        """Power the host off or on. Either change drops all connections without notifying the nodes."""
+        """Power the host on (True) or off (False). Every call drops all connections without notifying the nodes."""
         self.powered, self.powered_by = powered, cause
         self.reset_count += not powered
         self._connections: dict[int, QnetdConnection] = {}
@@ -146,11 +162,14 @@ class QnetdServer:
             message(self._qnetd)
 
     def handle_heartbeat(self, connection: QnetdConnection) -> None:
-        """Reply to a node's heartbeat."""
+        """Reply to a node's heartbeat on `connection`, unless QNetd has already dropped that connection."""
         self.receive(connection, lambda _: connection.send(connection.node.handle_heartbeat_reply), self._cause)
 
     def disconnect(self, connection: QnetdConnection, cause: EventId) -> None:
-        """Remove a connection that was closed or has timed out."""
+        """Remove a connection that was closed or has timed out, and let QNetd reconsider the votes of the other nodes.
+
+        Nothing happens if QNetd has already dropped the connection.
+        """
         if self._connections.get(connection.node.nodeid) is connection:
             del self._connections[connection.node.nodeid]
             self._record_clients(cause)
@@ -183,7 +202,14 @@ class QnetdServer:
 
 
 class QdeviceDaemon:
-    """The corosync-qdevice daemon of one node.
+    """The corosync-qdevice daemon of one node, which asks QNetd for its vote and passes it to votequorum.
+
+    The host must add this object's `listeners` to `processes.listeners`, and call `start` and `stop` when corosync
+    starts and exits.
+
+    Args:
+        processes: The node's process table.
+        server: The QNetd host to connect to.
 
     Attributes:
         changed_by: The ID of the event that last stopped or blocked the daemon, or -1.
@@ -263,9 +289,9 @@ class QdeviceDaemon:
             self._set_vote(False, event)
 
     def notify_quorum_change(self, event: EventId) -> None:
-        """Notify QNetd that the node has gained or lost quorum, so that it decides again.
+        """Ask QNetd to decide on its vote again, because the node has gained or lost quorum.
 
-        `event` recorded the change.
+        `event` is the ID of the event that recorded the change. Nothing happens unless the daemon is connected.
         """
         if self._is_connected:
             self._send_message(lambda qnetd: qnetd.decide(self.nodeid), event)
@@ -317,7 +343,10 @@ class QdeviceDaemon:
             self._drop_connection(connection, connection.changed_by, 0, "Connect timeout")
 
     def handle_connected(self, connection: QnetdConnection, cause: EventId) -> None:
-        """Start the heartbeat and report the membership, now that QNetd has accepted the connection."""
+        """Start the heartbeat and report the membership to QNetd, which has just accepted `connection`.
+
+        Nothing happens if the daemon has closed or replaced that connection in the meantime.
+        """
         if self._is_current(connection):
             self._is_connected = self._is_answered = True
             self._schedule(self._heartbeat_ns, self._send_heartbeat, connection)
@@ -345,14 +374,17 @@ class QdeviceDaemon:
             self.handle_disconnect(connection, connection.changed_by, "Server didn't send echo reply message on time")
 
     def handle_heartbeat_reply(self, connection: QnetdConnection) -> None:
-        """Note that QNetd has answered the last heartbeat."""
+        """Note that QNetd has answered the last heartbeat, so that the connection doesn't time out.
+
+        `connection` is unused. `QnetdConnection.send` passes it to every handler.
+        """
         self._is_answered = True
 
     def handle_vote(self, connection: QnetdConnection, ring_id: RingId, vote: bool | None, cause: EventId) -> None:
         """Apply and acknowledge a vote from QNetd for the membership `ring_id`.
 
         `vote` is True if the vote is granted, False if it is withheld, or None if QNetd hasn't decided yet. A vote for
-        an old membership is only acknowledged.
+        an old membership is only acknowledged, and a vote on a closed or replaced connection is ignored.
         """
         if not self._is_current(connection) or self._ring is None:
             return
@@ -366,7 +398,8 @@ class QdeviceDaemon:
     def handle_disconnect(self, connection: QnetdConnection, cause: EventId, log_message: str = "") -> None:
         """Drop a connection that failed or was rejected, and reconnect after a random delay.
 
-        The node loses the QDevice's vote. If `log_message` isn't empty, it is logged as an error.
+        The node loses the QDevice's vote. If `log_message` isn't empty, it is logged as an error. Nothing happens if
+        the connection is already closed or replaced.
         """
         stream = self._server.streams(f"qdevice/{self.nodeid}/{self._processes.now_ns}")
         self._drop_connection(connection, cause, stream.randrange(self._poll_ns * 9 // 10), log_message)

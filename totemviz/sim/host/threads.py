@@ -90,17 +90,23 @@ class UninterruptibleSleep(msgspec.Struct, eq=False):
 
 
 class SimulatedThread:
-    """A thread that is shared by one or more processes, and queues its input while it is blocked.
+    """A simulated thread that runs the tasks of one or more processes, and queues them while it is blocked.
+
+    Submit tasks with `post`. A new thread isn't blocked. `HostProcesses` blocks and resumes it by setting its
+    attributes, and then runs the tasks in `inbox`.
+
+    Args:
+        processes: The names of the processes that run on this thread, such as `("corosync",)`.
 
     Attributes:
-        blocked: Whether the thread can't run, because of `paused` or `wait`.
+        blocked: Whether the thread can't run, because it is paused or waiting for the disk.
         paused: Whether the thread is stopped, for example by SIGSTOP.
         wait: The current disk wait, or None.
         blocked_event: The ID of the event that recorded the blocking, or -1.
-        due_timers: The (process, timer) pairs that expired while the thread was blocked.
-        pending_effects: The interrupted effect lists, as (process, effects, cause, last event).
-        processes: The names of the processes that run on this thread.
         inbox: The tasks that arrived while the thread was blocked.
+        due_timers: The (process name, timer name) pairs that expired while the thread was blocked.
+        pending_effects: The arguments for `HostProcesses.continue_effects`, for each list of effects that the blocking
+            interrupted.
     """
 
     def __init__(self, processes: tuple[str, ...]) -> None:
@@ -125,13 +131,15 @@ class SimulatedThread:
 
 
 class TimerTable:
-    """The running timers of a host's processes, keyed by (process, timer name).
+    """The running timers of a host's processes, keyed by (process name, timer name).
 
     Restarting a timer only moves its deadline, and the existing scheduler entry rechecks the deadline when it fires.
     This keeps the scheduler's heap small, because each token visit restarts three timers.
 
-    `schedule_at(time_ns, action, *args)` must schedule a call in virtual time. `due(process, timer)` is called when a
-    timer reaches its deadline.
+    Args:
+        schedule_at: Called as `schedule_at(time_ns, action, *args)` to schedule a call in virtual time.
+        due: Called as `due(process, timer)` when a timer reaches its deadline. The timer stays in the table until you
+            call `pop_if_due`.
     """
 
     def __init__(self, schedule_at: Callable[..., None], due: Callable[[str, str], None]) -> None:

@@ -11,12 +11,15 @@ from totemviz.units import SECOND
 
 
 class WallClock:
-    """The wall clock of one host. `epoch_s` is the true Unix time at the start of the run.
+    """The wall clock of one host, which converts virtual time to Unix time and can be set to a wrong time.
+
+    Args:
+        epoch_s: The true Unix time at the start of the run. A new clock shows the true time.
 
     Attributes:
         ahead_ns: The offset from true time. Negative if the clock is behind.
         event: The ID of the event that last set the clock, or -1.
-        step_ns: The size of the last jump.
+        step_ns: How far the clock jumped when it was last set. Negative for a jump backward.
     """
 
     def __init__(self, epoch_s: int) -> None:
@@ -28,7 +31,7 @@ class WallClock:
     def set(self, ahead_ns: int, now_ns: int, event: EventId) -> None:
         """Step the clock so that it is `ahead_ns` ahead of true time, or behind if that is negative.
 
-        `now_ns` is the current virtual time, and `event` recorded the change.
+        `now_ns` is the current virtual time, and `event` is the ID of the event that recorded the change.
         """
         self.step_ns = ahead_ns - self.ahead_ns
         self.ahead_ns, self._set_ns, self.event = ahead_ns, now_ns, event

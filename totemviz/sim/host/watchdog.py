@@ -18,7 +18,13 @@ KERNEL = "kernel"
 
 
 class WatchdogDevice:
-    """The /dev/watchdog device of the kernel's softdog driver. On expiry, it calls `reset(event_id)`.
+    """The /dev/watchdog device of the kernel's softdog driver, which resets the host 10 seconds after the last `ping`.
+
+    The device is disarmed until the first `ping`.
+
+    Args:
+        processes: The host's process table.
+        reset: Called with the ID of the `NodeFenced` event when the watchdog expires.
 
     Attributes:
         is_working: Whether an expiry resets the host.

@@ -25,7 +25,10 @@ FieldError: TypeAlias = tuple[str, str] | None
 
 
 def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
-    """Return an error message if `conf` has no node with this ID, or "" if the node exists."""
+    """Return an error message if `conf` has no node with this ID, or "" if the node exists.
+
+    `nodeid` is a number or its decimal text, such as the TOML key `"2"`. Node names aren't accepted.
+    """
     known = [str(node.nodeid) for node in conf.nodes]
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
 
@@ -33,14 +36,17 @@ def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
 class Intervention(
     msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True, tag_field="action"
 ):
-    """A fault or command that is applied to the cluster at a given virtual time.
+    """The base class for the faults and commands that can be applied to a simulated cluster.
+
+    Create a subclass with keyword arguments, as in `CutPower(node=2)`. Pass it to `World.intervene` to apply it now, or
+    add it to `Scenario.interventions` to apply it at the time `at`. Nodes are given by ID.
 
     Attributes:
-        at: The virtual time.
+        at: The virtual time at which it is applied, counted from the start of the run.
         after_event: The ID of the preceding event, once the intervention has been applied. Otherwise -1.
         after_step: The number of preceding scheduler steps, or -1 if only `at` counts. This is needed for exact replay,
             because many steps record no event.
-        scripted: Whether the intervention is scripted, and therefore can't be undone.
+        scripted: Whether the intervention is part of a prepared scenario or lesson, so that the user can't undo it.
         with_previous: Whether undo treats this intervention and the previous one as a unit.
     """
 
@@ -60,7 +66,10 @@ class Intervention(
     with_previous: bool = False
 
     def without_position(self) -> Self:
-        """Return a copy for use in another run, which keeps the time `at` but resets `after_event` and `after_step`."""
+        """Return a copy that is scheduled only by its time `at`, so that it can be used in another run.
+
+        `after_event` and `after_step`, which tie it to an exact point in one run, are reset to -1.
+        """
         return msgspec.structs.replace(self, after_event=-1, after_step=-1)
 
     @property
@@ -69,7 +78,11 @@ class Intervention(
         return render_template(_DESCRIPTIONS[str(self.__struct_config__.tag)], self, ClusterState())
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        """Apply the intervention. `event` is the ID of its `Intervened` event, the cause of its effects."""
+        """Make the change in `world`. Subclasses override this method, and `World.intervene` calls it.
+
+        `event` is the ID of the `Intervened` event that was recorded for the intervention. Use it as the cause of any
+        resulting events.
+        """
         raise NotImplementedError
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
@@ -83,7 +96,10 @@ class Intervention(
         return None
 
     def explain_no_effect(self, world: SimulationApi) -> str:
-        """Return a message about why the intervention would have no effect right now, or "" if it would have one."""
+        """Return why the intervention would have no effect on `world` right now, or "" if no reason is known.
+
+        Only some subclasses check this. An example is starting a node that is already running.
+        """
         return ""
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:

@@ -28,10 +28,11 @@ MAX_EXPECTED_VOTES = 255
 
 
 class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
-    """Set `key` in the `totem` section to `value` on all nodes, overriding their files.
+    """Set a corosync timeout on all nodes, overriding their corosync.conf files.
 
-    Derived timeouts change too, but running timers keep their deadlines. A real cluster has no such command. Use
-    `edit_conf` to simulate the real procedure.
+    `key` is a key of the `totem` section that a reload can change, such as `token`. `value` has the same unit as in
+    corosync.conf, which is milliseconds for timeouts. Derived timeouts change too, but running timers keep their
+    deadlines. A real cluster has no such command. Use `edit_conf` to simulate the real procedure.
     """
 
     key: str
@@ -61,9 +62,9 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
 class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     """Edit corosync.conf on `node`, and set `key` (such as `totem.token`) to `value`.
 
-    An empty `value` deletes the key. If `file` is the one in /etc/pve, pmxcfs copies it to all nodes and corosync
-    reloads it. The file in /etc/corosync affects only this node, at its next start or reload. `increment_version`
-    increments `config_version`, which is required for the change to be distributed.
+    An empty `value` deletes the key. If `file` is `/etc/pve/corosync.conf` (the default), pmxcfs copies it to all nodes
+    and corosync reloads it. A change to `/etc/corosync/corosync.conf` affects only this node, at its next start or
+    reload. `increment_version` increments `config_version`, which is required for the change to be distributed.
     """
 
     node: int
@@ -108,7 +109,7 @@ class ReloadConf(Intervention, frozen=True, kw_only=True, tag="reload_conf"):
 
 
 class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_power"):
-    """Turn the QNetd host off or on, as set by `power`.
+    """Turn the QNetd host off or on, depending on whether `power` is `off` or `on`.
 
     To cut its network connection instead, use `partition` or `partition_one_way` with node 0.
     """

@@ -15,8 +15,9 @@ if TYPE_CHECKING:
 class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
     """Write `content` to the file `path` in /etc/pve on `node`, like `echo ... > path`.
 
-    With `replace`, a temporary file is written and then renamed, as the Proxmox VE tools do. The write is repeated
-    `count` times, once per `interval`, and `{n}` in the path or content is replaced by the number of the write.
+    With `replace`, a temporary file is written and then renamed, as the Proxmox VE tools do. The file is written
+    `count` times, once per `interval`. `{n}` in the path or content is replaced by the number of the write, starting at
+    1.
     """
 
     node: int

@@ -20,7 +20,7 @@ _DISK_CREATION_TIME = Duration(200 * MS)
 
 
 class GuestIntervention(Intervention, frozen=True, kw_only=True):
-    """This command runs on `node`, and applies to the guest with the ID `vmid`."""
+    """The base class for commands that run on the node with the ID `node` and apply to the guest with the ID `vmid`."""
 
     node: int
     vmid: int = 100
@@ -31,9 +31,10 @@ class GuestIntervention(Intervention, frozen=True, kw_only=True):
         return None
 
     def resolve_guest(self, world: SimulationApi) -> pve_commands.GuestRef:
-        """Return the VMID, type, and node name of the guest, as seen on `node`.
+        """Return a reference to the guest `vmid` that assumes that the guest is on this intervention's `node`.
 
-        An unknown guest is assumed to be a VM.
+        The node name in the result is always that of `node`, even if another node owns the guest. Only the guest type
+        is looked up, in that node's /etc/pve. It is `qemu` if the guest is unknown or pmxcfs isn't running.
         """
         host = world.hosts[self.node]
         entry = None if host.pmxcfs is None else host.pmxcfs.memdb.guests.guests.get(self.vmid)
@@ -41,10 +42,10 @@ class GuestIntervention(Intervention, frozen=True, kw_only=True):
 
 
 class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_guest"):
-    """Run `qm create` or `pct create`, depending on whether `kind` is `qemu` or `lxc`.
+    """Create the guest `vmid` on `node`, with `qm create` if `kind` is `qemu`, or `pct create` if it is `lxc`.
 
-    `config` is the guest's configuration. Creating its disks lasts for `duration`, and holds a cluster-wide lock if
-    `storage` names a shared storage. The command fails if the VMID is in use on any node.
+    `config` is the text of the guest's configuration file. Creating its disks lasts for `duration`, and holds a
+    cluster-wide lock if `storage` names a shared storage. The command fails if the VMID is in use on any node.
     """
 
     kind: Literal["qemu", "lxc"] = "qemu"
@@ -61,7 +62,11 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
 
 
 class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_guest"):
-    """Run `qm migrate` to move the guest to the node `target`. Copying it lasts for `duration`."""
+    """Run `qm migrate` on `node` to move the guest `vmid` from that node to the node `target`.
+
+    Copying the guest lasts for `duration`. If the guest is HA-managed, the request goes to the HA manager instead, and
+    `duration` is ignored.
+    """
 
     target: int
     duration: Duration = Duration(1000 * MS)

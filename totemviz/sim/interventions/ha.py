@@ -34,7 +34,8 @@ class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
 
     The supported commands are `add vm:100`, `remove vm:100`, `set vm:110 --state stopped`, and `crm-command` followed
     by one of these: `migrate vm:110 pve2`, `relocate vm:110 pve2`, `stop vm:110 30`, `node-maintenance enable pve3` (or
-    `disable`), `disarm-ha freeze` (or `ignore`), and `arm-ha`. The HA master acts on the command in its next round.
+    `disable`), `disarm-ha freeze` (or `ignore`), and `arm-ha`. The HA master acts on the command in its next round. If
+    the cluster isn't using HA yet, the HA daemons are started on all nodes.
     """
 
     node: int
@@ -102,7 +103,7 @@ class CrashGuest(Intervention, frozen=True, kw_only=True, tag="crash_guest"):
 
 
 class RepairGuest(Intervention, frozen=True, kw_only=True, tag="repair_guest"):
-    """Allow the crashed guest `vmid` to start on any node again. 0 selects all guests."""
+    """Allow the crashed guest `vmid` to start on any node again, or all guests if `vmid` is 0."""
 
     vmid: int = 0
 
@@ -116,7 +117,8 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
 
     `policy` sets what happens to its HA-managed guests: `freeze` (stop them until the node returns), `failover`
     (recover them on other nodes), `migrate` (move them first), or `conditional` (freeze for a reboot, otherwise fail
-    over). If it is empty, datacenter.cfg applies.
+    over). The policy is saved in datacenter.cfg, so it also applies to later shutdowns of any node. If `policy` is
+    empty, the current setting applies.
     """
 
     node: int
@@ -141,7 +143,10 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
 
 
 class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_service"):
-    """Run `systemctl restart` for `process` on `node`. The service stays stopped for `downtime`."""
+    """Run `systemctl restart` for `process` on `node`. The service stays stopped for `downtime`.
+
+    `process` is `corosync`, `pmxcfs`, `pve-ha-crm`, or `pve-ha-lrm`.
+    """
 
     valid_processes = (COROSYNC, PMXCFS, *HA_DAEMONS[1:])
     node: int
@@ -158,7 +163,7 @@ class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_servi
 
 
 class BreakWatchdog(Intervention, frozen=True, kw_only=True, tag="break_watchdog"):
-    """Prevent the watchdog from resetting `node`, to show why fencing is needed. 0 selects all nodes."""
+    """Prevent the watchdog from resetting `node`, or any node if `node` is 0, to show why fencing is needed."""
 
     zero_means_all_nodes = True
     node: int = 0

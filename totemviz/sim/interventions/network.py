@@ -42,7 +42,11 @@ def change_links(
 
 
 class LinkIntervention(Intervention, frozen=True, kw_only=True):
-    """This intervention changes the network links from node `source` to node `target`. 0 selects all nodes."""
+    """The base class for interventions that change the network links from `source` to `target`.
+
+    Both fields are node IDs, and 0 (the default) selects all nodes. Each link has only one direction, so the link from
+    `target` to `source` isn't included.
+    """
 
     zero_means_all_nodes = True
     source: int = 0
@@ -68,7 +72,10 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
 
 
 class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
-    """Isolate `nodes` from the rest of the cluster, in both directions. Node 0 is the QNetd host."""
+    """Isolate the nodes whose IDs are listed in `nodes` from the rest of the cluster, in both directions.
+
+    The listed nodes can still reach each other. Node 0 is the QNetd host. Use `heal` to restore the links.
+    """
 
     zero_means_qdevice = True
     nodes: tuple[int, ...]
@@ -78,7 +85,7 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
 
 
 class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_way"):
-    """Drop all packets from `source` to `target`, but not the reverse. Node 0 is the QNetd host."""
+    """Drop all packets from node `source` to node `target`, but not the reverse. Node 0 is the QNetd host."""
 
     zero_means_qdevice = True
     source: int
@@ -89,7 +96,10 @@ class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_
 
 
 class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
-    """Restore the selected network links if they were cut. Packet loss and delays remain."""
+    """Restore the network links from node `source` to node `target` if they were cut. 0 selects all nodes.
+
+    If both are 0, a failed switch is also repaired. Packet loss and delays remain.
+    """
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, lambda *link: self.selects(*link) and world.network.links[link].cut, cut=False)
@@ -98,7 +108,10 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
 
 
 class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
-    """Drop `percent` percent of the packets on the selected links, at random, from now on."""
+    """Drop `percent` percent of the packets from node `source` to node `target`, at random, from now on.
+
+    A `source` or `target` of 0 selects all nodes.
+    """
 
     percent: float
 
@@ -107,7 +120,10 @@ class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
 
 
 class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="duplicate"):
-    """Deliver `percent` percent of the packets on the selected links twice, at random, from now on."""
+    """Deliver `percent` percent of the packets from node `source` to node `target` twice, at random, from now on.
+
+    A `source` or `target` of 0 selects all nodes.
+    """
 
     percent: float
 
@@ -116,9 +132,9 @@ class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="dup
 
 
 class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
-    """Delay each packet on the selected links by `delay` plus a random time of up to `jitter`.
+    """Delay each packet from node `source` to node `target` by `delay` plus a random time of up to `jitter`.
 
-    Jitter can reorder packets.
+    This replaces the previous delay. Jitter can reorder packets. A `source` or `target` of 0 selects all nodes.
     """
 
     delay: Duration
@@ -181,10 +197,14 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
 
 
 class PacketIntervention(Intervention, frozen=True, kw_only=True):
-    """This intervention applies to one packet that is in flight to node `target`. 0 selects all nodes.
+    """The base class for interventions that apply to one packet that is in flight.
 
-    The packet is the last one of its `kind`, such as `mcast` or `orf_token`, or the one that was sent by the event with
-    the ID `sent_event`. Copies that have already arrived aren't affected.
+    If no packet in flight matches, the intervention has no effect.
+
+    Attributes:
+        sent_event: The ID of the event that sent the packet, or 0 to select the packet by `kind`.
+        kind: A packet type, such as `mcast` or `orf_token`, which selects the latest packet of that type.
+        target: The ID of the node whose copy of the packet is affected, or 0 for all copies that haven't arrived.
     """
 
     zero_means_all_nodes = True
@@ -205,7 +225,11 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
 
 
 class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet"):
-    """Drop the packet in flight that `kind` or `sent_event` selects."""
+    """Drop one packet that is in flight to node `target`, or to any node if `target` is 0.
+
+    The packet is the one that the event with the ID `sent_event` sent, or else the latest one of the type `kind`, such
+    as `mcast` or `orf_token`.
+    """
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
@@ -215,7 +239,11 @@ class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet
 
 
 class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_packet"):
-    """Delay the packet in flight that `kind` or `sent_event` selects by `duration`. Later packets can overtake it."""
+    """Delay one packet that is in flight to node `target` (0 for any node) by `duration`.
+
+    Later packets can overtake it. The packet is the one that the event with the ID `sent_event` sent, or else the
+    latest one of the type `kind`, such as `mcast` or `orf_token`.
+    """
 
     duration: Duration
 
@@ -227,7 +255,11 @@ class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_pack
 
 
 class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplicate_packet"):
-    """Deliver the selected packet in flight twice, with the second copy arriving `duration` after the first."""
+    """Duplicate one packet that is in flight to node `target`, or to any node if `target` is 0.
+
+    The second copy arrives `duration` after the first. The packet is the one that the event with the ID `sent_event`
+    sent, or else the latest one of the type `kind`, such as `mcast` or `orf_token`.
+    """
 
     duration: Duration = Duration(50 * US)
 
@@ -237,7 +269,11 @@ class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplic
 
 
 class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="reorder_packet"):
-    """Hold the selected packet in flight until the next packet on the same link has overtaken it."""
+    """Hold one packet that is in flight to node `target` (0 for any node) until the next packet has overtaken it.
+
+    The packet is the one that the event with the ID `sent_event` sent, or else the latest one of the type `kind`, such
+    as `mcast` or `orf_token`.
+    """
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):

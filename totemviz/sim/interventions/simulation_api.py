@@ -12,7 +12,10 @@ from totemviz.trace.events import EventId
 
 
 class SimulationApi(HostEnvironment, Protocol):
-    """The parts of the simulated world that an intervention can change. `World` implements this protocol."""
+    """The parts of the simulated world that an intervention can change. `World` implements this protocol.
+
+    It adds `hosts`, which holds each `Host` by node ID, and the methods that change the whole cluster.
+    """
 
     hosts: dict[int, Host]
 
@@ -20,7 +23,7 @@ class SimulationApi(HostEnvironment, Protocol):
         """Add a node with the next node ID to the configuration and the network, and boot it with an empty /etc/pve."""
 
     def start_ha(self, cause: EventId) -> None:
-        """Start the HA daemons on all nodes, unless they are already enabled."""
+        """Enable HA, and schedule the start of the HA daemons on all nodes. Do nothing if HA is already enabled."""
 
     def override_conf(self, change: Callable[[CorosyncConf], CorosyncConf], cause: EventId) -> None:
         """Apply a configuration change to every corosync, including those that start later.
@@ -36,4 +39,8 @@ class SimulationApi(HostEnvironment, Protocol):
             sent: The ID of the event that sent the packet, or 0 for the latest packet of `kind`.
             target: The ID of the receiving node, or 0 for all nodes.
             kind: The name of the packet type, such as `orf_token`. It is used only if `sent` is 0.
+
+        Returns:
+            One scheduled action for each copy that hasn't arrived. Its `args` are (source ID, target ID, ID of the send
+            event, packet).
         """

@@ -59,7 +59,11 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
 
 
 class CorosyncStatus(Enum):
-    """The status of corosync on a host, which decides what happens to a ping."""
+    """The status of corosync on a host, which decides what happens to a knet ping that is sent to the host.
+
+    A `RUNNING` corosync answers the ping. If corosync is `PAUSED`, the ping waits in the socket buffer. If corosync has
+    `EXITED`, the kernel rejects the ping. If the host is `POWERED_OFF`, the ping is lost.
+    """
 
     RUNNING = auto()
     """Corosync answers the ping, even if its main thread is waiting for the disk."""
@@ -106,13 +110,26 @@ class PingRoute(NamedTuple):
         return self.outbound.delay_ns + self.inbound.delay_ns
 
     def is_too_slow(self, timers: PingTimers) -> bool:
-        """Return whether the time between two pongs can reach the timeout, even if no packet is lost."""
+        """Return whether the ping interval plus the longest round trip reaches the ping timeout in `timers`.
+
+        If it does, the link can go down even though no packet is lost.
+        """
         jitter_ns = self.outbound.jitter_ns + self.inbound.jitter_ns
         return timers.interval_ns + self.round_trip_ns + jitter_ns >= timers.timeout_ns
 
 
 class LinkHeartbeat:
     """The pings and pongs with which one node decides whether one of its knet links to another host is up.
+
+    A new heartbeat is idle. Call `update` once to start it, and again whenever the conditions might have changed.
+
+    Args:
+        scheduler: The scheduler of the simulation.
+        route: The path that the pings take.
+        timers: The ping settings.
+        on_change: Called when the link goes up or down, with the ID of the event that caused the change.
+        first_ping_ns: The virtual time of the first ping.
+        is_up: Whether the link has been up for a long time. Otherwise, the link is new.
 
     Attributes:
         is_up: Whether knet considers the link to be connected.
@@ -128,16 +145,6 @@ class LinkHeartbeat:
         first_ping_ns: int,
         is_up: bool,
     ) -> None:
-        """Create an idle heartbeat, which `update` starts if necessary.
-
-        Args:
-            scheduler: The scheduler of the simulation.
-            route: The path that the pings take.
-            timers: The ping settings.
-            on_change: Called when the link goes up or down, with the ID of the event that caused the change.
-            first_ping_ns: The time of the first ping.
-            is_up: Whether the link has been up for a long time. Otherwise, the link is new.
-        """
         self._scheduler, self.route, self._timers, self._on_change = scheduler, route, timers, on_change
         self.is_up = is_up
         self._next_ping_ns = first_ping_ns

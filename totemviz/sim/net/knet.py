@@ -32,7 +32,14 @@ from totemviz.trace.events import UNKNOWN, Body, EventId, HostLinkChanged
 
 
 class KnetEnvironment(Protocol):
-    """The parts of the simulated world that knet's link monitoring uses. `World` implements this protocol."""
+    """The parts of the simulated world that knet's link monitoring uses. `World` implements this protocol.
+
+    Attributes:
+        conf: The cluster's current corosync configuration.
+        scheduler: The scheduler of the simulation.
+        network: The network links between the nodes.
+        clients: The command runner, whose `hosts` attribute has the process table of each node.
+    """
 
     conf: CorosyncConf
     scheduler: Scheduler
@@ -50,7 +57,11 @@ class KnetEnvironment(Protocol):
 
 
 class KnetLinkMonitor:
-    """Monitor that keeps the state of all knet links, logs their changes, and selects the active links."""
+    """A model of knet's link monitoring, which marks links as up or down and selects the link that carries traffic.
+
+    Create one monitor for the whole cluster, and pass it the simulated `world`. Call `start_node` whenever a corosync
+    starts, and `check_links` after anything that might affect a link. The monitor records each change as an event.
+    """
 
     def __init__(self, world: KnetEnvironment) -> None:
         self._world = world
@@ -83,7 +94,10 @@ class KnetLinkMonitor:
             self.check_links(cause)
 
     def check_links(self, cause: EventId) -> None:
-        """Update all heartbeats after a change of the network, of the configuration, or of a corosync's status."""
+        """Let knet's pings react to a change of the network, of the configuration, or of a corosync's status.
+
+        Any link that goes up or down as a result, usually after a few pings, has `cause` as the cause of its event.
+        """
         for node, hosts in [*self._heartbeats.items()]:
             if self._world.clients.hosts[node].daemon is None:
                 for heartbeats in self._heartbeats.pop(node).values():
@@ -96,7 +110,7 @@ class KnetLinkMonitor:
                     heartbeat.update(timers[link], cause)
 
     def fail_switch(self, link: int, event: EventId) -> None:
-        """Make the switch fail that carries the knet link with the number `link` between all nodes.
+        """Simulate a switch failure, which breaks the knet link with the number `link` between all nodes.
 
         `event` is the cause of the failure. Pass it to `repair_switches` to end this failure.
         """

@@ -38,7 +38,10 @@ class Link(msgspec.Struct):
     """The state of the network link from one node to another, in one direction.
 
     Attributes:
+        delay_ns: The fixed time that a packet takes to arrive.
         jitter_ns: The upper limit of a random delay that is added to `delay_ns`.
+        loss_percent: The chance that a packet is dropped, from 0 to 100.
+        duplicate_percent: The chance that a packet arrives twice, from 0 to 100.
         cut: Whether the link drops all packets.
         changed_by: The ID of the event that last changed the link, or -1.
     """
@@ -58,6 +61,8 @@ class Link(msgspec.Struct):
 class DropRule(msgspec.Struct):
     """A rule that drops the next packets of one Totem packet type.
 
+    To activate the rule, store it in `Network.drops`, with the packet type as the key.
+
     Attributes:
         count: The number of packets that remain to be dropped.
         target: The ID of the node whose copies are dropped, or 0 for all nodes.
@@ -71,6 +76,16 @@ class DropRule(msgspec.Struct):
 
 class Network:
     """The simulated network, which delays, drops, or duplicates packets according to the state of each link.
+
+    Args:
+        nodeids: The IDs of the nodes.
+        link: The initial state of every link.
+        streams: Returns the random generator with a given name.
+        schedule: Called as `schedule(delay_ns, action, *args)`.
+        on_arrival: Called with (source, target, ID of the send event, packet).
+        on_drop: Called with the same arguments, plus the reason and the ID of the event that caused the drop, which is
+            -1 for random loss.
+        has_qdevice: Whether to add links to the QNetd host.
 
     Attributes:
         links: The links by (source ID, target ID), between all nodes, and between each node and the QNetd host (ID 0).
@@ -87,18 +102,6 @@ class Network:
         *,
         has_qdevice: bool = False,
     ) -> None:
-        """Create the links.
-
-        Args:
-            nodeids: The IDs of the nodes.
-            link: The initial state of every link.
-            streams: Returns the random generator with a given name.
-            schedule: Called as `schedule(delay_ns, action, *args)`.
-            on_arrival: Called with (source, target, ID of the send event, packet).
-            on_drop: Called with the same arguments, plus the reason and the ID of the event that caused the drop, which
-                is -1 for random loss.
-            has_qdevice: Whether to add links to the QNetd host.
-        """
         self._nodeids = tuple(nodeids)
         self._others = (QNETD_ID,) if has_qdevice else ()
         self._schedule, self._on_arrival, self._on_drop = schedule, on_arrival, on_drop

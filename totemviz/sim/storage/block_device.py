@@ -20,7 +20,11 @@ from totemviz.sim.storage.journal import (
 class BlockDevice:
     """The request queue of a simulated disk, which determines how long each request takes.
 
-    `rng` only determines how long the creation of a file waits for a backup.
+    Call `enqueue` for each request. All times are virtual times.
+
+    Args:
+        profile: The performance characteristics of the device.
+        rng: The random generator for how long the creation of a file waits during a backup.
 
     Attributes:
         stuck: Whether the device has stopped responding until it is repaired.
@@ -50,8 +54,8 @@ class BlockDevice:
     def enqueue(self, now_ns: int, service_ns: int, *, sync: bool = True) -> int | None:
         """Queue a request, and return its total latency in nanoseconds, or None if it never completes.
 
-        `service_ns` is the latency on an idle device. A request that isn't a `sync` waits only for the journal, so
-        guest I/O doesn't delay it.
+        `service_ns` is the latency on an idle device. Earlier requests, stalls, and backups add to it. Guest I/O adds
+        to it only if `sync` is true, which means that the request is an fsync.
         """
         if self.stuck:
             return None

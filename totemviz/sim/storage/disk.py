@@ -35,10 +35,15 @@ PAGE_WRITE_NS = 3_000
 class Disk:
     """The simulated disk of one host, which tracks how long I/O takes and which writes would survive a power loss.
 
-    The fault attributes can be set at any time. Faults that cause delays belong to `device`.
+    Processes issue operations through `connect` (SQLite) and `write_file`. The simulator then passes each operation to
+    `start_io` and `complete`. The fault attributes can be set at any time.
 
-    `files` is the initial content by file name, and `rng` determines the sync latencies. If `device` or `journal` is
-    omitted, a new one is created.
+    Args:
+        profile: The performance characteristics, which are used if `device` is omitted.
+        rng: The random generator for the sync latencies.
+        files: The initial content, by file name.
+        device: The request queue, which holds the faults that cause delays. By default, a new one is created.
+        journal: The file system journal. By default, a new one is created.
 
     Attributes:
         full: Whether writes that need new space fail with ENOSPC. Overwriting still works.
@@ -97,8 +102,8 @@ class Disk:
     def write_file(self, name: str, data: bytes, *, sync: bool = False) -> list[DiskIo]:
         """Truncate, write, and optionally sync a small file, and return the operations.
 
-        The caller must complete the operations, because `drain_io` returns only those of SQLite. Corosync writes its
-        ring ID file in this way, without a sync (`main.c: corosync_ring_id_store`).
+        Pass each operation to `complete`, in order, because `drain_io` returns only those of SQLite. Corosync writes
+        its ring ID file in this way, without a sync (`main.c: corosync_ring_id_store`).
 
         Raises:
             OSError: The disk is full or has I/O errors.
@@ -146,10 +151,12 @@ class Disk:
         return drained
 
     def start_io(self, io: DiskIo, now_ns: int) -> int | None:
-        """Start `io` at `now_ns`, and return how long it blocks its process, or None if the disk is stuck.
+        """Start `io` at `now_ns`, and return for how many nanoseconds it blocks its process.
 
         A sync joins the device queue and consumes random numbers. Other operations run at memory speed, unless they
         must wait for the journal.
+
+        The result is None if the operation must wait for a device that is stuck.
         """
         device = self.device
         if io.op == "sync":

@@ -31,6 +31,8 @@ _P99_SCORE = Decimal("2.303")  # The 99th percentile of a sum of 12 uniform valu
 class DiskProfile(msgspec.Struct, frozen=True):
     """The performance characteristics of one class of storage device.
 
+    Use `get_profile` to look up a predefined profile by its `name`, such as `nvme`. `title` is the name that users see.
+
     Attributes:
         short_title: A title of at most nine characters, for narrow columns.
         fsync_per_second: The rate that `pveperf` would report, including stalls.
@@ -126,7 +128,10 @@ def find_profile_error(name: str) -> str:
 
 
 def find_similar_profile(fsync_per_second: int) -> DiskProfile:
-    """Return the profile of the local disk whose fsync rate differs from the given rate by the smallest factor."""
+    """Return the predefined profile whose fsync rate is closest to `fsync_per_second`, which must be positive.
+
+    Rates are compared by their ratio. The `network` profile is never chosen.
+    """
     return min(
         (profile for profile in DISK_PROFILES.values() if profile.name != "network"),
         key=lambda profile: max(

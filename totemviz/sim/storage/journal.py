@@ -59,7 +59,10 @@ created since the disk hung.
 class FileSystemJournal:
     """The journal of one file system, which decides whether a buffered write blocks while the disk hangs.
 
-    `rng` determines the phase of the journal's periodic commits.
+    Report each fsync with `note_sync`, and call `must_wait` for each other change while the disk hangs.
+
+    Args:
+        rng: Chooses when the periodic journal commits happen. Without it, they happen at multiples of `commit_ns`.
 
     Attributes:
         commit_ns: The commit interval, or None if no other process writes to the disk.
@@ -72,7 +75,10 @@ class FileSystemJournal:
         self._synced_ns = self._created_ns = -1
 
     def note_sync(self, now_ns: int) -> None:
-        """Note a sync request, which makes the journal commit immediately."""
+        """Remember that an fsync was requested at the virtual time `now_ns`.
+
+        An fsync starts a journal commit, so if the disk is hanging, `must_wait` makes later writes block.
+        """
         self._synced_ns = now_ns
 
     def must_wait(self, *, creates: bool, silent_since_ns: int, now_ns: int) -> bool:

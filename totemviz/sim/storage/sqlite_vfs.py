@@ -32,7 +32,10 @@ _serial = itertools.count(1)
 
 
 class DiskOperation(msgspec.Struct, frozen=True, gc=False):
-    """An I/O operation and the data that it writes. For a truncate, `io.offset` is the new size."""
+    """An I/O request, `io`, together with the bytes that it writes, `data`.
+
+    `data` is empty unless the request is a write. For a truncate, `io.offset` is the new file size.
+    """
 
     io: DiskIo
     data: bytes = b""
@@ -58,9 +61,14 @@ class DiskOperation(msgspec.Struct, frozen=True, gc=False):
 
 
 class DiskVfs(apsw.VFS):
-    """An in-memory SQLite VFS that stores its data in `files`, by file name. Creating it registers it with SQLite.
+    """An in-memory SQLite VFS (virtual file system) that reports each I/O operation to a simulated disk.
 
-    `issue` is called before each operation. It returns 0 to accept the operation, or an errno to fail it.
+    Creating it registers it with SQLite. Open databases with `connect`, and call `abandon` when you are done.
+
+    Args:
+        files: The contents by file name, which the VFS changes in place.
+        issue: Called with each `DiskOperation` before it is applied. It returns 0 to accept the operation, or `EIO` or
+            `ENOSPC` to fail it.
     """
 
     def __init__(self, files: FileContents, issue: Callable[[DiskOperation], int]) -> None:
