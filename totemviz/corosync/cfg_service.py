@@ -30,10 +30,14 @@ from totemviz.totem.effects import LogLevel
 
 
 class CfgService(ServiceEngine):
-    """The cfg service, which holds the active configuration of a daemon.
+    """Corosync's cfg service, which holds the active configuration of a daemon and reloads it on request.
 
-    `conf` is the initial configuration. On a reload, `read_conf` is called to read the host's file. It raises
-    `ConfError` if the file is invalid. The new settings are passed on to `cmap` and `votequorum`.
+    Args:
+        core: The daemon that the service runs in.
+        conf: The initial configuration.
+        read_conf: Reads and parses the host's corosync.conf for a reload. It raises `ConfError` if the file is invalid.
+        cmap: The service that receives the new `config_version` after a reload.
+        votequorum: The service that receives the new votes and quorum options after a reload.
     """
 
     service_id = CFG
@@ -55,7 +59,7 @@ class CfgService(ServiceEngine):
         self._votequorum = votequorum
 
     def apply_conf(self, conf: CorosyncConf) -> None:
-        """Make `conf` the active configuration without changing votes or quorum."""
+        """Make `conf` the active configuration, including its Totem settings, but leave votes and quorum unchanged."""
         self.conf = conf
         self.interfaces = conf.format_interfaces()
         self._core.ring.reconfigure(conf.totem)
@@ -66,7 +70,11 @@ class CfgService(ServiceEngine):
         self._core.multicast(ReloadConfig(self._core.nodeid).encode())
 
     def deliver(self, source: int, message: ServiceMessage, seq: int) -> None:
-        """Reload the configuration or log a node's shutdown, depending on the message."""
+        """Handle a cfg message from the node with the ID `source`.
+
+        `ReloadConfig` reloads corosync.conf, and `ShutdownMessage` is logged. Other messages are ignored, and `seq` is
+        unused.
+        """
         if isinstance(message, ShutdownMessage):
             self._log(f"Node {source} was shut down by sysadmin", LogLevel.NOTICE)
         elif isinstance(message, ReloadConfig):

@@ -17,10 +17,14 @@ REASON_SYNC, REASON_NEW_VERSION = 0, 1
 
 
 class CmapService(ServiceEngine):
-    """The cmap service, which exchanges `totem.config_version` with the other nodes during a sync.
+    """Corosync's configuration map (cmap) service, which compares `totem.config_version` between the nodes.
 
-    If a node joins with an older corosync.conf than the others, its corosync exits. Version 0 means that the key isn't
-    set.
+    The versions are exchanged after each membership change. If a node joins with an older corosync.conf than the
+    others, its corosync exits.
+
+    Args:
+        core: The daemon that the service runs in.
+        config_version: The version in this node's corosync.conf, or 0 if the key isn't set.
     """
 
     service_id = CMAP
@@ -34,7 +38,11 @@ class CmapService(ServiceEngine):
         self._first_sync = True
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
-        """Forget the versions that other nodes sent in earlier rings."""
+        """Prepare for a new ring by forgetting the config versions that other nodes sent in earlier rings.
+
+        `transitional` holds the node IDs that were also in this node's previous ring. If it is empty, as it is at
+        startup, `sync_activate` skips its check. The other arguments are unused.
+        """
         self._has_transitional_members = bool(transitional)
         self._highest_version = self.config_version
 
@@ -45,7 +53,7 @@ class CmapService(ServiceEngine):
     def send_config_version(self, reason: int) -> None:
         """Multicast this node's config version, or an empty value if it has none.
 
-        `reason` is `REASON_SYNC` or `REASON_NEW_VERSION`.
+        `reason` is `REASON_SYNC` after a membership change, or `REASON_NEW_VERSION` after a reload.
         """
         item = CmapItem(CONFIG_VERSION, 0, b"")
         if self.config_version:
@@ -53,7 +61,10 @@ class CmapService(ServiceEngine):
         self._core.multicast(*CmapMcast(reason, (item,)).encode_parts())
 
     def sync_activate(self) -> None:
-        """Exit if another node has a newer config version. Only the first sync with other nodes checks."""
+        """Make corosync exit if another node has a newer config version.
+
+        Only the first membership change after the startup ring is checked. A node without a config version never exits.
+        """
         if not self._has_transitional_members:
             self._log("Single node sync -> no action")
         elif not self._first_sync:

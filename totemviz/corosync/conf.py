@@ -58,8 +58,11 @@ class NodeConf(msgspec.Struct, frozen=True):
     """One node in the nodelist of corosync.conf.
 
     Attributes:
+        nodeid: The node ID.
+        name: The node's name, or its first address if it has no name.
+        votes: The node's `quorum_votes`.
         addresses: One address for each link, in the order of `CorosyncConf.links`.
-        line: The line number at which the node's section starts.
+        line: The line number at which the node's section starts, from 1.
         nodeid_generated: Whether the file has no ID for this node. Corosync then derives one from the address, and
             `nodeid` is only a placeholder.
     """
@@ -73,7 +76,7 @@ class NodeConf(msgspec.Struct, frozen=True):
 
 
 class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
-    """A validated corosync.conf.
+    """A validated corosync.conf. Use `load` or `parse` to create one.
 
     Attributes:
         path: The name of the file, for messages.
@@ -83,6 +86,9 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
         tree: The parsed file.
         has_quorum: Whether a quorum provider is configured. Without one, corosync still runs, and every partition
             behaves as if it were quorate.
+        nodes: The nodes, in nodelist order.
+        quorum: The effective options of the `quorum` section.
+        encrypted: Whether a cipher is in effect.
     """
 
     path: str
@@ -102,8 +108,8 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
     def expected_votes(self) -> int:
         """The expected votes at startup: `quorum.expected_votes`, or else the sum of the nodes' votes.
 
-        The sum includes the QDevice only if the file doesn't set its votes. Otherwise, the QDevice's votes are added
-        when it is detected.
+        With `allow_downscale`, the sum is always used. The sum includes the QDevice's default votes. If the file sets
+        `quorum.device.votes`, those votes aren't included, because votequorum adds them at run time.
         """
         options = self.quorum
         # allow_downscale implies expected_votes_tracking.
@@ -114,9 +120,10 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def qdevice_fixes(self) -> dict[str, str]:
-        """The changes that corosync-qdevice needs in order to start, as a map from cmap key to new value.
+        """The changes that corosync-qdevice needs in order to start, such as `{"quorum.device.votes": "1"}`.
 
-        An empty value means that the key must be removed. Corosync itself accepts the file without these changes.
+        The dictionary is empty if the file is fine or has no QDevice. An empty value means that the key must be
+        removed. Corosync itself accepts the file without these changes.
 
         Source: `qdevice-net-instance.c` and `qdevice-net-algo-ffsplit.c: check_cmap_validity, check_vqinfo_validity`.
         """

@@ -32,7 +32,13 @@ MULTIPLE_STATEMENTS_ERROR = "too many items on one line; put each 'section {', e
 
 
 class ConfError(UserError):
-    """An error that makes corosync reject a corosync.conf, formatted as `FILE:LINE: problem; fix`."""
+    """An error that makes corosync reject a corosync.conf. Its text is `FILE:LINE: MESSAGE`.
+
+    Args:
+        file: The name of the file.
+        line: The line number, from 1.
+        message: The problem and its fix, separated by a semicolon. Unprintable characters are escaped.
+    """
 
     def __init__(self, file: str, line: int, message: str) -> None:
         message = "".join(letter if letter.isprintable() else f"\\x{ord(letter):02x}" for letter in message)
@@ -43,9 +49,16 @@ class ConfError(UserError):
 
 
 class ErrorCollector:
-    """A collector of the errors and warnings for the corosync.conf at `path`.
+    """A collector of the errors and warnings that are found while a corosync.conf is validated.
 
-    If `errors` is a list, recoverable errors are appended to it instead of being raised.
+    Report problems with `fail`, `add_error`, and `warn`.
+
+    Args:
+        path: The file name to use in messages.
+        errors: The list to which `add_error` appends. If it is None, `add_error` raises the error instead.
+
+    Attributes:
+        warnings: The warnings so far, in the form `FILE:LINE: text`.
     """
 
     def __init__(self, path: str, errors: list[ConfError] | None = None) -> None:
@@ -58,7 +71,10 @@ class ErrorCollector:
         raise ConfError(self._path, location.line if location else 1, message)
 
     def add_error(self, location: ConfEntry | ConfSection | None, message: str) -> None:
-        """Record a recoverable error, or raise it as `ConfError` if errors aren't being collected."""
+        """Record a recoverable error, or raise it as `ConfError` if errors aren't being collected.
+
+        `location` supplies the line number. If it is None, the error is reported at line 1.
+        """
         error = ConfError(self._path, location.line if location else 1, message)
         if self._errors is None:
             raise error
@@ -70,7 +86,7 @@ class ErrorCollector:
 
 
 class ConfEntry(msgspec.Struct, frozen=True):
-    """A `key: value` line of corosync.conf. Line numbers start at 1."""
+    """A `key: value` line of corosync.conf. `line` is its number, from 1, or 0 if the entry was added by code."""
 
     key: str
     value: str
@@ -290,7 +306,10 @@ def _close_section(line: str, stack: list[_OpenSection]) -> str | None:
 
 
 def format_tree(root: ConfSection) -> str:
-    """Return the text of a parsed corosync.conf as Proxmox VE writes it: sorted, and indented by two spaces."""
+    """Return the text of a parsed corosync.conf as Proxmox VE writes it: sorted, and indented by two spaces.
+
+    `root` is the whole file, as `parse_tree` returns it. Keys outside any section are omitted.
+    """
     return "\n".join("".join(_format_section(section, "")) for section in sorted(root.sections, key=_section_sort_key))
 
 

@@ -27,21 +27,24 @@ _INTEGER = re.compile(r"[+-]?[0-9]+\Z")
 
 
 class IntegerRange(msgspec.Struct, frozen=True):
-    """A rule that accepts an integer from `low` to `high`, inclusive."""
+    """A rule for a value in corosync.conf, which must be an integer from `low` to `high`, inclusive."""
 
     low: int
     high: int
 
 
 class KeywordChoice(msgspec.Struct, frozen=True):
-    """A rule that accepts one of `keywords`, or also any integer if `allows_integer` is true."""
+    """A rule for a value in corosync.conf, which must be one of `keywords`, or any integer if `allows_integer`."""
 
     keywords: tuple[str, ...]
     allows_integer: bool = False
 
 
 class LenientKeywordChoice(msgspec.Struct, frozen=True):
-    """A rule that expects one of `keywords`. Corosync silently treats any other value as `fallback`."""
+    """A rule for a value in corosync.conf that should be one of `keywords`.
+
+    Corosync doesn't reject other values, but silently treats them as `fallback`, so `check_value` only warns.
+    """
 
     keywords: tuple[str, ...]
     fallback: str
@@ -103,10 +106,11 @@ ALLOWED_KEYS = {"uidgid": ("uid", "gid")}
 
 
 def check_value(value: str, rule: ValueRule) -> tuple[bool, str]:
-    """Check `value` against `rule`.
+    """Check the `value` of a key in corosync.conf against its `rule` from `CONF_SCHEMA`. None accepts any text.
 
     Returns:
-        A tuple (whether corosync rejects the value, message). The message is empty if there is no problem.
+        (True, error message) if corosync rejects the value, (False, warning) if corosync treats it as another value, or
+        (False, "") if it is valid.
     """
     if isinstance(rule, IntegerRange):
         hint = f"use {rule.low} to {rule.high}"

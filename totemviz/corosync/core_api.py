@@ -10,7 +10,14 @@ from totemviz.totem.state_machine import TotemStateMachine
 
 
 class CoreApi(Protocol):
-    """The functions that the daemon provides to its services (`coroapi.h: corosync_api_v1`)."""
+    """The functions that the daemon provides to its services. `CorosyncDaemon` implements this protocol.
+
+    The upstream equivalent is `coroapi.h: corosync_api_v1`.
+
+    Attributes:
+        nodeid: The ID of this node.
+        ring: This node's Totem state machine.
+    """
 
     nodeid: int
     ring: TotemStateMachine
@@ -19,10 +26,10 @@ class CoreApi(Protocol):
         """Queue a service message for all members, in total order. The message is the concatenation of `parts`."""
 
     def multicast_sync(self, body: bytes) -> None:
-        """Queue an encoded barrier or service build message of the sync service for all members, in total order."""
+        """Queue `body`, an encoded `SyncBarrier` or `SyncServiceBuild`, for the sync service of all members."""
 
     def emit(self, output: Observation) -> None:
-        """Append an observation to the daemon's outputs."""
+        """Report an observation (a fact for the timeline) by adding it to the list that the daemon next returns."""
 
     def log(self, level: LogLevel, subsystem: str, text: str) -> None:
         """Write a message to corosync's log. `subsystem` is its tag, such as `CPG`."""
@@ -34,7 +41,7 @@ class CoreApi(Protocol):
         """Stop the timer with the name `timer`, if it is running."""
 
     def format_interfaces(self, nodeid: int) -> str:
-        """Return a node's addresses in corosync's log format, or "" if it isn't in the nodelist."""
+        """Return a node's addresses for the log, such as `r(0) ip(192.0.2.1) `, or "" if it isn't in the nodelist."""
 
     def exit(self, event: DaemonExited) -> None:
         """Make the daemon exit after it has handled the current input, and emit `event` when it does."""

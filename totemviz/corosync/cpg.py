@@ -25,7 +25,10 @@ from totemviz.totem.effects import LogLevel, RingId
 
 
 class ConnectionState(IntEnum):
-    """The state of a CPG connection (`cpg.c: enum cpd_state`). The values appear in a log message."""
+    """How far a CPG connection has got in joining or leaving its group (`cpg.c: enum cpd_state`).
+
+    `JOIN_STARTED` means that the ring hasn't delivered the join yet. The numeric values appear in a log message.
+    """
 
     UNJOINED = 0
     LEAVE_STARTED = 1
@@ -51,7 +54,7 @@ class ClientConnection(msgspec.Struct):
 
 
 class GroupMember(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
-    """A process that belongs to a CPG group, on any node of the cluster."""
+    """A member of a CPG group: the process `pid` on the node `nodeid`, which has joined the group named `group`."""
 
     nodeid: int
     pid: int
@@ -76,6 +79,13 @@ class CpgService(ServiceEngine):
     """The closed process group (CPG) service, which tracks group members and delivers their messages in total order.
 
     Group names are bytes in this class and on the wire, and text in events.
+
+    Register each local client with `connect`, and then call `join`, `mcast`, and `leave` for it. The clients' events
+    are emitted through `core` as `CpgDelivered` and `CpgConfchg`.
+
+    Args:
+        core: The daemon that the service runs in.
+        quirks: The switches that select which corosync bugs are reproduced.
     """
 
     service_id = wire.CPG
@@ -175,7 +185,11 @@ class CpgService(ServiceEngine):
     # Delivered messages
 
     def deliver(self, source: int, message: wire.ServiceMessage, seq: int) -> None:
-        """Apply an ordered CPG message. Joins, leaves, and multicasts take effect here."""
+        """Handle a CPG message that the ring has delivered from the node with the ID `source`.
+
+        Joins, leaves, and multicasts take effect here, and are passed on to the local clients in the group. `seq` is
+        the Totem sequence number of the packet that completed the message.
+        """
         if isinstance(message, wire.CpgMcast):
             self._deliver_mcast(source, message, seq)
         elif isinstance(message, wire.CpgPartialMcast):
@@ -291,7 +305,11 @@ class CpgService(ServiceEngine):
         return True
 
     def sync_activate(self) -> None:
-        """Remove the processes of departed nodes, add those of new nodes, and remove exited processes."""
+        """Update the groups for the new membership, and send each change to the local clients as a `CpgConfchg`.
+
+        The processes of departed nodes are removed. Those of the other nodes are added or removed to match the lists
+        that these nodes sent during the sync.
+        """
         self._log(f"my downlist: members(old:{len(self._activated)} left:{len(self._left)})")
         self._activated = self._members
         self._remove_left_nodes()

@@ -56,13 +56,15 @@ class CorosyncDaemon:
     """The corosync process of one node.
 
     The daemon performs no I/O. Each input method takes the current virtual time as `now_ns`, and returns an ordered
-    list of effects and observations for the host.
+    list of effects (actions for the host to execute, such as sending a packet) and observations (facts to record). Call
+    `start` first, and then `receive` for each packet and `expire` for each timer.
 
     Args:
         nodeid: The ID of this node.
         conf: The node's corosync.conf.
         ring: The node's Totem state machine.
-        wall_ms: Converts simulated time in nanoseconds to the host's wall clock. It is used only in one log message.
+        wall_ms: Converts a virtual time in nanoseconds to the host's Unix time in milliseconds. It is used only in one
+            log message.
         read_conf: Reads and validates the host's corosync.conf for a reload. If it is None, a reload uses `conf` again.
 
     Raises:
@@ -165,8 +167,9 @@ class CorosyncDaemon:
     def shutdown(self, now_ns: int) -> list[totem.Output]:
         """Handle SIGTERM: unload the services, multicast a leave message, and exit.
 
-        With `allow_downscale`, votequorum notifies the other nodes first, so the daemon exits only after it has sent
-        the next token.
+        The result is the list of effects for the host, which is empty if the daemon is already stopping. With
+        `allow_downscale`, votequorum notifies the other nodes first, so the daemon exits only after it has sent the
+        next token.
         """
         if self.exited or self._leaving:
             return []
@@ -182,10 +185,11 @@ class CorosyncDaemon:
     ) -> tuple[CpgError, list[totem.Output]]:
         """Run a request from a votequorum client, such as corosync-qdevice or corosync-quorumtool.
 
-        Unlike CPG requests, these are also accepted during a sync, because a new ring waits for the QDevice's poll.
+        `request` is called with the votequorum service. Unlike CPG requests, these are also accepted during a sync,
+        because a new ring waits for the QDevice's poll.
 
         Returns:
-            The result of `request` and the outputs. The result is LIBRARY if votequorum isn't running.
+            The result of `request` and the effects for the host. The result is LIBRARY if votequorum isn't running.
         """
         self._now_ns = now_ns
         if self.exited or not self._loaded or not self.conf.has_quorum:
@@ -208,11 +212,11 @@ class CorosyncDaemon:
     # CPG client requests
 
     def connect(self, now_ns: int, client: int) -> tuple[CpgError, list[totem.Output]]:
-        """Handle `cpg_initialize`, and return its result and the outputs.
+        """Open a CPG connection for a local client (`cpg_initialize`), and return the result and the effects.
 
         The result is LIBRARY before the services are loaded and after the daemon has exited. It is TRY_AGAIN until the
-        first sync completes, because corosync rejects connections with EAGAIN
-        (`ipc_glue.c: cs_ipcs_connection_accept`).
+        first sync completes, because corosync rejects connections with EAGAIN (`ipc_glue.c:
+        cs_ipcs_connection_accept`).
 
         `client` is the number that the host chooses for the new connection.
         """
@@ -233,7 +237,7 @@ class CorosyncDaemon:
 
         Returns:
             The result and the effects for the host. The result is TRY_AGAIN during a sync or while the send queue is
-            almost full, and EXIST if the client has already joined.
+            almost full, LIBRARY if the services aren't running, and otherwise that of `CpgService.join`.
         """
         self._now_ns = now_ns
         error = self._check_request_allowed()
@@ -248,7 +252,8 @@ class CorosyncDaemon:
 
         Returns:
             The result and the effects for the host. The result is TRY_AGAIN during a sync or while the send queue is
-            almost full, and BAD_HANDLE for an unknown connection.
+            almost full, BAD_HANDLE for an unknown connection, LIBRARY if the services aren't running, and otherwise
+            that of `CpgService.leave`.
         """
         self._now_ns = now_ns
         error = self._check_request_allowed(client)
@@ -265,7 +270,7 @@ class CorosyncDaemon:
 
         Returns:
             The result and the effects for the host. The result is TRY_AGAIN during a sync or while the send queue is
-            almost full, and BAD_HANDLE for an unknown connection.
+            almost full, BAD_HANDLE for an unknown connection, and LIBRARY if the services aren't running.
         """
         self._now_ns = now_ns
         error = self._check_request_allowed(client)
@@ -336,7 +341,7 @@ class CorosyncDaemon:
         self._process_ring_outputs(outputs)
 
     def emit(self, output: totem.Observation) -> None:
-        """Append an observation to the outputs of the current input."""
+        """Report an observation (a fact for the timeline) by adding it to the list that the daemon next returns."""
         self._out.append(output)
 
     def log(self, level: totem.LogLevel, subsystem: str, text: str) -> None:
@@ -355,7 +360,7 @@ class CorosyncDaemon:
         self._out.append(totem.CancelTimer(timer))
 
     def format_interfaces(self, nodeid: int) -> str:
-        """Return a node's addresses in corosync's log format, or "" if it isn't in the nodelist."""
+        """Return a node's addresses for the log, such as `r(0) ip(192.0.2.1) `, or "" if it isn't in the nodelist."""
         return self.cfg.interfaces.get(nodeid, "")
 
     def exit(self, event: DaemonExited) -> None:

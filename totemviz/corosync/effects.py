@@ -14,7 +14,12 @@ from totemviz.totem.effects import Observation, RingId
 
 
 class ConfchgReason(IntEnum):
-    """The reason that a process joined or left a CPG group (`cpg.h: cpg_reason_t`)."""
+    """The reason that a process joined or left a CPG group (`cpg.h: cpg_reason_t`).
+
+    `JOIN` and `LEAVE` mean that the process asked for the change. `NODEUP` and `NODEDOWN` mean that its node joined or
+    left the membership. `PROCDOWN` means that the process exited or closed its connection. `NONE` marks a process in
+    the list of current members.
+    """
 
     NONE = 0
     JOIN = 1
@@ -25,7 +30,13 @@ class ConfchgReason(IntEnum):
 
 
 class CpgError(IntEnum):
-    """The result codes of CPG and votequorum calls, a subset of corosync's `cs_error_t`."""
+    """The result codes of CPG and votequorum calls, a subset of corosync's `cs_error_t`.
+
+    `OK` means success. `TRY_AGAIN` means that corosync can't accept the request yet, and `LIBRARY` that it isn't
+    running. `BAD_HANDLE` refers to an unknown connection, and `BUSY` to a pending join or leave. `EXIST` and
+    `NOT_EXIST` mean that the client has already joined, or hasn't joined or registered. `INVALID_PARAM` rejects an
+    argument.
+    """
 
     OK = 1
     LIBRARY = 2
@@ -38,7 +49,10 @@ class CpgError(IntEnum):
 
 
 class CpgMember(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
-    """A process in a CPG configuration change. `reason` is set only in the joined and left lists."""
+    """The process `pid` on the node `nodeid`, as listed in a `CpgConfchg` event.
+
+    `reason` says why the process joined or left. It is `NONE` in the list of current members.
+    """
 
     nodeid: int
     pid: int
@@ -114,7 +128,10 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
 
 
 class SyncCompleted(Observation, frozen=True, tag="sync_completed"):
-    """All services have synchronized, and clients can send again (`corosync_sync_completed`)."""
+    """Corosync's services have finished synchronizing for the new ring `ring_id`, so clients can send again.
+
+    The upstream equivalent is `main.c: corosync_sync_completed`.
+    """
 
     ring_id: RingId
 

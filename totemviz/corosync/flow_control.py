@@ -24,7 +24,11 @@ RECHECK_MS = 1
 
 
 class QueueLevel(IntEnum):
-    """The fill level of the send queue."""
+    """How full corosync's send queue is. At `CRITICAL`, clients can't send.
+
+    The level becomes `LOW` below 30%, `GOOD` between 40% and 50%, `HIGH` between 60% and 70%, and `CRITICAL` from 75%.
+    In the gaps between these ranges, the previous level remains.
+    """
 
     LOW = 0
     GOOD = 1
@@ -40,11 +44,18 @@ A fuller queue also lowers the priority of the connections in the main loop (`ip
 
 
 class FlowControl:
-    """A tracker of the send queue's level that decides whether clients can send.
+    """A tracker of how full corosync's send queue is, which decides whether local clients can send.
 
-    There are gaps between the ranges of the levels, so that the level doesn't flap.
+    Check `blocks_senders` before you accept a request, and then call `reserve` with its size. Call `recheck` when
+    `RECHECK_TIMER` expires.
 
-    `net_mtu` is the maximum size of a packet in bytes, which determines the size of a slot in the queue.
+    Args:
+        core: The daemon whose send queue is tracked.
+        net_mtu: The maximum size of a packet in bytes, which determines the size of a slot in the queue.
+
+    Attributes:
+        level: The current `QueueLevel`.
+        in_sync: Whether the services are synchronizing after a membership change. The daemon sets it.
     """
 
     def __init__(self, core: CoreApi, net_mtu: int) -> None:
@@ -59,16 +70,20 @@ class FlowControl:
         return self.in_sync or self.level is QueueLevel.CRITICAL
 
     def reserve(self, size: int) -> bool:
-        """Return whether the send queue has space for a request of `size` bytes, and update the queue level for it."""
+        """Return whether the send queue has space for a request of `size` bytes.
+
+        Nothing is added to the queue. If the request fits, `level` is recomputed as if it had been added.
+        """
         slots = (size + GROUP_NAME_LENGTH) // self._slot_size + 1
         has_room = self._core.ring.send_queue_free >= slots
         self.update_level(slots if has_room else 0)
         return has_room
 
     def update_level(self, reserved: int = 0) -> None:
-        """Recompute the queue level, counting `reserved` slots as used (`totempg.c: check_q_level`).
+        """Recompute `level` from the send queue, counting `reserved` additional packet slots as used.
 
-        When the level becomes CRITICAL, start the recheck timer.
+        A change emits `QueueLevelChanged`, and a change to CRITICAL also starts `RECHECK_TIMER`. The source is
+        `totempg.c: check_q_level`.
         """
         free, old_level = self._core.ring.send_queue_free - RESERVED_SLOTS - reserved, self.level
         percent = 100 - free * 100 // self._core.ring.send_queue_size
@@ -86,7 +101,7 @@ class FlowControl:
                 self._core.set_timer(RECHECK_TIMER, RECHECK_MS)
 
     def recheck(self) -> None:
-        """Handle the recheck timer, and restart it if the queue is still CRITICAL."""
+        """Handle `RECHECK_TIMER`: if the level is CRITICAL, recompute it, and restart the timer if it stays so."""
         if self.level is QueueLevel.CRITICAL:
             self.update_level()
             if self.level is QueueLevel.CRITICAL:

@@ -81,7 +81,8 @@ def make_service_loaded_messages(name: str) -> Iterator[Log]:
 def make_conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: int) -> Iterator[Log]:
     """Yield the log messages for a reload: the Totem parameters, and the member changes on each link.
 
-    The parameters are those of `old`, because corosync logs them before it reads the new values.
+    `old` and `new` are the configurations before and after the reload, and `nodeid` is the node that logs. The
+    parameters are those of `old`, because corosync logs them before it reads the new values.
 
     Source: `totemconfig.c: totemconfig_configure_new_params, totemconfig_commit_new_params`.
     """

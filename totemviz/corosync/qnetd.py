@@ -33,7 +33,7 @@ class QnetdClient(msgspec.Struct):
     Attributes:
         nodelist: The IDs of all nodes in the node's corosync.conf.
         members: The node IDs in the membership that the node last reported.
-        vote: The last decision for this node, or None if the node must wait.
+        vote: True if the node was granted the vote, False if it was denied, or None if there is no decision yet.
         vote_sent: With ffsplit, whether the node has yet to acknowledge a denied vote. With lms, whether the node has
             already had a reply.
     """
@@ -49,11 +49,13 @@ class QnetdClient(msgspec.Struct):
 class Qnetd:
     """The voting logic of the QNetd server for one cluster.
 
+    Call the `handle_*` methods as the nodes' messages arrive. The decisions are reported through `send_vote`.
+
     Args:
-        algorithm: "ffsplit", or any other value for lms.
+        algorithm: "ffsplit" (fifty-fifty split), or any other value for lms (last man standing).
         tie_breaker: "lowest", "highest", or a node ID.
-        send_vote: Called with a node ID and the vote for the ring that the node last reported. A vote of None means
-            that the node must wait.
+        send_vote: Called with a node ID and the vote for the ring that the node last reported: True if it is granted,
+            False if it is denied, or None if the node must wait.
         schedule_retry: Called with a node ID to request a later call of `decide` for that node.
     """
 
@@ -90,9 +92,10 @@ class Qnetd:
             self._decide_ffsplit()
 
     def decide(self, nodeid: int) -> None:
-        """Decide again on the vote of a node that has reported its quorum or is still waiting, and send the vote.
+        """Decide again whether a node gets the QDevice's vote, and report the decision through `send_vote`.
 
-        This applies only to the `lms` (last man standing) algorithm, and does nothing with `ffsplit`.
+        This applies only to the `lms` (last man standing) algorithm. Nothing happens with `ffsplit`, or if the node
+        hasn't reported a membership.
         """
         if self._is_lms and nodeid in self.clients:
             self._decide_lms(self.clients[nodeid], self.clients[nodeid].ring_id)
@@ -110,7 +113,10 @@ class Qnetd:
                 self._grant_votes()
 
     def handle_disconnect(self, nodeid: int) -> None:
-        """Remove a node whose connection has ended. The node might not have reported anything yet."""
+        """Forget a node whose connection has ended. With `ffsplit`, decide again on the votes of the other nodes.
+
+        Nothing happens if the node has never reported a membership.
+        """
         if self.clients.pop(nodeid, None) is not None and not self._is_lms:
             self._decide_ffsplit()
 

@@ -16,7 +16,11 @@ QUORUM_EVENT_SIZES = 48, 56
 
 
 class QuorumService(ServiceEngine):
-    """The service engine that logs membership and quorum changes and notifies clients (`vsf_quorum.c`)."""
+    """Corosync's quorum service, which logs membership and quorum changes and passes them on to clients.
+
+    Create it with `core`, the daemon that it runs in. It doesn't count votes. `Votequorum` does that, and reports its
+    decisions through `set_quorum`. The source is `vsf_quorum.c`.
+    """
 
     service_id = QUORUM
     subsystem = "QUORUM"
@@ -31,7 +35,8 @@ class QuorumService(ServiceEngine):
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
         """Log the node IDs of the new ring's `members`, and which nodes have joined or left since the last sync.
 
-        A node that left and came back is listed as both left and joined.
+        `transitional` holds the members that were also in this node's previous ring. A node that left and came back is
+        listed as both left and joined.
         """
         left = [node for node in self._activated if node not in transitional or node not in members]
         joined = [node for node in members if node not in self._activated or node in left]

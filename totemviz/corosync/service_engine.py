@@ -8,9 +8,14 @@ from totemviz.totem.effects import LogLevel, RingId
 
 
 class ServiceEngine:
-    """Base class of the service engines, with the callbacks that the daemon and the sync service call.
+    """The base class for corosync's services, such as CPG and votequorum.
 
-    All services except cfg take part in the sync, in order of `service_id`.
+    A subclass sets `service_id` and `subsystem` (its log tag), and overrides the callbacks that it needs. The daemon
+    calls `deliver` for each message to the service. After a membership change, the sync service calls `sync_init`,
+    `sync_process`, and then `sync_activate` or `sync_abort`, on all services except cfg.
+
+    Args:
+        core: The daemon that the service runs in, through which it sends messages, logs, and sets timers.
     """
 
     service_id: int

@@ -36,8 +36,12 @@ def get_scheduler_check_interval_ms(token_ms: int) -> int:
 class SchedulingDelayMonitor:
     """A monitor that logs a warning if corosync didn't run for more than 80% of the token timeout.
 
-    `token_ms` returns the current token timeout. `wall_ms` converts simulated time in nanoseconds to the host's wall
-    clock.
+    Call `start` once, and then `expire` whenever `SCHEDULER_MONITOR_TIMER` expires.
+
+    Args:
+        core: The daemon, which provides the timer and the log.
+        token_ms: Returns the current token timeout.
+        wall_ms: Converts a virtual time in nanoseconds to the host's Unix time in milliseconds.
     """
 
     def __init__(self, core: CoreApi, token_ms: Callable[[], int], wall_ms: Callable[[int], int]) -> None:
@@ -47,12 +51,15 @@ class SchedulingDelayMonitor:
         self._last_ns = 0
 
     def start(self, now_ns: int) -> None:
-        """Start the timer of the next check, and measure the delay from the virtual time `now_ns`."""
+        """Remember the virtual time `now_ns` as the time of the last check, and start the timer for the next check."""
         self._last_ns = now_ns
         self._core.set_timer(SCHEDULER_MONITOR_TIMER, get_scheduler_check_interval_ms(self._token_ms()))
 
     def expire(self, now_ns: int) -> None:
-        """Handle the timer: log a warning if too much time has passed since the last check, and restart the timer."""
+        """Log a warning if over 80% of the token timeout has passed since the last check, and restart the timer.
+
+        Call this with the current virtual time when `SCHEDULER_MONITOR_TIMER` expires.
+        """
         token_ns = self._token_ms() * MS
         passed_ns, threshold_ns = now_ns - self._last_ns, token_ns * 4 // 5
         if passed_ns > threshold_ns:
@@ -66,7 +73,8 @@ class GatherStallMonitor:
     """A monitor that logs a warning every 1.5 seconds while corosync repeatedly fails to form a ring.
 
     The warning starts when the nodes have reached consensus more than three times in a row without getting a commit
-    token. In corosync, the timer always runs. Here, it is set only when a warning is due.
+    token. Create the monitor with `core`, the daemon, and call `start` once. Then pass each Totem state change to
+    `handle_state_entered`, and call `expire` when `GATHER_MONITOR_TIMER` expires.
     """
 
     def __init__(self, core: CoreApi) -> None:
@@ -76,11 +84,16 @@ class GatherStallMonitor:
         self._timer_running = False
 
     def start(self, now_ns: int) -> None:
-        """Record when the services were loaded. The timer's ticks are aligned to this time."""
+        """Set the virtual time from which the 1.5-second ticks of the warning are counted. No timer starts yet."""
         self._start_ns = now_ns
 
     def handle_state_entered(self, now_ns: int, entered: StateEntered) -> None:
-        """Count a failed gather, or reset the count if the node has left GATHER."""
+        """Update the count of failed attempts to form a ring, after the Totem state change `entered`.
+
+        Entering GATHER with the reason `CONSENSUS_EXPIRED` (no commit token arrived) counts as a failure. Entering a
+        state other than GATHER resets the count. After more than three failures, the timer for the warning starts.
+        `now_ns` is the current virtual time.
+        """
         if entered.state != GATHER:
             self._failed_gathers = 0
         elif entered.reason == GatherReason.CONSENSUS_EXPIRED:

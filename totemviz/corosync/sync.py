@@ -26,7 +26,12 @@ NO_RING = RingId(0, 0)
 
 
 class SyncState(StrEnum):
-    """The current step of the sync service."""
+    """The current step in the synchronization of corosync's services after a membership change.
+
+    In `BUILD`, the members exchange their lists of services. In `PROCESS`, the current service sends its state. In
+    `BARRIER`, this node waits until all members have finished that service. The state also stays `BARRIER` between
+    syncs.
+    """
 
     BUILD = "service build"
     PROCESS = "process"
@@ -34,10 +39,17 @@ class SyncState(StrEnum):
 
 
 class SyncService:
-    """The sync service, which lets each service engine exchange its state in turn after a membership change.
+    """The sync service, which lets each of corosync's services exchange its state after a membership change.
 
-    It calls the `sync_*` methods of `services`, and waits for all members after each service. `completed` is called
-    when the last service has been activated.
+    The services take turns, and all members finish one service before the next begins. Call `save_transitional` and
+    `start` for a new ring. Then pass the sync messages to `deliver`, and call `handle_token_sent` after each token
+    while `has_pending_work` is true.
+
+    Args:
+        core: The daemon, which sends the messages.
+        services: The services to synchronize.
+        completed: Called when the last service has been activated.
+        quirks: The switches that select which corosync bugs are reproduced.
     """
 
     def __init__(
@@ -57,11 +69,14 @@ class SyncService:
 
     @property
     def has_pending_work(self) -> bool:
-        """Whether the current service is waiting for `handle_token_sent` to call it."""
+        """Whether a service still has to send its state, so that you must call `handle_token_sent` after the token."""
         return self.state is SyncState.PROCESS
 
     def save_transitional(self, members: tuple[int, ...]) -> None:
-        """Store the node IDs of a transitional configuration, which `start` passes to each service's `sync_init`."""
+        """Store the IDs of the nodes that move together from this node's old ring to the new one.
+
+        Call this before `start`, which passes the IDs to each service's `sync_init`.
+        """
         self._transitional = members
 
     def start(self, members: tuple[int, ...], ring_id: RingId) -> None:
@@ -81,7 +96,8 @@ class SyncService:
     def abort(self) -> None:
         """Abort the sync because the ring failed, and ignore any further messages from that ring.
 
-        The current service is notified only if it is in the process step (see `Quirks.barrier_abort_keeps_joinlists`).
+        The current service's `sync_abort` is called if it is still sending its state. If it is waiting for the other
+        members, the call is made only if `Quirks.barrier_abort_keeps_joinlists` is off.
         """
         notify_service = self.state is SyncState.PROCESS
         if not self._quirks.barrier_abort_keeps_joinlists:
@@ -97,7 +113,8 @@ class SyncService:
     def deliver(self, source: int, message: ServiceMessage) -> None:
         """Handle a `SyncBarrier` or `SyncServiceBuild` message from the node with the ID `source`.
 
-        When such a message has arrived from every member, the sync moves on to its next step.
+        When such a message has arrived from every member, the sync moves on to its next step. Messages of other types
+        or from other rings are ignored.
         """
         if isinstance(message, SyncBarrier):
             self._handle_barrier(source, message)
@@ -105,7 +122,10 @@ class SyncService:
             self._handle_service_build(source, message)
 
     def handle_token_sent(self) -> None:
-        """Call `sync_process` on the current service, and send the barrier if the service is done."""
+        """Let the current service send its state, and multicast a `SyncBarrier` if the service has finished.
+
+        Call this after the node has sent the token, and only while `has_pending_work` is true.
+        """
         service = self._local.get(self._service_ids[self._index])
         if service is None or service.sync_process():
             self.state = SyncState.BARRIER

@@ -11,7 +11,18 @@ QDEVICE_NODEID = 0
 
 
 class NodeFlag(IntFlag):
-    """The flags of a nodeinfo message (`votequorum.c: NODE_FLAGS_*`)."""
+    """The status bits that a node announces in a votequorum nodeinfo message (`votequorum.c: NODE_FLAGS_*`).
+
+    Attributes:
+        QUORATE: The node is quorate.
+        LEAVING: The node is shutting down with `allow_downscale`.
+        WFA_STATUS: The node is waiting for all nodes, because of `wait_for_all`.
+        FIRST: The node hasn't been in a ring with other nodes since it started.
+        QDEVICE_REGISTERED: corosync-qdevice has registered on the node.
+        QDEVICE_ALIVE: corosync-qdevice polls in time.
+        QDEVICE_CAST_VOTE: The QDevice votes for the node.
+        QDEVICE_MASTER_WINS: The QDevice's `master_wins` option is on. The simulator never sets this bit.
+    """
 
     QUORATE = 1
     LEAVING = 2
@@ -24,7 +35,11 @@ class NodeFlag(IntFlag):
 
 
 class VoteNodeState(IntEnum):
-    """The state of a node in the vote table. The values appear in a log message."""
+    """Whether votequorum counts a node's votes. Only those of a `MEMBER` count.
+
+    A `DEAD` node isn't in the current ring, and a `LEAVING` node has announced its shutdown with `allow_downscale`. The
+    numeric values appear in a log message.
+    """
 
     MEMBER = 1
     DEAD = 2
@@ -51,10 +66,17 @@ def compute_majority(votes: int) -> int:
 
 
 class VoteTable:
-    """The votes of all known nodes. `log` is called with debug messages for the VOTEQ subsystem.
+    """Votequorum's table of votes, with one row for each known node and one for the QDevice.
+
+    A new table knows only this node. Use `add` and `find` to maintain the other rows.
+
+    Args:
+        us: The row of this node.
+        device_votes: The QDevice's votes, or 0 if there is no QDevice.
+        log: Called with the text of each debug message.
 
     Attributes:
-        us: The row of this node.
+        nodes: The rows of all known nodes, including this one.
         qdevice: The row of the QDevice.
     """
 
@@ -120,7 +142,10 @@ class VoteTable:
         return total, voters, expected
 
     def record_lowest_and_highest(self) -> None:
-        """Record the lowest and highest node ID of a quorate partition, for the tie-breaker."""
+        """Store the lowest and highest node ID of the current members in `lowest` and `highest`.
+
+        Call this while the partition is quorate. `wins_tie_breaker` later uses these IDs.
+        """
         member_ids = [node.nodeid for node in self.members()]
         self.lowest, self.highest = min(member_ids), max(member_ids)
         self._log(f"lowest node id: {self.lowest} us: {self.us.nodeid}")
@@ -131,13 +156,14 @@ class VoteTable:
         return any(node.nodeid == nodeid for node in self.members())
 
     def wins_tie_breaker(self, choice: str, members: Collection[int], previous: Collection[int]) -> bool:
-        """Return whether this partition contains the tie-breaker node (`check_auto_tie_breaker`).
+        """Return whether this partition gets quorum in an even split (`check_auto_tie_breaker`).
 
         Args:
-            choice: "lowest", "highest", or space-separated node IDs. With a list, the first listed member decides,
-                unless a node listed before it was in the previous ring.
-            members: The members of the current ring.
-            previous: The members of the previous ring.
+            choice: The `auto_tie_breaker_node` setting. With "lowest" or "highest", the partition wins if it has the
+                lowest or highest node of the last quorate partition. With space-separated node IDs, it wins if it has a
+                listed node, and hasn't just lost a node that is listed earlier.
+            members: The node IDs of the current ring.
+            previous: The node IDs of the previous ring.
         """
         if choice in ("lowest", "highest"):
             decision = self.is_member(self.lowest if choice == "lowest" else self.highest)

@@ -43,7 +43,7 @@ LAST_MAN_STANDING_TIMER = "last_man_standing"
 
 
 class ReconfigureParameter(IntEnum):
-    """The setting that a votequorum reconfigure message changes."""
+    """The setting that a votequorum reconfigure message changes: the expected votes, or the votes of one node."""
 
     EXPECTED_VOTES = 1
     NODE_VOTES = 2
@@ -52,8 +52,14 @@ class ReconfigureParameter(IntEnum):
 class Votequorum(ServiceEngine):
     """The votequorum service, which counts the members' votes and decides whether the partition is quorate.
 
-    `votes` (this node's own), `expected_votes`, and `options` come from corosync.conf. Decisions are reported to the
-    `quorum` service.
+    Call `start` once. The daemon then drives the service through the `ServiceEngine` callbacks.
+
+    Args:
+        core: The daemon that the service runs in.
+        quorum: The service to which the decisions are reported.
+        votes: This node's own votes.
+        expected_votes: The expected votes of the cluster at startup.
+        options: The `quorum` section of corosync.conf.
 
     Attributes:
         quorate: Whether the partition is quorate.
@@ -88,7 +94,7 @@ class Votequorum(ServiceEngine):
         self._last_man_standing = options.last_man_standing
 
     def start(self) -> None:
-        """Apply the configuration and multicast this node's nodeinfo (`votequorum_exec_init_fn`)."""
+        """Compute the initial quorum, and announce this node's votes to the members (`votequorum_exec_init_fn`)."""
         self._log_config_read(self.options, at_run_time=False)
         self._set_waiting_for_all(self.options.wait_for_all)
         self._recalculate()
@@ -101,8 +107,9 @@ class Votequorum(ServiceEngine):
     def refresh_config(self, votes: int, expected_votes: int, options: QuorumOptions) -> None:
         """Apply the settings of a reloaded corosync.conf that can change at run time.
 
-        These are the node's votes, the expected votes, the QDevice's votes, and `two_node` with the `wait_for_all` that
-        it implies. A reload can disable `auto_tie_breaker`, but can't enable it.
+        These are this node's `votes`, the cluster's `expected_votes`, and, from `options`, the QDevice's votes and
+        `two_node` with the `wait_for_all` that it implies. A reload can disable `auto_tie_breaker`, but can't enable
+        it.
 
         Source: `votequorum.c: votequorum_refresh_config`.
         """
@@ -142,7 +149,11 @@ class Votequorum(ServiceEngine):
     # Synchronization
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
-        """Mark departed nodes as dead, and start the last man standing and QDevice timers if needed."""
+        """Prepare for the new ring `ring_id` by no longer counting the votes of nodes that aren't in `members`.
+
+        `members` holds node IDs, and `transitional` is unused. This also starts the timers for `last_man_standing` and
+        for the QDevice's vote, if they apply.
+        """
         self._syncing = True
         self._nodeinfo_sent = False
         if len(members) > 1:
@@ -168,10 +179,9 @@ class Votequorum(ServiceEngine):
         return members <= self.quorum and self.options.auto_tie_breaker and self.table.is_member(self.table.lowest)
 
     def sync_process(self) -> bool:
-        """Send the nodeinfo of this node and the QDevice once, and then wait for the QDevice's poll.
+        """Announce the votes of this node and the QDevice on the first call, and return whether the service is done.
 
-        Returns:
-            True when done, or False while the QDevice hasn't voted on the new ring.
+        The result is False while a registered QDevice has yet to vote on the new ring and hasn't timed out.
         """
         if not self._nodeinfo_sent:
             self._send_nodeinfo(self.us)
@@ -228,7 +238,11 @@ class Votequorum(ServiceEngine):
     # Delivered messages
 
     def deliver(self, source: int, message: wire.ServiceMessage, seq: int) -> None:
-        """Handle an ordered votequorum message from any node, including this one."""
+        """Handle a votequorum message that the ring has delivered from the node with the ID `source`.
+
+        The message announces a node's votes, changes a setting, or registers a QDevice. The quorum is recalculated if
+        necessary. `seq` is unused.
+        """
         if isinstance(message, wire.NodeInfoMessage):
             self._deliver_nodeinfo(source, message)
         elif isinstance(message, wire.VotequorumReconfigure):

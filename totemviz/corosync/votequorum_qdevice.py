@@ -24,7 +24,18 @@ NAME_SIZE = 255
 class QdeviceState:
     """Votequorum's record of the local corosync-qdevice: whether it is registered, alive, and voting for this node.
 
-    These flags are stored in this node's row of `table`. `send_nodeinfo` is called with a row to multicast it.
+    `Votequorum` creates it as its `device` attribute. corosync-qdevice calls `register` once, and then `poll`
+    regularly. The daemon calls `expire` when `QDEVICE_TIMER` expires.
+
+    Args:
+        core: The daemon, which provides multicasts, timers, and the log.
+        table: The vote table. The state is stored in the flags of this node's row.
+        options: The quorum options, which contain the QDevice's timeouts.
+        send_nodeinfo: Called with a row of the table to announce it to all members.
+
+    Attributes:
+        name: The name of the QDevice, or "" if it isn't known yet.
+        waiting_for_poll: Whether the sync of a new ring is waiting for the QDevice's vote.
     """
 
     def __init__(
@@ -47,7 +58,7 @@ class QdeviceState:
     def register(self, name: str) -> CpgError:
         """Register the local corosync-qdevice under `name`, and return OK.
 
-        This takes effect when the ring delivers it.
+        The registration takes effect when the ring delivers it. Nothing is sent if the QDevice is already registered.
         """
         if not self.registered:
             self._send_registration(name)
@@ -72,7 +83,10 @@ class QdeviceState:
         return CpgError.OK
 
     def sync_init(self) -> None:
-        """Start waiting for the QDevice to vote in a new ring, for at most the sync timeout."""
+        """Start waiting for the QDevice to vote in a new ring, for at most `quorum.device.sync_timeout`.
+
+        There is no wait unless the QDevice is registered and alive.
+        """
         active_flags = NodeFlag.QDEVICE_REGISTERED | NodeFlag.QDEVICE_ALIVE
         self.waiting_for_poll = self._us.flags & active_flags == active_flags
         if self.waiting_for_poll:
@@ -86,7 +100,10 @@ class QdeviceState:
             self._send_registration(self.name)
 
     def expire(self) -> None:
-        """Mark the QDevice as lost because it didn't poll in time (`qdevice_timer_fn`)."""
+        """Mark the QDevice as lost and withdraw its vote, because it didn't poll in time (`qdevice_timer_fn`).
+
+        Nothing happens if the QDevice is already marked as lost.
+        """
         if not self._us.flags & NodeFlag.QDEVICE_ALIVE:
             return
         self._us.flags &= ~(NodeFlag.QDEVICE_ALIVE | NodeFlag.QDEVICE_CAST_VOTE)
@@ -95,7 +112,11 @@ class QdeviceState:
         self.waiting_for_poll = False
 
     def deliver_registration(self, source: int, message: QdeviceRegister) -> None:
-        """Handle a message that corosync-qdevice has registered or unregistered on the node with the ID `source`."""
+        """Handle a message that corosync-qdevice has registered or unregistered on the node with the ID `source`.
+
+        A registration supplies the QDevice's name, and sets `registered` if it is this node's own. An unregistration
+        only clears the name, and only if no member has a registered QDevice.
+        """
         name = _decode_name(message.name)
         self._log(f"Received qdevice op {message.operation} req from node {source} [{name}]")
         if not message.operation:

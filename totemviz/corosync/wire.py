@@ -42,22 +42,27 @@ def _make_layout(fields: str) -> struct.Struct:
 
 
 class KnownServiceMessage(msgspec.Struct, frozen=True):
-    """Base class of the service messages whose layout is known.
+    """The base class for the messages of corosync's services whose wire format is known.
 
-    A body consists of an ID, a size, the fields that `layout` describes, and a variable-length tail. If the fields on
-    the wire differ from those of the struct, a subclass overrides `_fixed_fields`, `_tail`, and `from_fields`.
+    Call `encode` to get a message's bytes, and the module's `decode` function to parse them. A subclass declares its
+    fields, its `message_id`, and the `layout` of its fixed-size part, which can be followed by a variable-length tail.
+    If the fields on the wire differ from those of the struct, it also overrides `_fixed_fields`, `_tail`, and
+    `from_fields`.
     """
 
     message_id: ClassVar[int]
     layout: ClassVar[struct.Struct]
 
     def encode_parts(self) -> tuple[bytes, bytes]:
-        """Return the fixed-size part and the tail, which corosync sometimes submits as separate buffers."""
+        """Return the encoded message as two buffers: the fixed-size part, and the variable-length tail, if any.
+
+        Joined together, they equal the result of `encode`. Corosync submits some messages in this form.
+        """
         tail = self._tail()
         return self.layout.pack(self.message_id, self.layout.size + len(tail), *self._fixed_fields()), tail
 
     def encode(self) -> bytes:
-        """Return the message body, without the group address."""
+        """Return the message in corosync's wire format, without the totempg group address that precedes it."""
         return b"".join(self.encode_parts())
 
     def _fixed_fields(self) -> tuple[int | bytes, ...]:
@@ -68,7 +73,11 @@ class KnownServiceMessage(msgspec.Struct, frozen=True):
 
     @classmethod
     def from_fields(cls, rest: bytes, *fixed: Any, **_: Any) -> Self:
-        """Build a message from the tail `rest` and the unpacked fixed-size fields.
+        """Build a message from the parts of its wire format. `decode` calls this method.
+
+        Args:
+            rest: The bytes that follow the fixed-size part.
+            *fixed: The values that `layout` unpacks, without the leading message ID and size.
 
         Raises:
             ValueError: The sizes in the message are inconsistent.
@@ -88,7 +97,7 @@ def _trim_name(length: int, field: bytes) -> bytes:
 
 
 class OpaqueMessage(msgspec.Struct, frozen=True, tag="opaque"):
-    """A message body that is left undecoded because its ID is unknown or its size is invalid."""
+    """A service message that `decode` couldn't parse, because its ID or size is invalid. `data` holds its bytes."""
 
     data: bytes
 
@@ -142,7 +151,7 @@ _JOIN_ENTRY = struct.Struct(f"<I4x{_NAME}")
 
 
 class JoinList(KnownServiceMessage, frozen=True, tag="joinlist"):
-    """A CPG message, sent during a sync, that lists all group members on the sending node."""
+    """A CPG message, sent after a membership change, whose `entries` list the sending node's group members."""
 
     entries: tuple[JoinEntry, ...]
 
@@ -258,7 +267,7 @@ class CpgPartialMcast(KnownServiceMessage, frozen=True, gc=False, tag="partial_m
 
 
 class SyncBarrier(KnownServiceMessage, frozen=True, gc=False, tag="barrier"):
-    """A sync message announcing that the sender has finished synchronizing the current service in this ring."""
+    """A message announcing that the sender has finished synchronizing the current service in the ring `ring_id`."""
 
     ring_id: RingId
 
@@ -274,7 +283,7 @@ class SyncBarrier(KnownServiceMessage, frozen=True, gc=False, tag="barrier"):
 
 
 class SyncServiceBuild(KnownServiceMessage, frozen=True, tag="service_build"):
-    """A sync message that lists the IDs of the services that the sender wants to synchronize."""
+    """The first message of a sync in the new ring `ring_id`. `services` lists the IDs of the sender's services."""
 
     ring_id: RingId
     services: tuple[int, ...]
@@ -306,9 +315,12 @@ class NodeInfoMessage(KnownServiceMessage, frozen=True, gc=False, tag="nodeinfo"
 
 
 class VotequorumReconfigure(KnownServiceMessage, frozen=True, gc=False, tag="reconfigure"):
-    """A votequorum message that sets a parameter to `value` on all members. For a node's votes, `nodeid` selects it.
+    """A votequorum message that changes a setting on all members.
 
-    `parameter` is 1 for the expected votes, 2 for a node's votes, and 3 to cancel `wait_for_all`.
+    Attributes:
+        nodeid: The node whose votes change if `parameter` is 2, and otherwise the sender.
+        value: The new value.
+        parameter: 1 for the expected votes, 2 for a node's votes, or 3 to cancel `wait_for_all`.
     """
 
     nodeid: int
@@ -334,7 +346,13 @@ class QdeviceRegister(KnownServiceMessage, frozen=True, tag="qdevice_reg"):
 
 
 class CmapItem(msgspec.Struct, frozen=True):
-    """A key of the configuration map and its raw value. A `kind` of 8 is an unsigned 64-bit integer."""
+    """An entry of corosync's configuration map (cmap), as it is sent in a `CmapMcast` message.
+
+    Attributes:
+        key: The dotted name, such as `b"totem.config_version"`.
+        kind: The type code: 8 for a little-endian unsigned 64-bit integer, or 0 if the key isn't set.
+        value: The raw value.
+    """
 
     key: bytes
     kind: int
@@ -345,7 +363,10 @@ _CMAP_ITEM = struct.Struct("<H6x256sB7xQ")
 
 
 class CmapMcast(KnownServiceMessage, frozen=True, tag="cmap_mcast"):
-    """A cmap message with configuration values. `reason` is 0 for a sync and 1 for a new version."""
+    """A message that sends `items` of a node's configuration map (cmap), such as its config version, to all nodes.
+
+    `reason` is 0 after a membership change, and 1 after a reload that changed the version.
+    """
 
     reason: int
     items: tuple[CmapItem, ...]
@@ -398,9 +419,9 @@ class ReloadConfig(KnownServiceMessage, frozen=True, tag="reload_config"):
 
 
 class CryptoReconfig(KnownServiceMessage, frozen=True, tag="crypto_reconfig"):
-    """A cfg message that changes the encryption key.
+    """A message of the cfg service that switches all nodes to a new encryption key in two steps.
 
-    Phase 1 starts sending with the new key, and phase 2 discards the old key.
+    If `phase` is 1, the nodes start sending with the new key. If it is 2, they discard the old key.
     """
 
     phase: int
