@@ -35,7 +35,10 @@ for a small packet. If corosync is paused and the buffer fills up, newer packets
 
 
 class Transport(StrEnum):
-    """The network transport, which determines the maximum packet size."""
+    """The `transport` setting of corosync.conf: Kronosnet (`KNET`), UDP unicast (`UDPU`), or UDP multicast (`UDP`).
+
+    The transport determines the default maximum packet size.
+    """
 
     KNET = "knet"
     UDPU = "udpu"
@@ -178,7 +181,9 @@ def get_pause_check_interval_ns(token_ms: int) -> int:
 
 
 class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """The effective Totem configuration of one node. Use `derive` to build it.
+    """The effective Totem settings of one node, including defaults and derived timeouts. Use `derive` to build it.
+
+    Most fields are named after their key in the `totem` section of corosync.conf, with the unit appended.
 
     Attributes:
         token_base_ms: The `token` key, before the coefficient is added.
@@ -187,6 +192,8 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
         seqno_start_msg: The sequence number that precedes the first message of a ring. In corosync, this is a
             compile-time constant of 0. Set it close to 2**32 to see the counter wrap around.
         seqno_start_token: The equivalent of `seqno_start_msg` for the token's sequence number.
+        node_count: The number of nodes from which the token timeout was computed.
+        quirks: The switches that select which corosync bugs are reproduced.
     """
 
     transport: Transport
@@ -218,7 +225,7 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def net_mtu(self) -> int:
-        """The maximum size of a totempg packet in bytes, after reserving space for two mcast headers."""
+        """The maximum payload of a multicast packet in bytes: the frame size, minus the space for two mcast headers."""
         frame = FRAME_SIZE_MAX if self.transport is Transport.KNET else UDP_MTU
         return (self.netmtu or frame) - 2 * MCAST_HEADER_SIZE
 
@@ -229,12 +236,15 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def failure_detection_ms(self) -> int:
-        """The time from the last token to a new membership after a node fails without a leave message."""
+        """The token timeout plus the consensus timeout, which is about how long it takes to remove a failed node."""
         return self.token_ms + self.consensus_ms
 
     @property
     def timeouts_ms(self) -> dict[str, int]:
-        """The effective timeouts, by their key in corosync.conf."""
+        """The main effective timeouts, by their key in corosync.conf, such as `token` and `consensus`.
+
+        `token_warning` is also in milliseconds here, although corosync.conf gives it as a percentage.
+        """
         return {
             "token": self.token_ms,
             "token_retransmit": self.token_retransmit_ms,
@@ -275,7 +285,8 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
         """Compute the effective configuration, as `totemconfig.c: totem_volatile_config_read` does.
 
         `node_count` is the number of nodelist entries on link 0. `settings` maps the keys that are set in the `totem`
-        section to their values.
+        section to their values, as in `{"token": 3000}`. The keyword arguments are the values of the keys with the same
+        names. A `netmtu` of 0 selects the transport's default.
 
         Raises:
             ValueError: Corosync would reject a value. The message names the key, the value, and the allowed range.

@@ -28,7 +28,12 @@ class LogLevel(StrEnum):
 
 
 class RingId(msgspec.Struct, frozen=True, array_like=True, gc=False, order=True):
-    """The ID of a membership, made of the representative's node ID and a 64-bit sequence number."""
+    """The ID of a ring (a membership). As a string, it has corosync's hexadecimal form, such as `1.2a`.
+
+    Attributes:
+        rep: The node ID of the ring's representative, which is its lowest member, or 0 if it is unknown.
+        seq: A sequence number that increases with each new ring.
+    """
 
     rep: int
     seq: int
@@ -43,7 +48,19 @@ class RingId(msgspec.Struct, frozen=True, array_like=True, gc=False, order=True)
 
 
 class TotemTimer(StrEnum):
-    """The timers of the Totem state machine."""
+    """The names of the Totem state machine's timers, for `SetTimer` and `TotemStateMachine.expire`.
+
+    Attributes:
+        TOKEN_LOSS: The token timeout, after which the node forms a new ring.
+        TOKEN_WARNING: The time after which the node logs that the token is late.
+        TOKEN_RETRANSMIT: The time after which the node resends the token.
+        HOLD_RETRANSMIT: The time for which the token is held on an idle ring.
+        JOIN: The interval between join messages while a ring forms.
+        CONSENSUS: The time for the nodes to agree on a membership.
+        MERGE_DETECT: The interval at which an idle ring looks for other rings.
+        PAUSE: The periodic check that detects that the process was paused.
+        STARTUP: The delay from the start until the node begins to form a ring.
+    """
 
     TOKEN_LOSS = "token loss"
     TOKEN_WARNING = "token warning"
@@ -60,33 +77,47 @@ class TotemTimer(StrEnum):
 
 
 class Observation(msgspec.Struct, frozen=True):
-    """Base class of the events that appear in the timeline. Each subclass is identified by its tag."""
+    """The base class for the facts that a daemon reports, which the simulator records as events in the timeline.
+
+    Unlike an effect, an observation doesn't ask the host to do anything. Each subclass has a unique msgspec `tag`,
+    which names the event type.
+    """
 
 
 class SendPacket(msgspec.Struct, frozen=True, gc=False):
-    """An effect that sends a Totem packet to the node ID `target`, or to all nodes including the sender if it is 0."""
+    """A request to the host to send the encoded Totem packet `datagram`.
+
+    `target` is the ID of the receiving node, or 0 for all nodes, including the sender.
+    """
 
     target: int
     datagram: bytes
 
 
 class SetTimer(msgspec.Struct, frozen=True, gc=False):
-    """An effect that starts or restarts a timer. Each protocol layer has its own timer names."""
+    """A request to the host to start or restart the timer named `timer`, so that it expires after `delay_ns`.
+
+    The host then calls the daemon's `expire` method with the same name.
+    """
 
     timer: str
     delay_ns: int
 
 
 class CancelTimer(msgspec.Struct, frozen=True, gc=False):
-    """An effect that stops a timer. It is ignored if the timer isn't running."""
+    """A request to the host to stop the timer named `timer`. It is ignored if the timer isn't running."""
 
     timer: str
 
 
 class DeliverPacket(msgspec.Struct, frozen=True, gc=False):
-    """An effect that passes the payload of an ordered mcast message to totempg for reassembly.
+    """A packet that the ring has delivered in total order, for the daemon to unpack with `Reassembler.receive`.
 
-    `seq` is the message's sequence number in the ring, and `source` is the node ID of its sender.
+    Attributes:
+        ring_id: The ring in which the packet was sent.
+        seq: The packet's sequence number in that ring.
+        source: The node ID of the sender.
+        payload: The encoded `TotempgPacket`.
     """
 
     ring_id: RingId
@@ -117,11 +148,14 @@ class ConfigurationChange(Observation, frozen=True, tag="configuration_change"):
 
 
 class TokenSent(msgspec.Struct, frozen=True, gc=False):
-    """An effect that tells the sync service to do its next step after a token visit (`TOTEM_CALLBACK_TOKEN_SENT`)."""
+    """A signal that the node has finished handling the token, so that the sync service can do its next step.
+
+    The upstream equivalent is `TOTEM_CALLBACK_TOKEN_SENT`.
+    """
 
 
 class StoreRingId(msgspec.Struct, frozen=True, gc=False):
-    """An effect that writes the ring's sequence number to the ring ID file.
+    """A request to the host to write `seq`, the sequence number of the new ring ID, to the ring ID file.
 
     The write blocks corosync's main thread (`main.c: corosync_ring_id_store`).
     """
@@ -130,7 +164,7 @@ class StoreRingId(msgspec.Struct, frozen=True, gc=False):
 
 
 class FlushSocket(msgspec.Struct, frozen=True, gc=False):
-    """An effect that discards all packets waiting in the socket (`totemsrp.c: pause_flush`)."""
+    """A request to the host to discard all packets that wait in corosync's socket (`totemsrp.c: pause_flush`)."""
 
 
 class Log(Observation, frozen=True, gc=False, tag="log"):
@@ -177,7 +211,10 @@ class TokenReceived(Observation, frozen=True, gc=False, tag="token_received"):
 
     @property
     def is_behind(self) -> bool:
-        """Whether the token shows that this node is missing messages."""
+        """Whether this node is missing messages, because `my_aru` is below the token's `seq`.
+
+        A negative `my_aru` counts as unknown, and gives False.
+        """
         return 0 <= self.my_aru < self.seq
 
 
@@ -260,7 +297,7 @@ class TokenIgnored(Observation, frozen=True, gc=False, tag="token_ignored"):
 class TokenReleased(Observation, frozen=True, gc=False, tag="token_released"):
     """A node sent its saved copy of the token.
 
-    `reason` is "hold time over", "hold canceled", or "retransmit timeout".
+    `token_seq` is the token's own counter. `reason` is "hold time over", "hold canceled", or "retransmit timeout".
     """
 
     reason: str
@@ -287,9 +324,14 @@ class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
 
 
 class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_installed"):
-    """A new membership became operational on a node.
+    """A node has finished forming the new ring `ring_id`, and is operational again.
 
-    All tuples hold node IDs. `unannounced` lists the nodes in `left` that didn't send a leave message.
+    Attributes:
+        members: The node IDs of the new ring.
+        joined: The members that don't come from this node's previous ring.
+        left: The nodes of the previous ring that didn't move to the new one with this node. A node that has restarted
+            is in both `left` and `joined`.
+        unannounced: The nodes in `left` that didn't send a leave message.
     """
 
     ring_id: RingId

@@ -21,10 +21,15 @@ from totemviz.units import MS
 
 
 class TotemInstance:
-    """The protocol state of one node (`struct totemsrp_instance`).
+    """The Totem protocol state of one node (`struct totemsrp_instance`), with helpers that emit effects.
 
-    The initial values are those of `totemsrp_instance_initialize`. `stored_ring_seq` is the sequence number in the
-    node's ring ID file, or 0 if there is no file.
+    The handler functions of this package take it as their `node` argument, update it, and append their effects to
+    `out`. To run a node, use the subclass `TotemStateMachine`.
+
+    Args:
+        nodeid: The ID of this node.
+        config: The effective Totem settings.
+        stored_ring_seq: The sequence number in the node's ring ID file, or 0 if there is no file.
 
     Attributes:
         out: The effects and observations that the handlers have produced for the current input.
@@ -132,13 +137,18 @@ class TotemInstance:
         return max(0, self.send_queue_size - len(queue) - 2)
 
     def get_active_send_queue(self) -> deque[QueuedPacket]:
-        """Return the queue that the next token visit multicasts from (`orf_token_mcast`)."""
+        """Return the queue that the next token visit multicasts from (`orf_token_mcast`).
+
+        During RECOVERY, this is the queue of the old ring's messages. While the services synchronize, it is the queue
+        of their sync messages. Otherwise, it is the regular queue.
+        """
         if self.state is RECOVERY:
             return self.retrans_queue
         return self.new_trans_queue if self.waiting_trans_ack else self.new_queue
 
     def get_active_sort_queue(self) -> SortQueue:
-        """Return the sort queue that holds the current ring's messages, which differs during RECOVERY."""
+        """Return the store of the current ring's messages: `recovery` in the RECOVERY state, and otherwise `regular`.
+        """
         return self.recovery if self.state is RECOVERY else self.regular
 
     def log(self, level: LogLevel, text: str) -> None:
@@ -173,7 +183,7 @@ class TotemInstance:
         self.out.append(self._cancels[timer])
 
     def multicast(self, message: TotemMessage) -> None:
-        """Send `message` to every configured node, including this one."""
+        """Append an effect to `out` that sends `message` to every configured node, including this one."""
         self.out.append(SendPacket(0, message.encode()))
 
     def send_token(self, message: Token | CommitToken, target: int) -> None:
@@ -198,12 +208,15 @@ class TotemInstance:
         self.out.append(SendPacket(self.last_sent_target, self.last_sent_bytes))
 
     def get_successor(self) -> int:
-        """Return the ID of the next member of the newest ring, in ascending order with wraparound."""
+        """Return the ID of the node to which this node passes the token.
+
+        This is the next higher node ID in the newest ring, or the lowest ID if this node has the highest.
+        """
         ring = self.new_members
         return ring[(ring.index(self.nodeid) + 1) % len(ring)]
 
     def emit_state_entered(self, state: MembershipState, reason: int, text: str) -> None:
-        """Emit a `StateEntered` observation with the current ring ID, proc list, and failed list.
+        """Append a `StateEntered` event for `state` to `out`, with the current ring ID and the known and failed nodes.
 
         `reason` is the `GatherReason` code for GATHER, and otherwise -1. `text` is a short description for users.
         """

@@ -42,7 +42,11 @@ def enter_gather(node: TotemInstance, reason: GatherReason) -> None:
 
 
 def send_join(node: TotemInstance) -> None:
-    """Multicast a join message with the nodes that `node` knows of and considers failed (`memb_join_message_send`)."""
+    """Multicast a join message, with which `node` proposes a membership (`memb_join_message_send`).
+
+    The message carries two lists of node IDs: all nodes that `node` knows of (`proc`), and those that it considers
+    failed (`failed`).
+    """
     node.multicast(Join(node.nodeid, 0, node.nodeid, node.ring_id.seq, tuple(node.proc), tuple(node.failed)))
 
 
@@ -69,7 +73,7 @@ def handle_join_timeout(node: TotemInstance) -> None:
 
 
 def handle_consensus_timeout(node: TotemInstance) -> None:
-    """Mark the nodes that haven't agreed in time as failed, and gather again.
+    """Mark the nodes that haven't agreed on the membership in time as failed, and restart GATHER.
 
     If all candidates have agreed, wait for the commit token instead.
 
@@ -90,9 +94,10 @@ def get_membership_candidates(node: TotemInstance) -> list[int]:
 
 
 def has_consensus(node: TotemInstance) -> bool:
-    """Return whether all candidates for the new membership have sent a join that matches the lists of `node`.
+    """Return whether all nodes that `node` knows of, except failed ones, agree with it on the new membership.
 
-    The lists are the known nodes and the failed nodes. Only joins since the node last entered GATHER count.
+    A node agrees if it has sent a join message with the same lists of known and failed nodes as `node`. Only joins
+    since `node` last entered GATHER count.
     """
     return all(nodeid in node.consensus for nodeid in get_membership_candidates(node))
 
@@ -113,7 +118,10 @@ def handle_token_loss_in_operational(node: TotemInstance) -> None:
 
 
 def handle_token_loss_in_gather(node: TotemInstance) -> None:
-    """Gather again because the nodes reached consensus, but no commit token arrived."""
+    """Restart GATHER, because the nodes agreed on a membership, but no commit token arrived in time.
+
+    Nodes that haven't agreed again since then are marked as failed.
+    """
     node.log(LogLevel.DEBUG, f"The consensus timeout expired ({node.config.consensus_ms}ms).")
     handle_consensus_timeout(node)
     enter_gather(node, GatherReason.CONSENSUS_EXPIRED)
@@ -160,7 +168,10 @@ def handle_merge_detect_timeout(node: TotemInstance) -> None:
 
 
 def handle_foreign_message_in_operational(node: TotemInstance, sender: int, reason: GatherReason) -> None:
-    """Enter GATHER to merge with another ring, after a message from its member with the node ID `sender`."""
+    """Enter GATHER to merge with another ring, after a message from its member with the node ID `sender`.
+
+    The sender is added to the known nodes. `reason` is the cause that is logged for the state change.
+    """
     merge_node_ids([sender], node.proc)
     enter_gather(node, reason)
 
@@ -168,7 +179,7 @@ def handle_foreign_message_in_operational(node: TotemInstance, sender: int, reas
 def handle_foreign_message_in_gather(node: TotemInstance, sender: int, reason: GatherReason) -> None:
     """Add the node with the ID `sender`, a member of another ring, to the known nodes, and restart GATHER.
 
-    Nothing happens if that node is already known.
+    `reason` is the cause that is logged for the state change. Nothing happens if that node is already known.
     """
     if sender not in node.proc:
         handle_foreign_message_in_operational(node, sender, reason)
@@ -178,11 +189,11 @@ def handle_foreign_message_in_gather(node: TotemInstance, sender: int, reason: G
 
 
 def flush_after_pause(node: TotemInstance) -> bool:
-    """Flush the socket if corosync was paused, and return whether to ignore the current join.
+    """Check whether corosync was paused, and return True if the join message that just arrived must be ignored.
 
-    A pause is detected if the pause timer hasn't run for more than half the token timeout (`pause_flush`). The join is
-    ignored only if other packets were waiting in the socket. Overdue timers usually run first after a pause, so only a
-    join at the front of the socket triggers the detection.
+    A pause is detected, and logged, if the pause timer hasn't run for more than half the token timeout (`pause_flush`).
+    If other packets are also waiting in the socket, they are discarded, and the result is True. The result is always
+    False if the `pause_flushes_joins` quirk is off.
     """
     paused_ms = node.now_ns // MS - node.pause_timestamp_ns // MS
     if paused_ms <= node.config.token_ms // 2 or not node.config.quirks.pause_flushes_joins:
@@ -195,21 +206,33 @@ def flush_after_pause(node: TotemInstance) -> bool:
 
 
 def handle_join_in_operational(node: TotemInstance, join: Join) -> None:
-    """Process a join message, unless it is stale or lists this node as failed (`ignore_join_under_operational`)."""
+    """Handle a join message in the OPERATIONAL state, which makes the node start to form a new ring.
+
+    The message is ignored if it lists this node as failed, or if a current member sent it before this ring was formed
+    (`ignore_join_under_operational`).
+    """
     stale = join.system_from in node.members and join.ring_seq < node.ring_id.seq
     if node.nodeid not in join.failed and not stale:
         process_join(node, join)
 
 
 def handle_join_in_commit(node: TotemInstance, join: Join) -> None:
-    """Return to GATHER if a member of the proposed ring has started to gather again."""
+    """Handle a join message in the COMMIT state, by abandoning the proposed ring and returning to GATHER.
+
+    The message is ignored unless it comes from a member of the proposed ring, and its ring sequence number is at least
+    that of the proposed ring.
+    """
     if _is_new_join_from_member(node, join):
         process_join(node, join)
         enter_gather(node, GatherReason.JOIN_COMMIT)
 
 
 def handle_join_in_recovery(node: TotemInstance, join: Join) -> None:
-    """Abort recovery and return to GATHER if a member of the new ring has started to gather again."""
+    """Handle a join message in the RECOVERY state, by aborting the recovery and returning to GATHER.
+
+    The message is ignored unless it comes from a member of the new ring, and its ring sequence number is at least that
+    of the new ring.
+    """
     if _is_new_join_from_member(node, join):
         process_join(node, join)
         restore_old_ring(node)
@@ -222,9 +245,11 @@ def _is_new_join_from_member(node: TotemInstance, join: Join) -> bool:
 
 
 def process_join(node: TotemInstance, join: Join) -> None:
-    """Compare the known and failed nodes in a join message with this node's lists, and merge any differences.
+    """Compare the lists of known and failed nodes in a join message with those of `node`, and act on the result.
 
-    Identical lists count toward consensus. New information restarts GATHER.
+    If the lists are identical, the sender counts toward consensus. Once all nodes agree, the one with the lowest ID
+    enters COMMIT. If the message has new information, it is merged, and GATHER restarts. A message that is outdated or
+    comes from a failed node changes neither list. An OPERATIONAL node enters GATHER in any case.
 
     Source: `totemsrp.c: memb_join_process`.
     """
@@ -280,7 +305,11 @@ def _create_commit_token(node: TotemInstance) -> None:
 
 
 def handle_commit_token_in_gather(node: TotemInstance, token: CommitToken) -> None:
-    """Enter COMMIT if the token lists exactly the members that this node has agreed on, and has a newer ring ID."""
+    """Enter COMMIT if the commit token proposes the membership that `node` expects, and otherwise ignore it.
+
+    The token must list exactly the known nodes that haven't failed, have a newer ring ID, and still lack this node's
+    entry.
+    """
     # A complete token has no entry left for this node. Corosync would write past its end.
     complete = token.memb_index >= len(token.addr)
     candidates = get_membership_candidates(node)
@@ -292,6 +321,7 @@ def handle_commit_token_in_gather(node: TotemInstance, token: CommitToken) -> No
 def enter_commit(node: TotemInstance) -> None:
     """Fill in this node's entry in the commit token, forward the token, and enter COMMIT.
 
+    The token must already be stored in `node.commit_token`. The node adopts the token's ring ID, and writes it to disk.
     Source: `totemsrp.c: memb_state_commit_enter`.
     """
     token = node.commit_token

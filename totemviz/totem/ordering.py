@@ -17,11 +17,12 @@ from totemviz.totem.wire import ENCAPSULATED, Mcast
 
 
 def store_message(node: TotemInstance, mcast: Mcast, datagram: bytes) -> None:
-    """Store a message of the current ring, update which messages have been received, and deliver those that are ready.
+    """Store a multicast message of the current ring, and advance the node's aru ("all received up to").
+
+    In the OPERATIONAL state, the messages that are now in order are also delivered. A duplicate isn't stored again.
+    `datagram` is the encoded form of `mcast`, which is kept for retransmission.
 
     Source: `totemsrp.c: message_handler_mcast`.
-
-    `datagram` is the encoded form of `mcast`, which is kept for retransmission.
     """
     queue = node.recovery if mcast.encapsulated == ENCAPSULATED else node.regular
     seq = mcast.seq
@@ -46,9 +47,10 @@ def advance_aru(node: TotemInstance) -> None:
 
 
 def update_safe_seq(node: TotemInstance, aru: int) -> None:
-    """Update the highest sequence number that all members have received, from the `aru` of the outgoing token.
+    """Update `node.safe_seq`, the sequence number up to which all members are known to have every message.
 
-    A message is safe when the token's aru has covered it on two consecutive visits (section 5.2 of the Totem paper).
+    `aru` is the "all received up to" field of the outgoing token. `safe_seq` becomes the lower of this value and the
+    value from the previous token visit (section 5.2 of the Totem paper).
     """
     node.safe_seq = node.passed_aru if seq_lt(node.passed_aru, aru) else aru
     node.passed_aru = aru
@@ -66,10 +68,11 @@ def deliver_ready_messages(node: TotemInstance) -> None:
 
 
 def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False) -> None:
-    """Deliver the stored messages in order, up to and including sequence number `end`.
+    """Deliver the undelivered messages in order, up to and including the sequence number `end`.
 
-    Delivery stops at the first missing message. `skip_holes`, which is used while a new ring is installed, skips
-    missing messages and messages from senders that aren't in `deliver_members`.
+    Each delivery appends a `PacketDelivered` and a `DeliverPacket` to `node.out`. Delivery stops at the first missing
+    message, unless `skip_holes` is true. In that case, missing messages are skipped, and so are those whose sender
+    isn't in `node.deliver_members`. This is used while a new ring is installed.
 
     Source: `totemsrp.c: messages_deliver_to_app`.
     """
@@ -105,8 +108,8 @@ def _make_delivery(mcast: Mcast, seq: int) -> tuple[PacketDelivered, DeliverPack
 def free_messages(node: TotemInstance, token_aru: int) -> int:
     """Discard the stored messages that all members have received and this node has delivered (`messages_free`).
 
-    `token_aru` is the "all received up to" sequence number of the arriving token. It must have covered a message on two
-    consecutive visits.
+    `token_aru` is the "all received up to" sequence number of the arriving token. A message is discarded only if its
+    sequence number is at most this value and the value from the previous token visit.
 
     Returns:
         The number of slots that were released.

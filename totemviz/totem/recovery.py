@@ -19,7 +19,7 @@ from totemviz.totem.wire import ENCAPSULATED, CommitToken, Mcast, Token, WireErr
 
 
 def handle_commit_token_in_commit(node: TotemInstance, token: CommitToken) -> None:
-    """Enter RECOVERY if the commit token is for this ring and every member has filled in its entry."""
+    """Enter RECOVERY if the commit token is for this ring and all members have filled it in, or else ignore it."""
     if token.ring_id.seq == node.ring_id.seq and token.memb_index == len(token.addr):
         enter_recovery(node, token)
 
@@ -96,7 +96,8 @@ def _queue_old_messages(node: TotemInstance, arus: list[int]) -> None:
 def advance_recovery(node: TotemInstance, token: Token) -> None:
     """Count the rotations without retransmissions, and enter OPERATIONAL when recovery is complete.
 
-    This runs on every token visit in RECOVERY, and updates the token's `retrans_flg`.
+    This runs on every token visit in RECOVERY, and updates `token.retrans_flg` in place. That flag shows whether any
+    member still has messages of the old ring to send.
     """
     pending = bool(node.retrans_queue)
     if pending:
@@ -137,7 +138,10 @@ def advance_recovery(node: TotemInstance, token: Token) -> None:
 
 
 def enter_operational(node: TotemInstance) -> None:
-    """Deliver the remaining old messages and both configuration changes, and enter OPERATIONAL.
+    """Complete the switch to the new ring, and enter the OPERATIONAL state.
+
+    The remaining messages of the old ring are delivered. The node also emits two `ConfigurationChange` events
+    (transitional and regular) and a `MembershipInstalled` event.
 
     Source: `totemsrp.c: memb_state_operational_enter`.
     """

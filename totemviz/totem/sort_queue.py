@@ -10,14 +10,17 @@ from totemviz.totem.wire import Mcast
 
 
 class StoredMessage(msgspec.Struct, frozen=True, gc=False):
-    """A message in the sort queue, both decoded and as the packet that is used for retransmission."""
+    """A received multicast message, both decoded (`mcast`) and as the original packet (`datagram`) for resending."""
 
     mcast: Mcast
     datagram: bytes
 
 
 class SortQueue:
-    """A window of 16,384 message slots, indexed by sequence number (`sq.h`).
+    """A store for the messages of a ring, by sequence number, until they are delivered and no member needs them.
+
+    It covers a window of 16,384 sequence numbers, which starts at the constructor's `head` (`sq.h`). Check `in_range`
+    before you `insert` a message, use `seq in queue` to test for one, and call `release` to move the window forward.
 
     Attributes:
         head: The first sequence number that hasn't been released.
@@ -57,7 +60,10 @@ class SortQueue:
         return count
 
     def release(self, up_to: int) -> None:
-        """Release all messages up to and including sequence number `up_to`."""
+        """Remove all messages up to and including the sequence number `up_to`, and start the window after it.
+
+        `up_to` must not be lower than `head - 1`.
+        """
         seq = self.head
         while seq != (up_to + 1) & U32_MASK:
             self.slots.pop(seq, None)

@@ -32,14 +32,19 @@ from totemviz.units import MS
 
 
 class TotemStateMachine(TotemInstance):
-    """The Totem state machine of one node, including the sending side of totempg.
+    """The Totem protocol for one node, which orders multicast messages and agrees on the membership.
 
-    It performs no I/O. Each input method takes the current virtual time as `now_ns`, and returns an ordered list of
-    effects and observations for the caller.
+    It performs no I/O. Call `start` first, and then `receive` for each packet, `expire` for each timer, and `submit`
+    for each message to send. These methods take the current virtual time as `now_ns`, and return an ordered list of
+    effects (actions for the caller to execute) and observations (facts to record).
+
+    Args:
+        nodeid: The ID of this node.
+        config: The effective Totem settings.
+        stored_ring_seq: The sequence number in the node's ring ID file, or 0 if there is no file.
     """
 
     def __init__(self, nodeid: int, config: TotemConfig, stored_ring_seq: int = 0) -> None:
-        """Create the state machine. `stored_ring_seq` is the content of the ring ID file, or 0."""
         super().__init__(nodeid, config, stored_ring_seq)
         self.listening = False
         """Whether the links are up. Until then, no socket is bound and incoming packets are dropped."""
@@ -58,6 +63,7 @@ class TotemStateMachine(TotemInstance):
         """Handle a Totem packet that arrived at the virtual time `now_ns`, and return the effects for the caller.
 
         The packet comes from another node or from this node's own multicast. An invalid packet is logged and dropped.
+        All packets are ignored until the startup timer has expired.
         """
         if not self.listening:
             return []
@@ -76,12 +82,13 @@ class TotemStateMachine(TotemInstance):
         return self._drain_outputs()
 
     def submit(self, now_ns: int, *parts: bytes) -> list[Output]:
-        """Queue a message for multicast (`totempg.c: mcast_msg`).
+        """Queue a message for multicast at the virtual time `now_ns`, and return the effects for the caller.
 
-        `parts` are the buffers that make up the message, starting with its group address.
+        The message is the concatenation of `parts`, and starts with its totempg group address. It is sent when the node
+        next has the token (`totempg.c: mcast_msg`).
 
         Raises:
-            OverflowError: The send queue is full. Check `send_queue_free` first.
+            OverflowError: The message doesn't fit in the send queue.
         """
         self.now_ns = now_ns
         length = sum(map(len, parts))
@@ -99,7 +106,10 @@ class TotemStateMachine(TotemInstance):
         self.waiting_trans_ack = False
 
     def leave(self, now_ns: int) -> list[Output]:
-        """Multicast a leave message for a clean shutdown (`totemsrp_finalize`)."""
+        """Return the effects that multicast a leave message, for a clean shutdown (`totemsrp_finalize`).
+
+        The list is empty if the `sends_leave_message` quirk is off. `now_ns` is the current virtual time.
+        """
         self.now_ns = now_ns
         if self.config.quirks.sends_leave_message:
             membership.send_leave(self)

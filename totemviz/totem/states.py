@@ -11,7 +11,11 @@ from typing import Self
 
 
 class MembershipState(StrEnum):
-    """The state of a node in the Totem membership protocol."""
+    """The state of a node in the Totem membership protocol.
+
+    A node is normally `OPERATIONAL`. To form a new ring, it agrees on the members in `GATHER`, confirms them with the
+    commit token in `COMMIT`, and exchanges the old ring's missing messages in `RECOVERY`.
+    """
 
     OPERATIONAL = "OPERATIONAL"
     GATHER = "GATHER"
@@ -32,7 +36,10 @@ In Python 3.11, looking up an enum member on its class costs as much as three fu
 
 
 class DescribedIntEnum(IntEnum):
-    """An integer enum whose members also have the `text` that the real program prints for them."""
+    """A base class for integer enums whose members also have a `text` attribute, with the wording of the real log.
+
+    Define each member as a pair, as in `CONSENSUS_TIMEOUT = 0, "consensus timeout"`.
+    """
 
     text: str
 
@@ -45,7 +52,11 @@ class DescribedIntEnum(IntEnum):
 
 
 class GatherReason(DescribedIntEnum):
-    """The reason for entering GATHER, with the code and text that corosync logs."""
+    """The reason why a node entered the GATHER state, in which the nodes agree on a new membership.
+
+    A member's value and its `text` attribute are the number and the words in corosync's log message, "entering GATHER
+    state from 0(consensus timeout)".
+    """
 
     CONSENSUS_TIMEOUT = 0, "consensus timeout"
     MISSING = 1, "MISSING"

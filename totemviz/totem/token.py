@@ -24,8 +24,8 @@ _NOTHING_MISSING: dict[int, totem.RetransmitChecked] = {}
 def handle_token(node: TotemInstance, token: Token) -> None:
     """Process a token visit: retransmit and send messages, and pass the token on (`message_handler_orf_token`).
 
-    `token` is modified in place and becomes the outgoing token. A duplicate, or a token of another ring, is ignored.
-    The effects are appended to `node.out`.
+    `token` is modified in place and becomes the outgoing token. A duplicate, a token of another ring, and any token in
+    the GATHER or COMMIT state are ignored. The effects are appended to `node.out`.
     """
     if node.orf_token_discard:
         node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, "gathering"))
@@ -87,7 +87,7 @@ def handle_token(node: TotemInstance, token: Token) -> None:
 
 
 def get_token_event_fields(token: Token) -> tuple[int, int, int, int, int, int, tuple[int, ...]]:
-    """Return the token's fields in the order that the token observations use.
+    """Return the token's fields in the order in which `TokenReceived` and `TokenPassed` take them.
 
     Returns:
         A tuple (token_seq, seq, aru, aru_addr, fcc, backlog, sequence numbers in the rtr list).
@@ -102,7 +102,10 @@ def arm_token_timers(node: TotemInstance) -> None:
 
 
 def send_initial_token(node: TotemInstance) -> None:
-    """Send the first ORF token of a new ring from its representative (`orf_token_send_initial`)."""
+    """Create the first regular (ORF) token of a new ring, and send it to the next member.
+
+    `node` must be the ring's representative. The source is `totemsrp.c: orf_token_send_initial`.
+    """
     node.log(LogLevel.DEBUG, "Sending initial ORF token")
     node.set_retrans_flg = bool(node.retrans_queue)
     target = node.get_successor()
@@ -121,9 +124,10 @@ def send_initial_token(node: TotemInstance) -> None:
 
 
 def send_hold_cancel(node: TotemInstance) -> None:
-    """Ask the representative to release the token if it is holding it on an idle ring (`token_hold_cancel_send`).
+    """Multicast a request to release the token, which the ring's lowest node holds back while the ring is idle.
 
-    A node calls this when it has a message to send.
+    A node calls this when it has a message to send. Nothing happens unless the ring was idle at the node's last token
+    visit, or if the node has already asked (`token_hold_cancel_send`).
     """
     if node.token_held:
         node.token_held = False
@@ -133,7 +137,8 @@ def send_hold_cancel(node: TotemInstance) -> None:
 def handle_hold_cancel(node: TotemInstance, message: HoldCancel) -> None:
     """Mark the ring as active, and release the held token if this node is the representative.
 
-    Source: `totemsrp.c: message_handler_token_hold_cancel`.
+    The representative is the member with the lowest node ID. A message from another ring is ignored. Source:
+    `totemsrp.c: message_handler_token_hold_cancel`.
     """
     if message.ring_id != node.ring_id:
         return
@@ -158,14 +163,20 @@ def retransmit_token(node: TotemInstance, reason: str = "retransmit timeout") ->
 
 
 def handle_hold_timeout(node: TotemInstance) -> None:
-    """Send the held token when the hold time ends (`timer_function_token_hold_retransmit_timeout`)."""
+    """Send the token that was held back on an idle ring, now that the hold time has ended.
+
+    Nothing is sent in the GATHER or COMMIT state. The source is `timer_function_token_hold_retransmit_timeout`.
+    """
     node.hold_running = False
     if node.state in (OPERATIONAL, RECOVERY):
         node.resend_token("hold time over")
 
 
 def handle_token_warning_timeout(node: TotemInstance) -> None:
-    """Log how long ago the last token arrived (`timer_function_orf_token_warning`)."""
+    """Log how long ago the last token arrived, and restart the warning timer (`timer_function_orf_token_warning`).
+
+    Nothing happens if a reload has disabled the warning.
+    """
     if not node.is_timer_enabled(TotemTimer.TOKEN_WARNING):
         return  # A configuration reload disabled the warning while the timer was running.
     age_ms = (node.now_ns - node.token_accepted_ns) // 1_000_000

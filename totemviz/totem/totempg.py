@@ -27,11 +27,11 @@ def _lengths_struct(count: int) -> struct.Struct:
 
 
 class TotempgPacket(msgspec.Struct, frozen=True, gc=False):
-    """A decoded totempg packet.
+    """A decoded packet of totempg, the corosync layer that packs and fragments messages.
 
     Attributes:
-        fragmented: The ID of the fragment that continues in the next packet, or 0 if there is none.
-        continuation: The fragment ID that is carried over from the previous packet.
+        fragmented: A nonzero fragment ID if the last piece continues in the next packet, and otherwise 0.
+        continuation: The previous packet's fragment ID if the first piece continues that packet, and otherwise 0.
         pieces: The data of each message or fragment in the packet.
     """
 
@@ -52,7 +52,7 @@ class PacketError(ValueError):
 
 @shared_by_receivers
 def decode_packet(source: int, payload: bytes) -> TotempgPacket:
-    """Decode a totempg packet that was received from node `source`.
+    """Decode the `payload` of a multicast message. `source`, the sender's node ID, is used only in errors.
 
     Raises:
         PacketError: The lengths in the packet don't match its size.
@@ -82,7 +82,7 @@ class QueuedPacket(msgspec.Struct, frozen=True, gc=False):
 
     Attributes:
         payload: An encoded totempg packet or, during recovery, a whole packet of the old ring.
-        numbers: The numbers of the submitted messages that end in this packet.
+        numbers: The `MessageSubmitted.number` of each message that ends in this packet.
         encapsulated: `ENCAPSULATED` for a packet of the old ring, and otherwise `ORDINARY`.
     """
 
@@ -94,8 +94,8 @@ class QueuedPacket(msgspec.Struct, frozen=True, gc=False):
 class Packer:
     """The sending side of totempg, which packs small messages into one packet and fragments large messages.
 
-    `net_mtu` is the maximum size of a packet in bytes. Source: `mcast_msg` and `callback_token_received_fn` in
-    `totempg.c`.
+    Create it with `net_mtu`, the maximum size of a packet in bytes. Call `add` for each message, and `flush` when the
+    token arrives. Source: `mcast_msg` and `callback_token_received_fn` in `totempg.c`.
     """
 
     def __init__(self, net_mtu: int) -> None:
@@ -191,6 +191,8 @@ class _Assembly:
 
 class Reassembler:
     """The receiving side of totempg, which unpacks packets and joins fragments (`totempg.c: totempg_deliver_fn`).
+
+    Create one for each node, without arguments, and pass every delivered packet to `receive` in order.
 
     Attributes:
         waiting_trans_ack: Whether a new ring is synchronizing. Its messages then use separate buffers.

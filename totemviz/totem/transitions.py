@@ -19,7 +19,12 @@ from totemviz.totem.wire import CommitToken
 
 
 class RingInput(StrEnum):
-    """An input to the Totem state machine: a timeout or a type of message."""
+    """An input to the Totem state machine, which selects a row of `TRANSITIONS` in `dispatch_input`.
+
+    `TOKEN_LOSS`, `CONSENSUS`, and `JOIN_TIMER` are timeouts. The other members are the types of received messages.
+    `ORF_TOKEN` is the regular token. `OWN_MCAST` comes from this node's ring, and the `FOREIGN_*` messages come from
+    another ring.
+    """
 
     TOKEN_LOSS = "token loss timer"
     CONSENSUS = "consensus timer"
@@ -34,7 +39,7 @@ class RingInput(StrEnum):
 
 
 class Transition(msgspec.Struct, frozen=True):
-    """The response to one input in one state.
+    """The response of the Totem state machine to one input in one state, as an entry of `TRANSITIONS`.
 
     Attributes:
         text: A short description for users.
@@ -192,7 +197,8 @@ TRANSITIONS: Mapping[RingInput, Mapping[MembershipState, Transition]] = {
 def dispatch_input(node: TotemInstance, ring_input: RingInput, *arguments: Any) -> None:
     """Call the handler for `ring_input` in the node's current state, if there is one.
 
-    The handler receives `node`, then `arguments`, and then the transition's own arguments.
+    The handler comes from `TRANSITIONS`. It receives `node`, then `arguments` (such as the received message), and then
+    the transition's own arguments. Its effects are appended to `node.out`.
     """
     transition = TRANSITIONS[ring_input][node.state]
     if transition.handler is not None:

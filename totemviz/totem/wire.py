@@ -255,9 +255,10 @@ def _pack_node_ids(nodeids: tuple[int, ...]) -> bytes:
 
 
 def decode(data: bytes, sender: str = "?") -> TotemMessage:
-    """Decode and validate a Totem packet (`totemsrp.c: check_message_header_validity`).
+    """Decode and validate a Totem packet, and return the message, such as a `Token`, `Mcast`, or `Join`.
 
-    `sender` is used only in error messages.
+    `sender` names the packet's origin, and is used only in error messages. The checks follow `totemsrp.c:
+    check_message_header_validity`.
 
     Raises:
         WireError: The packet fails one of corosync's checks, such as `check_orf_token_sanity`.
@@ -280,7 +281,7 @@ def decode(data: bytes, sender: str = "?") -> TotemMessage:
 
 
 def decode_token(data: bytes) -> Token:
-    """Decode a packet that is known to be an ORF token, without checking its header.
+    """Decode a packet that is known to be a regular (ORF) token, without checking its header.
 
     Raises:
         WireError: The token is too long, or its number of retransmit requests is invalid.
