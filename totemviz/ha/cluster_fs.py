@@ -34,9 +34,15 @@ class _LockState(NamedTuple):
 
 
 class ClusterFs:
-    """One HA daemon's interface to /etc/pve. `cluster` holds the result of the last `refresh`.
+    """One HA daemon's interface to the files, locks, and quorum state of /etc/pve.
 
     The methods are generators that yield system calls to the host, so call them with `yield from`.
+
+    Args:
+        host: The daemon's process, which provides the clock and the log.
+
+    Attributes:
+        cluster: The nodes and guests as of the last `refresh`. It is empty before the first one.
     """
 
     def __init__(self, host: DaemonProcessApi) -> None:
@@ -118,7 +124,9 @@ class ClusterFs:
         return file_formats.decode_json(content, file_formats.LrmStatus)
 
     def read_resources(self) -> HaCoroutine[dict[str, file_formats.HaResource]]:
-        """Return the configured HA resources by service ID, each with the node that it is on.
+        """Return the configured HA resources by service ID, such as `vm:100`.
+
+        Each resource's `node` comes from the last `refresh`, and is "" if the guest was unknown then.
 
         Raises:
             SyscallError: `ha/resources.cfg` can't be read.

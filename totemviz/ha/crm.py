@@ -26,6 +26,8 @@ _T = TypeVar("_T")
 class ClusterResourceManager(HaDaemon):
     """The pve-ha-crm daemon, which competes for the manager lock and acts as the HA master while it holds the lock.
 
+    Create it with the `HaHost` that it runs in, and drive the generator that `run` returns.
+
     Attributes:
         manager: The master's state and logic, or None while this daemon isn't the master.
     """
@@ -48,7 +50,13 @@ class ClusterResourceManager(HaDaemon):
         self.manager = None
 
     def feed_watchdog(self) -> HaCoroutine[None]:
-        """Feed the watchdog, unless this daemon has taken over as master while HA is disarmed."""
+        """Send a keepalive to watchdog-mux, or connect to it if the watchdog isn't open yet.
+
+        While HA is fully disarmed, a watchdog that isn't open stays closed.
+
+        Raises:
+            SyscallError: The connection can't be opened.
+        """
         if not self._watchdog_open:
             if self._disarmed:
                 return

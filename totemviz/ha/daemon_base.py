@@ -19,6 +19,8 @@ LOCK_RETRIES, LOCK_RETRY_TIMEOUT_S = 5, 5
 class DaemonStateSpec(NamedTuple):
     """The definition of one state of an HA daemon.
 
+    Both functions are generator methods of the daemon, and receive it as their only argument.
+
     Attributes:
         text: A short description for users.
         to: The states that can follow this one.
@@ -33,10 +35,14 @@ class DaemonStateSpec(NamedTuple):
 
 
 class HaDaemon:
-    """Base class of the LRM and CRM daemons.
+    """The base class for the pve-ha-lrm and pve-ha-crm daemons, with their main loop, lock, and watchdog.
 
-    `run` is the main coroutine. On SIGTERM, the host runs `terminate` concurrently with it. The constructor's `lock` is
-    the name of the daemon's lock in /etc/pve/priv/lock. A subclass defines its states in `STATES`.
+    `run` returns the main generator, which yields system calls to the host. On SIGTERM, the host suspends it and runs
+    `terminate`. A subclass defines its states in `STATES`, and implements `request_shutdown`.
+
+    Args:
+        host: The process that the daemon runs in.
+        lock: The name of the daemon's lock in /etc/pve/priv/lock, such as `ha_manager_lock`.
     """
 
     STATES: ClassVar[Mapping[str, DaemonStateSpec]]
@@ -66,7 +72,7 @@ class HaDaemon:
         self.host.log("info", "server stopped")
 
     def terminate(self, job: str = "") -> HaCoroutine[None]:
-        """Handle SIGTERM, even while the main loop is blocked.
+        """Handle SIGTERM by logging it and calling `request_shutdown`. This can run while the main loop is blocked.
 
         `job` is "reboot" or "shutdown" if systemd is stopping the whole node, or "" if only the daemon is stopping.
         """
@@ -85,7 +91,10 @@ class HaDaemon:
         raise NotImplementedError
 
     def run_round(self) -> HaCoroutine[bool]:
-        """Run one round of the main loop, and return whether to continue (`do_one_iteration`)."""
+        """Refresh the cluster status, run `work` once, and return whether the daemon keeps running.
+
+        This is one iteration of the main loop (`do_one_iteration`). Call it with `yield from`.
+        """
         start_s = self.host.now_s
         self.pmxcfs_responded = yield from self.fs.refresh()
         keep_running = yield from self.work()
@@ -94,10 +103,10 @@ class HaDaemon:
         return keep_running
 
     def work(self) -> HaCoroutine[bool]:
-        """Run the current state's `decide` step and then the resulting state's `work` step, once.
+        """Run the two steps that `STATES` defines for the daemon's state, and return whether the daemon keeps running.
 
-        Returns:
-            Whether the daemon keeps running.
+        The `decide` step runs first, and can change the state. The `work` step of the resulting state follows. Call
+        this method with `yield from`.
         """
         decide = self.STATES[self.state].decide
         if decide is not None:
@@ -107,7 +116,8 @@ class HaDaemon:
     def enter_state(self, state: str) -> None:
         """Change to `state`, a key of `STATES`, and log and report the change.
 
-        Do nothing if it is the current state.
+        Nothing happens if it is the current state. Otherwise, `STATES` must list it as a successor of the current
+        state.
         """
         old, self.state = self.state, state
         if state != old:
@@ -119,7 +129,8 @@ class HaDaemon:
     def acquire_lock(self) -> HaCoroutine[bool]:
         """Acquire or renew the daemon's lock in up to six attempts, and return whether that succeeded.
 
-        The watchdog is fed only after a successful attempt.
+        The attempts are one second apart, and stop once more than 5 seconds have passed. The watchdog is fed only after
+        a successful attempt.
         """
         start_s = self.host.now_s
         for attempt in range(LOCK_RETRIES + 1):
@@ -151,7 +162,10 @@ class HaDaemon:
         self.host.log("info", "watchdog active")
 
     def close_watchdog(self) -> HaCoroutine[None]:
-        """Close the watchdog cleanly, so that the node isn't fenced when this daemon stops feeding it."""
+        """Close the watchdog cleanly, so that the node isn't fenced when this daemon stops feeding it.
+
+        Nothing happens if the watchdog isn't open.
+        """
         if self._watchdog_open:
             yield WatchdogCall("close")
             self._watchdog_open = False

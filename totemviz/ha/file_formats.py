@@ -52,17 +52,17 @@ class ServiceStatus(msgspec.Struct, omit_defaults=True):
 
 
 class NodeMaintenanceRequest(msgspec.Struct, omit_defaults=True):
-    """An administrator's request for a node. `maintenance` is 1 to request maintenance mode."""
+    """An administrator's request for one node. `maintenance` is 1 to request maintenance mode, and otherwise 0."""
 
     maintenance: int = 0
 
 
 class DisarmStatus(msgspec.Struct):
-    """The status of a request to disarm HA.
+    """The status of a request to disarm HA, which turns off fencing and recovery in the whole cluster.
 
     Attributes:
-        mode: "freeze" or "ignore".
-        state: "disarming" or "disarmed".
+        mode: "freeze" to keep the guests in their current state, or "ignore" to stop tracking them.
+        state: "disarming", or "disarmed" once the LRMs of all online nodes have followed the request.
     """
 
     mode: str
@@ -123,7 +123,7 @@ _T = TypeVar("_T")
 
 
 def decode_json(content: bytes | None, struct_type: type[_T]) -> _T:
-    """Decode a JSON status file. An empty or missing file produces the default values.
+    """Decode the `content` of a JSON status file into a `struct_type`. Empty content or None gives the defaults.
 
     Raises:
         SyscallError: The content is invalid.
@@ -208,7 +208,8 @@ def parse_resources(content: bytes | None) -> dict[str, HaResource]:
 def set_resource_state(content: bytes | None, sid: str, state: str) -> bytes:
     """Return the content of `ha/resources.cfg` with the requested state of `sid`, such as `vm:100`, set to `state`.
 
-    If `state` is empty, the resource is removed.
+    If `state` is empty, the resource is removed. An unknown `sid` isn't added. `content` is None if the file is
+    missing.
     """
     text = ""
     for kind, name, options in list(parse_sections(content)):

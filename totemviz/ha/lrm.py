@@ -52,7 +52,7 @@ LOST_LOCK_RESTART_TIMEOUT_S = 90
 
 
 class LrmWorker(msgspec.Struct):
-    """A queued or running command of the LRM.
+    """A command to start, stop, or move a guest, which the local resource manager (LRM) has queued or is running.
 
     Attributes:
         uid: The ID under which the result is reported, or "" for a stop command during shutdown.
@@ -69,7 +69,11 @@ class LrmWorker(msgspec.Struct):
 class LocalResourceManager(HaDaemon):
     """The pve-ha-lrm daemon, which starts, stops, and migrates the HA-managed guests of its node for the HA master.
 
-    If `forks` is true, commands run in separate processes, as on a real node. Otherwise, they run one at a time.
+    To run it, drive the generator that `run` returns.
+
+    Args:
+        host: The process that the daemon runs in.
+        forks: Whether commands run in separate processes, as on a real node. Otherwise, they run one at a time.
 
     Attributes:
         mode: The mode that is reported to the master: "active", "restart", "shutdown", "maintenance", or "disarm".
@@ -102,9 +106,11 @@ class LocalResourceManager(HaDaemon):
     # Shutdown
 
     def request_shutdown(self, job: str = "") -> HaCoroutine[None]:
-        """Apply the shutdown policy, and report the resulting mode to the master.
+        """Make the main loop end once the guests are handled as the shutdown policy in datacenter.cfg requires.
 
         `job` is "reboot" or "shutdown" if systemd is stopping the whole node, or "" if only the daemon is stopping.
+
+        The resulting `mode` is written to the node's status file for the master. A repeated request is ignored.
         """
         if self._shutdown_requested:
             return

@@ -16,7 +16,12 @@ class ManagerApi(Protocol):
     """The state and operations of the HA master. `manager.HaManager` implements this interface.
 
     Attributes:
-        services: The status of each service, by service ID.
+        host: The master's process, which provides the clock and the log.
+        fs: The master's interface to /etc/pve.
+        status: The content of `ha/manager_status`, which is written at the end of each round.
+        services: The status of each HA-managed guest, by service ID, such as `vm:100`.
+        nodes: The state of each node.
+        placement: The scheduler that selects nodes for guests in this round.
         lrm_modes: The mode of each node's LRM, by node name.
     """
 

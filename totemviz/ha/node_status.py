@@ -13,10 +13,15 @@ FORGET_AFTER_S = 3600
 
 
 class NodeStatusTracker:
-    """The master's record of each node's state and of when it was last online.
+    """The HA master's record of each node's state and of when the node was last online.
 
-    `states` maps node names to states. It is updated in place, and saved in the manager status. The times aren't saved,
-    so a new master doesn't know them.
+    Call `update` once per round. `tracker[name]` returns a node's state, which is `UNKNOWN` for an unknown name. The
+    times aren't saved, so a new master doesn't know them.
+
+    Args:
+        host: The master's process, which provides the clock and the log.
+        fs: The master's interface to /etc/pve, which is used for fencing.
+        states: The state of each node, by name, from the manager status. It is updated in place.
     """
 
     def __init__(self, host: DaemonProcessApi, fs: ClusterFs, states: dict[str, HaNodeState]) -> None:
@@ -30,7 +35,7 @@ class NodeStatusTracker:
 
     @property
     def online(self) -> list[str]:
-        """The sorted names of the nodes that can receive guests."""
+        """The sorted names of the nodes whose state is `ONLINE`, which excludes nodes in maintenance mode."""
         return sorted(node for node, state in self.states.items() if state is HaNodeState.ONLINE)
 
     def update(self, online: Mapping[str, bool], modes: Mapping[str, str]) -> None:
@@ -72,7 +77,8 @@ class NodeStatusTracker:
     def is_offline_delayed(self, node: str, delay_s: int = FENCE_DELAY_S) -> bool:
         """Return whether the node with the name `node` has been offline for at least `delay_s` seconds.
 
-        A new master starts counting at its first call for that node.
+        The result is False for a node whose state is `ONLINE`. If this master has never seen the node online, the time
+        counts from the first call for that node.
         """
         if self[node] is HaNodeState.ONLINE:
             return False
@@ -82,8 +88,8 @@ class NodeStatusTracker:
         """Put the node with the name `node` into the fence state, and make one attempt to acquire its agent lock.
 
         Returns:
-            Whether the lock was acquired, which proves that the node's watchdog has expired. The node's state is then
-            `unknown`.
+            Whether the lock was acquired, which means that the node no longer runs HA-managed guests. The node's state
+            is then `unknown`.
         """
         if self[node] is not HaNodeState.FENCE:
             self._set_state(node, HaNodeState.FENCE)

@@ -26,8 +26,12 @@ class NodePreference(Enum):
 class PlacementScheduler:
     """The scheduler that selects a node for a guest, by affinity rule, then by fewest guests, and then by name.
 
-    `nodes` are the names of the online nodes. The HA master creates a new scheduler in every round, and reports where
-    the guests are with `set_usage`.
+    The HA master creates a new scheduler in every round. It reports where the guests are with `set_usage`, and then
+    calls `select_node`.
+
+    Args:
+        nodes: The names of the online nodes.
+        rules: The node affinity rules, with at most one rule for each guest.
     """
 
     def __init__(self, nodes: Iterable[str], rules: Sequence[NodeAffinityRule]) -> None:
@@ -40,7 +44,16 @@ class PlacementScheduler:
             (guests.add if node in nodes else guests.discard)(sid)
 
     def select_node(self, service: ServiceStatus, resource: HaResource, preference: NodePreference) -> str | None:
-        """Return the name of the node on which a service should run, or None if no node is suitable."""
+        """Return the name of the node on which a service should run, or None if no node is suitable.
+
+        The candidates are the online nodes with the highest priority under the guest's affinity rule. A guest returns
+        to the node that it left for maintenance, if that is a candidate.
+
+        Args:
+            service: The master's record of the guest, with its current node and the nodes on which it has failed.
+            resource: The guest's HA configuration. With `STAY`, a guest without `failback` stays on any allowed node.
+            preference: Whether to favor the current node, or to avoid the nodes on which the guest has failed.
+        """
         allowed, best = self._candidate_nodes(resource.sid)
         if not best:
             return None

@@ -18,7 +18,7 @@ REMOVABLE_LOCKS = frozenset(
 
 
 class ServiceContext(NamedTuple):
-    """The input of a service state handler.
+    """The facts about one HA-managed guest that the master passes to the handler for the guest's current state.
 
     Attributes:
         sid: The service ID, such as `vm:100`.
@@ -37,11 +37,11 @@ ServiceStateHandler = Callable[[ManagerApi, ServiceContext], HaCoroutine[None] |
 
 
 class ServiceStateSpec(NamedTuple):
-    """The definition of one service state.
+    """The definition of one state of an HA-managed guest, as an entry of `SERVICE_STATES`.
 
     Attributes:
         text: A short description for users.
-        handler: The function that the master calls in each round, if any.
+        handler: The function that the master calls in each round, with itself and a `ServiceContext`, or None.
         to: The states that can follow this one.
         active: Whether the service's LRM must hold its lock and feed the watchdog.
         has_lrm_command: Whether the LRM runs a command for a service in this state.

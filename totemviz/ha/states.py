@@ -13,7 +13,20 @@ import msgspec
 
 
 class ServiceState(StrEnum):
-    """The state of an HA-managed guest in the manager status (`Manager.pm: $valid_service_states`)."""
+    """The state of an HA-managed guest in the manager status (`Manager.pm: $valid_service_states`).
+
+    Attributes:
+        REQUEST_START: The master is about to start the guest.
+        STARTED: The guest is kept running.
+        REQUEST_STOP: The guest's node has been asked to stop it.
+        STOPPED: The guest is kept stopped.
+        MIGRATE: The guest is being live-migrated.
+        RELOCATE: The guest is being stopped, moved, and started again.
+        FREEZE: HA leaves the guest alone, because its LRM is restarting or HA is disarmed.
+        FENCE: The guest's node is being fenced.
+        RECOVERY: The node was fenced, and the master is looking for a new one.
+        ERROR: HA has given up, and an administrator must disable the resource.
+    """
 
     REQUEST_START = "request_start"
     STARTED = "started"
@@ -28,7 +41,11 @@ class ServiceState(StrEnum):
 
 
 class AgentExitCode(IntEnum):
-    """The exit code of a command that an LRM has executed (`Tools.pm`)."""
+    """The result of a command to start, stop, or move a guest, as a node reports it to the HA master (`Tools.pm`).
+
+    `TRY_AGAIN` means that a failed start is retried on the same node. `WRONG_NODE` means that the guest's configuration
+    is on another node, and `UNKNOWN_SERVICE` that the guest isn't an HA resource.
+    """
 
     SUCCESS = 0
     ERROR = 1
@@ -39,7 +56,11 @@ class AgentExitCode(IntEnum):
 
 
 class HaNodeState(StrEnum):
-    """The state of a node in the manager status (`NodeStatus.pm: $valid_node_states`)."""
+    """The state of a node in the manager status (`NodeStatus.pm: $valid_node_states`).
+
+    A cluster member is `ONLINE`, or in `MAINTENANCE` if its guests must move away. A node that isn't a member is
+    `UNKNOWN`, or `FENCE` while the master waits for its lock. A `GONE` node was removed from corosync.conf.
+    """
 
     ONLINE = "online"
     MAINTENANCE = "maintenance"
@@ -49,7 +70,11 @@ class HaNodeState(StrEnum):
 
 
 class NodePresence(StrEnum):
-    """A node's membership and maintenance status, as the master observes it at the start of a round."""
+    """A node's membership and maintenance status, as the master observes it at the start of a round.
+
+    A `MEMBER` is in the current membership, and an `ABSENT` node isn't. The `*_LEAVING` variants mean that the node's
+    LRM last reported maintenance mode. A `REMOVED` node is no longer in corosync.conf.
+    """
 
     MEMBER = "a member"
     MEMBER_LEAVING = "a member, with its LRM in maintenance mode"

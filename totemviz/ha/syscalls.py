@@ -71,35 +71,48 @@ class ClusterSnapshot(NamedTuple):
 
 
 class RefreshClusterCall(NamedTuple):
-    """A call that fetches a `ClusterSnapshot` from pmxcfs over IPC (`Cluster.pm: cfs_update`)."""
+    """A request that an HA daemon yields to get a `ClusterSnapshot` from pmxcfs (`Cluster.pm: cfs_update`)."""
 
 
 class CheckQuorumCall(NamedTuple):
-    """A call that returns whether /etc/pve is writable (`Cluster.pm: check_cfs_quorum`)."""
+    """A request that an HA daemon yields to learn whether /etc/pve is writable (`Cluster.pm: check_cfs_quorum`).
+
+    The daemon is resumed with True if pmxcfs is running and quorate, and otherwise with False.
+    """
 
 
 class ReadFileCall(NamedTuple):
-    """A call that returns the content of the file at `path`, relative to /etc/pve, or None if it doesn't exist."""
+    """A request that an HA daemon yields to read the file at `path`, relative to /etc/pve.
+
+    The daemon is resumed with the bytes, or with None if the file doesn't exist. If pmxcfs isn't running, it gets a
+    `SyscallError`.
+    """
 
     path: str
 
 
 class WriteFileCall(NamedTuple):
-    """A call that replaces the file at `path`, relative to /etc/pve, atomically (`PVE/File.pm: file_set_contents`)."""
+    """A request that an HA daemon yields to atomically replace the file at `path` with `content`.
+
+    `path` is relative to /etc/pve. A failure is thrown into the daemon as a `SyscallError`. The source is `PVE/File.pm:
+    file_set_contents`.
+    """
 
     path: str
     content: bytes
 
 
 class FileOperationCall(NamedTuple):
-    """A call that modifies /etc/pve without writing file content.
+    """A request that an HA daemon yields to change /etc/pve without writing file content.
 
-    "utime" sets the mtime of a lock to `time_s`, and a time of 0 is an unlock request. "lock" and "unlock" each take
-    several system calls. "lock" tries to acquire a cluster lock for up to 10 seconds (`Cluster.pm: $cfs_lock`).
+    A failure is thrown into the daemon as a `SyscallError`.
 
     Attributes:
+        operation: "mkdir", "rmdir", "rename", "utime" (set the mtime), "lock" (try for up to 10 seconds to acquire a
+            cluster-wide lock), or "unlock" (release that lock).
         path: The file or directory, relative to /etc/pve. For "lock" and "unlock", it is the name of the lock.
         to: The new path for "rename".
+        time_s: The Unix time for "utime". On a lock, a time of 0 asks pmxcfs to remove the lock if it has expired.
     """
 
     operation: Literal["mkdir", "rmdir", "utime", "rename", "lock", "unlock"]
@@ -109,36 +122,42 @@ class FileOperationCall(NamedTuple):
 
 
 class SleepCall(NamedTuple):
-    """A call that blocks for `seconds`, or until a signal arrives."""
+    """A request that an HA daemon yields to sleep for `seconds`, or until a signal arrives."""
 
     seconds: int
 
 
 class SleepUntilCall(NamedTuple):
-    """A call that blocks until the wall clock reaches `time_s`. The clock is checked every second."""
+    """A request that an HA daemon yields to sleep until the wall clock reaches the Unix time `time_s`.
+
+    The clock is checked every second. If that time has already passed, the daemon continues immediately.
+    """
 
     time_s: int
 
 
 class WatchdogCall(NamedTuple):
-    """A call that opens, feeds, or closes the connection to watchdog-mux.
+    """A request that an HA daemon yields to use its connection to watchdog-mux. `action` is "open", "feed", or "close".
 
-    An open connection must be fed at least once a minute, and must be closed before the process exits.
+    An open connection must be fed at least once a minute, and must be closed before the process exits. Otherwise, the
+    node is fenced. If watchdog-mux isn't running, the daemon gets a `SyscallError`.
     """
 
     action: Literal["open", "feed", "close"]
 
 
 class GuestOperationCall(NamedTuple):
-    """A call that queries, starts, stops, or moves a local guest, and blocks until the task ends.
+    """A request that an HA daemon yields to query, start, stop, or move a guest on its node.
 
-    "running" returns whether the guest is running. "move" returns whether the guest is now on `target`. If `live` is
-    true, a VM is migrated without being stopped.
+    The daemon is resumed when the task ends. The result is whether the guest is running for "running", whether the move
+    succeeded for "move", and otherwise None.
 
     Attributes:
+        action: "running", "start", "stop", or "move".
         service: The service ID of the guest, such as `vm:100`.
-        target: The name of the node to move the guest to.
-        timeout_s: The time that a stop can take, or None for the default.
+        target: For "move", the name of the node to move the guest to.
+        live: For "move", whether to migrate the guest without stopping it.
+        timeout_s: For "stop", the time that it can take, or None for the default. The simulator ignores it.
     """
 
     action: Literal["running", "start", "stop", "move"]
@@ -149,13 +168,20 @@ class GuestOperationCall(NamedTuple):
 
 
 class ForkProcess(NamedTuple):
-    """A call that runs `program` in a new process and returns its PID."""
+    """A request that an HA daemon yields to run `program` in a new process. The daemon is resumed with the PID.
+
+    `program` is called with the new process's `HaHost`, and returns a generator whose result is the exit code. Collect
+    that code with `ReapProcess`.
+    """
 
     program: Callable[[DaemonProcessApi], HaCoroutine[int]]
 
 
 class ReapProcess(NamedTuple):
-    """A call that returns the exit code of a forked process, or None if it is still running."""
+    """A request that an HA daemon yields to get the exit code of its forked process `pid`, without waiting.
+
+    The result is None if the process is still running. An exit code can be collected only once.
+    """
 
     pid: int
 
@@ -163,7 +189,8 @@ class ReapProcess(NamedTuple):
 class WatchdogClientEvent(NamedTuple):
     """An event that watchdog-mux receives from the client with `pid`.
 
-    "hangup" means that the client disconnected without closing the watchdog cleanly.
+    `kind` is "connect", "alive" (a keepalive), "close" (a clean disconnect), or "hangup", which means that the client
+    disconnected without closing the watchdog cleanly.
     """
 
     pid: int
@@ -171,11 +198,14 @@ class WatchdogClientEvent(NamedTuple):
 
 
 class PollWatchdogClients(NamedTuple):
-    """A call that waits up to one second, and returns a `WatchdogClientEvent` or None."""
+    """A request that watchdog-mux yields to wait up to one second for a client.
+
+    It is resumed with a `WatchdogClientEvent`, or with None if nothing has arrived.
+    """
 
 
 class PingWatchdogDevice(NamedTuple):
-    """A call that feeds /dev/watchdog. The first call opens the device.
+    """A request that watchdog-mux yields to feed /dev/watchdog. The first request opens the device.
 
     The device resets the node if it isn't fed again within 10 seconds.
     """

@@ -38,7 +38,13 @@ class _WatchdogClient(msgspec.Struct):
 
 
 class WatchdogMux:
-    """The watchdog-mux daemon. `feeding` is true until a client expires or disconnects uncleanly."""
+    """The watchdog-mux daemon, which keeps the node from being reset for as long as its clients send keepalives.
+
+    Create it with the `HaHost` that it runs in, and drive the generator that `run` returns.
+
+    Attributes:
+        feeding: True until a client is silent for more than 60 seconds or disconnects uncleanly.
+    """
 
     def __init__(self, host: DaemonProcessApi) -> None:
         self.feeding = True
@@ -46,7 +52,11 @@ class WatchdogMux:
         self._clients: dict[int, _WatchdogClient] = {}
 
     def run(self) -> HaCoroutine[None]:
-        """Feed the watchdog device until a client expires or disconnects uncleanly."""
+        """Feed the watchdog device until a client is silent for more than 60 seconds or disconnects uncleanly.
+
+        The generator yields each system call, and must be resumed with its result. After it ends, the device resets the
+        node.
+        """
         yield PingWatchdogDevice()
         self._host.log("info", "Watchdog driver 'Software Watchdog', version 0")
         while True:

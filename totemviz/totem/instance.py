@@ -147,8 +147,7 @@ class TotemInstance:
         return self.new_trans_queue if self.waiting_trans_ack else self.new_queue
 
     def get_active_sort_queue(self) -> SortQueue:
-        """Return the store of the current ring's messages: `recovery` in the RECOVERY state, and otherwise `regular`.
-        """
+        """Return the store of the current ring's messages: `recovery` in the RECOVERY state, or else `regular`."""
         return self.recovery if self.state is RECOVERY else self.regular
 
     def log(self, level: LogLevel, text: str) -> None:
