@@ -43,7 +43,7 @@ class ClusterLogEntry(msgspec.Struct, frozen=True):
     Attributes:
         node: The name of the node that wrote the entry.
         ident: The name of the user.
-        tag: The name of the program, such as `pvedaemon`.
+        tag: The name of the program, such as `pvedaemon`. `pid` is the ID of its process.
         time_s: The Unix time at which the entry was written.
         priority: The syslog priority, such as 6 for info.
         uid: A counter of the entries that the originating process has written.
@@ -69,9 +69,9 @@ def hash_fnv_1a(data: bytes) -> int:
 
 
 def encode_entry(entry: ClusterLogEntry) -> bytes:
-    """Encode a log entry for multicast, with its previous and next offsets set to 0.
+    """Encode a cluster log entry in the binary format of pmxcfs, for multicast or for `ClusterLog.insert`.
 
-    The last four bytes are zero. pmxcfs leaves them uninitialized.
+    The names are truncated to 254 bytes, and the message is truncated so that the entry fits in 4,096 bytes.
     """
     node, ident, tag = (_encode_c_string(text) for text in (entry.node, entry.ident, entry.tag))
     capacity = ENTRY_BYTES_MAX - _ENTRY.size - _UNUSED_BYTES - len(node) - len(ident) - len(tag)
@@ -144,7 +144,11 @@ def _insert_sorted(entries: list[_StoredEntry], entry: _StoredEntry) -> bool:
 
 
 class ClusterLog:
-    """One node's copy of the cluster log."""
+    """One node's copy of the Proxmox VE cluster log, a 128 KiB ring buffer that overwrites its oldest entries.
+
+    A new log is empty. Add entries with `insert`, and read them from `entries`. After a membership change, the nodes
+    exchange their buffers from `get_state`, and combine them with `merge`.
+    """
 
     def __init__(self) -> None:
         self._ring = _new_ring()
@@ -174,8 +178,9 @@ class ClusterLog:
         Source: `logger.c: clusterlog_merge`.
 
         Args:
-            rings: The ring buffer of each member, or None if a member's buffer is invalid.
-            local: The index of this node in `rings`.
+            rings: Each member's buffer from `get_state`, or None if a member's buffer is invalid.
+            local: The zero-based index of this node in `rings`. This log's current content is used in place of that
+                item.
         """
         sources = [self._ring if number == local else ring for number, ring in enumerate(rings)]
         merged: list[_StoredEntry] = []

@@ -24,7 +24,8 @@ _VERSION = re.compile(rb"config_version\s*:\s*(\d+)")
 class LocalCorosyncConfFile:
     """The file /etc/corosync/corosync.conf on one host, which persists across pmxcfs restarts.
 
-    `content` is None if the file doesn't exist.
+    The constructor takes the file's initial `content`, or None if the file doesn't exist. Read and assign the `content`
+    attribute to read and write the file.
     """
 
     def __init__(self, content: bytes | None = None) -> None:
@@ -32,7 +33,10 @@ class LocalCorosyncConfFile:
 
 
 def parse_config_version(content: bytes) -> int:
-    """Return the first `config_version` in `content`, or 0 (`cfs-utils.c: cluster_config_version`)."""
+    """Return the first `config_version` in the `content` of a corosync.conf, or 0 if there is none.
+
+    The source is `cfs-utils.c: cluster_config_version`.
+    """
     match = _VERSION.search(content)
     return int(match[1]) if match else 0
 
@@ -40,10 +44,11 @@ def parse_config_version(content: bytes) -> int:
 def copy_to_host(process: ProcessContext, memdb: Memdb, host: LocalCorosyncConfFile) -> bool:
     """Copy /etc/pve/corosync.conf from `memdb` to the `host` file in /etc/corosync, if it differs and isn't older.
 
-    Source: `dcdb.c: dcdb_sync_corosync_conf`.
+    A file without a `config_version` isn't copied. The outcome is logged through `process`. Source: `dcdb.c:
+    dcdb_sync_corosync_conf`.
 
     Returns:
-        True if an existing configuration was replaced, so that corosync needs a reload.
+        True if an existing file with a `config_version` was replaced, so that corosync needs a reload.
     """
     content = memdb.read(COROSYNC_CONF)
     if not content:

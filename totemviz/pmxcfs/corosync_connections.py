@@ -25,10 +25,14 @@ ServiceInitializer = Callable[[], Blocking[bool]]
 class CorosyncConnection:
     """One connection from pmxcfs to corosync, which pmxcfs calls a service, and the state of its attempts to connect.
 
-    Attributes:
+    `CorosyncConnectionManager` creates these objects, makes the attempts, and updates the attributes.
+
+    Args:
         name: "quorum", "confdb", "dcdb", or "status".
-        initialize: Makes one attempt to connect, and returns whether it succeeded.
+        initialize: A generator function that makes one attempt to connect, and returns whether it succeeded.
         dfsm: The state machine that uses the connection, or None for quorum and confdb.
+
+    Attributes:
         initialized: Whether the connection is established.
         errors: The number of consecutive failed attempts.
         attempted_s: The Unix time of the last attempt, or None if there was none.
@@ -44,7 +48,7 @@ class CorosyncConnection:
 
     @property
     def has_failed_permanently(self) -> bool:
-        """Whether the state machine is in a permanent error mode and a failed attempt has been logged."""
+        """Whether further attempts to connect are useless, because `dfsm` has stopped and an attempt has failed."""
         return self.dfsm is not None and self.dfsm.mode in (DfsmMode.VERSION_ERROR, DfsmMode.ERROR) and self.errors > 0
 
     def get_retry_delay_s(self, wall_s: int) -> int:
@@ -60,11 +64,18 @@ class CorosyncConnection:
 class CorosyncConnectionManager:
     """The manager that connects and reconnects pmxcfs to corosync: quorum, confdb, dcdb, and status, in that order.
 
-    In pmxcfs, the start timer fires every second. Here, it is set only for ticks at which an attempt is due. The ticks
-    use the monotonic clock, but the 5-second delay between attempts uses the wall clock. If the clock is set back while
-    corosync is down, pmxcfs doesn't reconnect until the clock has caught up.
+    Call `schedule_start` after each input. When `SERVICE_TIMER` expires, call `handle_timer`, and then run `start`.
+    Pass CPG events to `dispatch`.
 
-    `read_cluster` is called whenever confdb has connected. `first_ns` is the virtual time of the first attempt.
+    More than 5 seconds of wall-clock time must pass between two attempts. If the clock is set back while corosync is
+    down, pmxcfs therefore doesn't reconnect until the clock has caught up.
+
+    Args:
+        process: The pmxcfs process, which provides the clock, the timer, and the log.
+        dcdb: The state machine that replicates /etc/pve.
+        status: The state machine that replicates the cluster status and log.
+        read_cluster: Called whenever confdb has connected, to read the cluster's name and nodelist.
+        first_ns: The virtual time of the first attempt. Later attempts are a whole number of seconds after it.
     """
 
     def __init__(
@@ -83,7 +94,7 @@ class CorosyncConnectionManager:
         self._starting = False
 
     def schedule_start(self) -> None:
-        """Set the start timer if any service is waiting for its next connection attempt."""
+        """Set `SERVICE_TIMER` for the next attempt to connect to corosync, if any connection is waiting for one."""
         waiting = [
             service for service in self._in_order if not service.initialized and not service.has_failed_permanently
         ]
@@ -98,18 +109,21 @@ class CorosyncConnectionManager:
             self._process.emit(SetTimer(SERVICE_TIMER, max(due_ns - now_ns, 0)))
 
     def handle_clock_change(self) -> None:
-        """Reschedule the start timer after the wall clock was set."""
+        """Reschedule the next attempt to connect, if one is scheduled, after the wall clock was set."""
         if self._armed_ns is not None:
             self._armed_ns = None
             self.schedule_start()
 
     def handle_timer(self) -> None:
-        """Note that the start timer has expired. The caller must run `start` next."""
+        """Note that `SERVICE_TIMER` has expired. No further attempt is scheduled until the caller has run `start`."""
         self._armed_ns = None
         self._starting = True
 
     def start(self) -> Blocking[bool]:
-        """Try to connect each service that is due, and return whether the quorum service just connected."""
+        """Try to open each connection whose next attempt is due, and return whether the quorum connection was opened.
+
+        This is a generator that can block, so call it with `yield from` on the event loop's thread.
+        """
         quorum_was_connected = self.quorum.initialized
         now_s = self._process.wall_s
         for service in self._in_order:
@@ -127,14 +141,21 @@ class CorosyncConnectionManager:
         return self.quorum.initialized and not quorum_was_connected
 
     def dispatch(self, event: CpgConfchg | CpgDelivered) -> Blocking[None]:
-        """Pass a CPG event to its state machine, or drop it if that service is disconnected."""
+        """Pass a CPG event to the state machine that `event.client` selects, or drop it if that one is disconnected.
+
+        If the state machine leaves its group, its connection is marked for another attempt. Call this with `yield
+        from`.
+        """
         service = self._by_client[event.client]
         assert service.dfsm is not None
         if service.initialized and not (yield from service.dfsm.dispatch(event)):
             service.mark_disconnected()
 
     def finalize(self) -> Blocking[None]:
-        """Leave both groups when the event loop ends (`loop.c: cfs_loop_worker_thread`)."""
+        """Leave the dcdb and status groups, and mark all connections as closed, because pmxcfs is stopping.
+
+        Call this with `yield from`. The source is `loop.c: cfs_loop_worker_thread`.
+        """
         for service in self._in_order:
             if service.dfsm is not None:
                 yield from service.dfsm.finalize()

@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 
 class ThreadSleep(msgspec.Struct, frozen=True):
-    """A request to block the current thread, and all tasks that are queued on it, for `delay_ns`."""
+    """A request that a pmxcfs task yields to block its thread, and all tasks that are queued on it, for `delay_ns`."""
 
     delay_ns: int
 
@@ -40,8 +40,12 @@ CoroutineTask: TypeAlias = Callable[[], Blocking[None] | None]
 class CoroutineThread:
     """A simulated pmxcfs thread, which runs its tasks one at a time. A blocked task delays all tasks after it.
 
-    A task blocks by yielding a `CpgCall` or a `ThreadSleep`. The thread emits the matching effect through `process`,
-    and continues when `resume` is called.
+    Add tasks with `submit`. A task blocks by yielding a `CpgCall` or a `Sleep`, and continues when `resume` is called.
+
+    Args:
+        name: The name of the thread, from which the name of its timer is made.
+        process: The process through which the thread emits its CPG calls and timers.
+        pending_calls: The registry that resumes the thread when a CPG call completes.
 
     Attributes:
         timer: The name of the timer that ends a sleep. When it expires, call `resume`.
@@ -56,13 +60,20 @@ class CoroutineThread:
         self._running: Blocking[None] | None = None
 
     def submit(self, task: CoroutineTask, *, urgent: bool = False) -> None:
-        """Run `task` now if the thread is idle, or else queue it. Urgent tasks run before other tasks."""
+        """Run `task` now if the thread is idle, or else queue it.
+
+        `task` is a function without arguments, which returns a generator if it can block. An `urgent` task runs before
+        the other queued tasks, but doesn't interrupt a blocked one.
+        """
         (self._urgent if urgent else self._tasks).append(task)
         if self._running is None:
             self._run_queued()
 
     def resume(self, result: CpgError = CpgError.OK) -> None:
-        """Resume the blocked task with `result`, and then run the queued tasks if it finishes."""
+        """Resume the blocked task with `result`, and then run the queued tasks if it finishes.
+
+        `result` is the result of the task's CPG call, and is ignored after a sleep. A task must be blocked.
+        """
         self._step(result)
         if self._running is None:
             self._run_queued()
@@ -92,7 +103,10 @@ class CoroutineThread:
 
 
 class PendingCpgCalls:
-    """The threads that are blocked in libcpg calls. Each connection's results arrive in call order."""
+    """A registry of the threads that are waiting for the result of a CPG call, so that each result reaches its thread.
+
+    A thread registers with `add`, and `complete` resumes it. Each connection's results arrive in call order.
+    """
 
     def __init__(self) -> None:
         self._waiting: dict[int, deque[CoroutineThread]] = {}

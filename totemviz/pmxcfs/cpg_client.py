@@ -20,9 +20,16 @@ def format_cpg_error(error: CpgError) -> str:
 class CpgHandle:
     """A libcpg connection from pmxcfs to one process group, which retries its calls while corosync is busy.
 
-    Attributes:
+    Call `initialize`, and then `join`, before you `mcast`. The methods that return `Blocking` are generators, so call
+    them with `yield from`.
+
+    Args:
+        process: The pmxcfs process, through which calls and log messages are emitted.
         client: The number of the connection: 0 for dcdb and 1 for status.
         group: The name of the CPG group, such as `pve_dcdb_v1`.
+        domain: The tag of the log messages, such as "dcdb".
+
+    Attributes:
         open: Whether the connection to corosync is open.
         joined: Whether the process has joined the group.
     """
@@ -36,7 +43,7 @@ class CpgHandle:
         self._domain = domain
 
     def initialize(self) -> bool:
-        """Open the handle unless it is already open, and return False if corosync isn't running."""
+        """Open the handle if it is closed, and return whether it is now open. Opening fails if corosync isn't running."""
         if not self.open:
             if not self._process.corosync_running:
                 name = format_cpg_error(CpgError.LIBRARY)

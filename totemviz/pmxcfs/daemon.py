@@ -142,7 +142,8 @@ class Pmxcfs:
 
         If the database is unusable, the process logs the reason and exits.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `start(now_ns)`, with the current virtual time. The decorator adds that argument, and returns the
+        list of effects for the host to execute.
         """
         process = self._process
         process.notice(
@@ -179,7 +180,8 @@ class Pmxcfs:
 
         A process that failed to start exits immediately. See `pmxcfs.c: main`.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `stop(now_ns)`, with the current virtual time. The decorator adds that argument, and returns the list
+        of effects for the host to execute.
         """
         if not self._running:
             self._process.emit(effects.PmxcfsExited())
@@ -201,9 +203,11 @@ class Pmxcfs:
         return self._process.quorate
 
     def resolve_path(self, path: str) -> str:
-        """Return a path relative to /etc/pve, without surrounding slashes and with links such as `local` resolved.
+        """Resolve a link such as `local` at the start of `path`, and remove any surrounding slashes.
 
-        If `path` is one of the links, it isn't followed, so that an operation applies to the link itself.
+        Both `path` and the result are relative to /etc/pve. For example, `local/lrm_status` becomes
+        `nodes/pve1/lrm_status`. If `path` is one of the links, it isn't followed, so that an operation applies to the
+        link itself.
         """
         first, slash, rest = path.strip("/").partition("/")
         target = NODE_SYMLINKS.get(first, first).format(self._process.node_name) if slash and self._running else first
@@ -211,7 +215,10 @@ class Pmxcfs:
 
     @property
     def online(self) -> dict[str, bool]:
-        """Whether each configured node is in the status group, by node name, as `.members` shows it."""
+        """Whether each configured node's pmxcfs is online, by node name, as in /etc/pve/.members.
+
+        The dictionary is empty until pmxcfs has read the nodelist from corosync.
+        """
         nodes = () if self.status_data.cluster is None else self.status_data.cluster.nodes
         return {node.name: node.nodeid in self.status_data.online for node in nodes}
 
@@ -241,7 +248,8 @@ class Pmxcfs:
         tree only on delivery. The kernel splits a `write(2)` into requests of at most 128 KiB, and each of them is a
         separate call.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `fuse(now_ns, call_id, operation, path, ...)`, with the current virtual time. The decorator adds that
+        argument, and returns the list of effects for the host to execute.
 
         Args:
             call_id: Identifies the request in the reply.
@@ -278,7 +286,8 @@ class Pmxcfs:
     def add_log(self, ident: str, tag: str, pid: int, message: str, priority: int = 6) -> None:
         """Add an entry to the cluster log, and multicast it to the other nodes.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `add_log(now_ns, ident, tag, pid, message)`, with the current virtual time. The decorator adds that
+        argument, and returns the list of effects for the host to execute.
 
         Args:
             ident: The name of the user, such as `root@pam`.
@@ -298,15 +307,17 @@ class Pmxcfs:
 
         `client` is 0 for the dcdb connection and 1 for the status connection.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `cpg_result(now_ns, client, error)`, with the current virtual time. The decorator adds that argument,
+        and returns the list of effects for the host to execute.
         """
         self._pending_calls.complete(client, error)
 
     @_input_method
     def cpg_event(self, event: CpgConfchg | CpgDelivered) -> None:
-        """Queue a CPG membership change or a delivered message for the event loop.
+        """Queue a CPG membership change or a delivered message for the event loop, if pmxcfs is running.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `cpg_event(now_ns, event)`, with the current virtual time. The decorator adds that argument, and
+        returns the list of effects for the host to execute.
         """
         if self._is_active:
             self._loop.submit(partial(self._services.dispatch, event))
@@ -315,7 +326,8 @@ class Pmxcfs:
     def set_quorum(self, quorate: bool) -> None:
         """Record corosync's quorum state. It takes effect once the quorum service is connected.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `set_quorum(now_ns, quorate)`, with the current virtual time. The decorator adds that argument, and
+        returns the list of effects for the host to execute.
         """
         self._corosync_quorate = quorate
         if self._is_active and self._services.quorum.initialized:
@@ -326,7 +338,8 @@ class Pmxcfs:
     def corosync_lost(self) -> None:
         """Handle the exit of corosync, which breaks all connections to it.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `corosync_lost(now_ns)`, with the current virtual time. The decorator adds that argument, and returns
+        the list of effects for the host to execute.
         """
         self._process.corosync_running = False
         self._corosync_quorate = None
@@ -340,7 +353,8 @@ class Pmxcfs:
 
         If `votes` is false, corosync has no quorum provider, and pmxcfs never becomes quorate.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `corosync_available(now_ns)`, with the current virtual time. The decorator adds that argument, and
+        returns the list of effects for the host to execute.
         """
         self._process.has_quorum_provider = votes
         self._process.corosync_running = True
@@ -349,7 +363,8 @@ class Pmxcfs:
     def handle_clock_change(self) -> None:
         """Reschedule the timers that depend on the wall clock, after the host's clock was set.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `handle_clock_change(now_ns)`, with the current virtual time. The decorator adds that argument, and
+        returns the list of effects for the host to execute.
         """
         if self._is_active:
             self._services.handle_clock_change()
@@ -359,7 +374,8 @@ class Pmxcfs:
     def handle_cluster_change(self) -> None:
         """Reread the cluster information after corosync's nodelist or config version changed (`confdb.c`).
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `handle_cluster_change(now_ns)`, with the current virtual time. The decorator adds that argument, and
+        returns the list of effects for the host to execute.
         """
         if self._is_active and self._services.confdb.initialized:
             self._loop.submit(self._read_cluster)
@@ -368,7 +384,8 @@ class Pmxcfs:
     def handle_reload_failure(self) -> None:
         """Log that `corosync-cfgtool -R` failed because corosync isn't running.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `handle_reload_failure(now_ns)`, with the current virtual time. The decorator adds that argument, and
+        returns the list of effects for the host to execute.
         """
         self._process.critical("dcdb", "corosync-cfgtool -R failed with exit code 1")
 
@@ -376,7 +393,8 @@ class Pmxcfs:
     def expire(self, timer: str) -> None:
         """Handle the expiration of a timer. `timer` is the name in the `SetTimer` effect that started it.
 
-        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        Call it as `expire(now_ns, timer)`, with the current virtual time. The decorator adds that argument, and returns
+        the list of effects for the host to execute.
         """
         if timer in self._threads:
             self._threads[timer].resume()

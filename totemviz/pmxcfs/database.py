@@ -69,7 +69,9 @@ class TreeLoadError(DatabaseError):
 
 
 class Database:
-    """The config.db of one pmxcfs process.
+    """The SQLite database config.db, in which one pmxcfs process keeps a persistent copy of /etc/pve.
+
+    Call `open` first, `write` for each change, and `close` at the end.
 
     Args:
         connect: Opens the SQLite connection, usually on a simulated disk.
@@ -89,10 +91,9 @@ class Database:
         self._connection: apsw.Connection | None = None
 
     def open(self, wall_s: int) -> tuple[dict[int, TreeEntry], bool]:
-        """Open the database and load the tree.
+        """Open the database, creating it if necessary, and load the /etc/pve tree.
 
-        A new database gets a version row with the Unix time `wall_s`, but the root's mtime in memory stays 0. As in
-        pmxcfs, the index therefore changes at the first restart.
+        `wall_s` is the current Unix time. It is used only for a new database, as the mtime of the root's row.
 
         Returns:
             A tuple (entries by inode, whether the database is new).
@@ -144,10 +145,11 @@ class Database:
             raise DatabaseError(f"{step} failed: {error}") from error
 
     def commit_update(self, master: bytes, own: TreeIndex, updates: Iterable[TreeEntry]) -> dict[int, TreeEntry]:
-        """Apply the leader's updates in one transaction, and return the new entries by inode.
+        """Make the database match the leader's tree in one transaction, and return all of its entries by inode.
 
-        The tree is read back before the commit, and its index must match the leader's exactly
-        (`database.c: bdb_backend_commit_update`).
+        The leader is the node with the newest tree. Entries that it doesn't have are deleted, and `updates` are
+        written. The tree is read back before the commit, and its index must match the leader's exactly (`database.c:
+        bdb_backend_commit_update`).
 
         Args:
             master: The leader's encoded index.
@@ -306,7 +308,10 @@ def convert_row_to_entry(
     raw_name: bytes | None,
     data: bytes | None,
 ) -> TreeEntry:
-    """Convert the columns of a database row to a tree entry.
+    """Convert a row of the `tree` table in config.db to a tree entry.
+
+    The arguments are the columns in order, and have the meanings of the `TreeEntry` fields. `type_` is 4 for a
+    directory or 8 for a file. The row with inode 0, named `__version__`, becomes the root.
 
     Raises:
         TreeLoadError: The row has an invalid name or type, or is a directory with data.

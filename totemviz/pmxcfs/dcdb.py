@@ -65,10 +65,16 @@ PostDcdbMessage = Callable[[DcdbMessageType, bytes], None]
 class Dcdb(DfsmCallbacks):
     """The distributed configuration database (dcdb), which applies replicated file operations to one node's tree.
 
-    `post` multicasts a message without waiting for its delivery. `is_lowest` returns whether this node has the lowest
-    ID, and therefore expires locks. `host_conf` is the host's /etc/corosync/corosync.conf.
+    Pass it to a `Dfsm` as its `callbacks`. It keeps the tree, config.db, and the lock timers up to date, and
+    synchronizes the tree after a membership change.
 
-    It keeps `memdb`, config.db, and the lock timers up to date, and synchronizes the tree after a membership change.
+    Args:
+        process: The pmxcfs process, which provides the clock, the quorum state, and the log.
+        memdb: The /etc/pve tree in memory.
+        database: The open config.db.
+        post: Called as `post(subtype, payload)` to multicast a message without waiting for its delivery.
+        is_lowest: Returns whether this node has the lowest ID in the group, and therefore expires locks.
+        host_conf: The host's /etc/corosync/corosync.conf, which is updated when the file in /etc/pve changes.
     """
 
     supports_verification = True
@@ -177,7 +183,8 @@ class Dcdb(DfsmCallbacks):
     ) -> OperationResult:
         """Apply a file operation to the tree in memory, and update the lock timers.
 
-        `writer` is the sender's node ID, and `time_s` is the sender's Unix time.
+        `operation` can't be `UNLOCK_REQUEST` or `UNLOCK`, and `fuse` holds its arguments. To write the change to
+        config.db, pass the result to `store`. `writer` is the sender's node ID, and `time_s` is the sender's Unix time.
         """
         memdb, path = self.memdb, fuse.path
         outcome = _OPERATIONS[operation](memdb, path, fuse, writer, time_s)
@@ -217,7 +224,10 @@ class Dcdb(DfsmCallbacks):
         return compute_entry_checksum(entry) == unlock.checksum
 
     def is_lock_fresh(self, path: str) -> bool:
-        """Return whether the cluster lock at `path` exists, and hasn't timed out by this node's clock."""
+        """Return whether the cluster lock at `path` exists, and hasn't timed out by this node's clock.
+
+        `path` is relative to /etc/pve, as in `priv/lock/ha_manager_lock`.
+        """
         entry = self.memdb.lookup(path)
         return entry is not None and self.locks.is_fresh(path, compute_entry_checksum(entry), self._process.wall_s)
 
@@ -252,11 +262,12 @@ class Dcdb(DfsmCallbacks):
         return self.memdb.index()
 
     def process_states(self, sync: SyncInfo, send: SendState) -> Blocking[None]:
-        """Choose the leader from the members' tree indexes, and mark the members that match the leader as synced.
+        """Choose the member with the newest tree as the leader, and mark the members with the same tree as synced.
 
-        If this node is the leader, it also sends the updates (`dcdb.c: dcdb_process_state_update`).
+        `sync` holds each member's tree index. If this node is the leader, it also sends the entries that any member
+        lacks (`dcdb.c: dcdb_process_state_update`).
 
-        `send` multicasts a state message.
+        `send(type, payload)` multicasts them.
 
         Raises:
             LeaveGroupError: An index is invalid, or the updates can't be completed.

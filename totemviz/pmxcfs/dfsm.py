@@ -75,7 +75,8 @@ class Dfsm:
     """The distributed finite state machine (DFSM), which keeps data identical on all members of a CPG group.
 
     Messages are applied in total order. After each membership change, the members exchange their states, and outdated
-    members are updated. Each pmxcfs process has two instances.
+    members are updated. Run `initialize` to join the group, `send` to multicast a change, and `dispatch` for each CPG
+    event. These are generators, so call them with `yield from`.
 
     Args:
         process: The process that the state machine runs in.
@@ -83,7 +84,7 @@ class Dfsm:
         domain: The log domain, "dcdb" or "status".
         protocol_version: The version of the messages. Older messages are ignored, and a newer one stops the state
             machine.
-        callbacks: The replicated data.
+        callbacks: The object that holds the replicated data and applies the messages to it.
     """
 
     def __init__(
@@ -130,7 +131,7 @@ class Dfsm:
     def initialize(self) -> Blocking[bool]:
         """Join or rejoin the group, and return whether that succeeded (`dfsm_initialize`).
 
-        Pending calls fail with EBUSY.
+        Pending FUSE requests fail with EBUSY. After a permanent error, the result is False and nothing happens.
         """
         if self.mode in (DfsmMode.ERROR, DfsmMode.VERSION_ERROR):
             return False
@@ -145,7 +146,11 @@ class Dfsm:
         return (yield from self.connection.join())
 
     def dispatch(self, event: CpgConfchg | CpgDelivered) -> Blocking[bool]:
-        """Handle a CPG event, and return False if the group was left and the service must restart."""
+        """Handle a membership change or a delivered message from the CPG group.
+
+        Returns:
+            True normally, or False if an error made this process leave the group, so that `initialize` must run again.
+        """
         try:
             if isinstance(event, CpgConfchg):
                 yield from self._handle_confchg(event)
@@ -167,7 +172,7 @@ class Dfsm:
         return True
 
     def finalize(self) -> Blocking[None]:
-        """Fail the pending calls, leave the group, and close the handle (`dfsm_finalize`)."""
+        """Fail the pending FUSE requests with EBUSY, leave the group, and close the connection (`dfsm_finalize`)."""
         self.abort_calls()
         if self.connection.joined:
             yield from self.connection.leave()
@@ -175,7 +180,7 @@ class Dfsm:
         self._we_are_member = False
 
     def handle_corosync_exit(self) -> None:
-        """Fail the pending calls and mark the connection as broken (`dfsm_finalize`)."""
+        """Fail the pending FUSE requests with EBUSY, and mark the connection as closed, because corosync has exited."""
         self.abort_calls()
         self.connection.handle_corosync_exit()
 
@@ -431,7 +436,8 @@ class Dfsm:
     def verify(self) -> Blocking[None]:
         """Ask all members to compare checksums of their data (`dfsm_verify_request`).
 
-        This does nothing unless the state machine is synced and this node has the lowest ID. It is called once an hour.
+        This does nothing unless the state machine is synced and this node has the lowest ID. The request is postponed
+        if the previous one hasn't been delivered. pmxcfs calls this once an hour.
         """
         if self.mode is not DfsmMode.SYNCED or not self.is_lowest:
             return

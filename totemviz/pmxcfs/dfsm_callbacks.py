@@ -19,14 +19,15 @@ SendState: TypeAlias = Callable[[DfsmMessageType, bytes], Blocking[CpgError]]
 class LeaveGroupError(Exception):
     """An error after which the node must leave the group, rejoin, and synchronize.
 
-    The message is logged unless it is empty.
+    Raise it from a `DfsmCallbacks` method. `Dfsm` catches it, and logs its text unless that is empty.
     """
 
 
 class FatalDfsmError(Exception):
     """A local failure that a sync can't repair, after which the node leaves the group permanently.
 
-    `result` is the result for the client, or None if the operation wasn't carried out.
+    The constructor's `result` is what the waiting client gets, usually a negative errno. If it is None, because the
+    operation wasn't carried out, the client gets EPERM.
     """
 
     def __init__(self, result: int | None = None) -> None:
@@ -49,11 +50,15 @@ class SyncMember(msgspec.Struct):
 
 
 class SyncInfo:
-    """The progress of the state exchange that follows a membership change.
+    """The progress of the state exchange between the pmxcfs processes after a membership change.
+
+    Args:
+        members: The node ID and PID of each member of the new group.
+        local: The node ID and PID of this process.
 
     Attributes:
-        members: The members of the group, sorted by node ID and PID.
-        local: The member that represents this process.
+        members: A `SyncMember` for each member, sorted by node ID and PID.
+        local: The `SyncMember` of this process.
     """
 
     def __init__(self, members: Iterable[ProcessId], local: ProcessId) -> None:
@@ -82,26 +87,39 @@ class SyncInfo:
 
 
 class DfsmCallbacks:
-    """Base class of the data that a distributed state machine replicates."""
+    """The base class for the data that a `Dfsm` (distributed state machine) keeps identical on all nodes.
+
+    A subclass must implement `deliver`, which applies one ordered message, and `get_state` and `process_states`, which
+    synchronize the data after a membership change. The other methods are optional. To enable the hourly comparison of
+    the data, set `supports_verification` and override `checksum`.
+    """
 
     supports_verification = False
     """Whether the members compare checksums of this data."""
 
     def get_state(self) -> bytes:
-        """Return this node's state, encoded for the state exchange."""
+        """Return the bytes that this node sends to all members after a membership change, to describe its data.
+
+        Subclasses implement this method. `process_states` later receives the result from every member.
+        """
         raise NotImplementedError
 
     def process_states(self, sync: SyncInfo, send: SendState) -> Blocking[None]:
-        """Compare the members' states, mark those that are up to date, and send updates if this is the leader.
+        """Compare the members' states, and set `synced` on each member in `sync` whose data is up to date.
 
-        This is called when the states of all members have arrived. It can raise `LeaveGroupError`.
+        `Dfsm` runs this generator, which subclasses implement, when the results of `get_state` have arrived from all
+        members. If this node has the data that others lack, it multicasts updates with `yield from send(type,
+        payload)`.
 
-        `send` multicasts a state message.
+        Raises:
+            LeaveGroupError: The synchronization has failed.
         """
         raise NotImplementedError
 
     def process_update(self, payload: bytes) -> None:
-        """Handle one update from the leader.
+        """Handle the `payload` of one update that the most up-to-date member has sent to this outdated node.
+
+        Subclasses that use updates override this method. By default, it raises `LeaveGroupError`.
 
         Raises:
             MalformedMessageError: The payload is invalid.
@@ -110,10 +128,14 @@ class DfsmCallbacks:
         raise LeaveGroupError("dfsm_process_update: received unexpected update message")
 
     def commit(self) -> None:
-        """Apply the received updates, or raise `LeaveGroupError` if that fails."""
+        """Apply the updates that `process_update` has received. By default, this does nothing.
+
+        Raises:
+            LeaveGroupError: The updates can't be applied.
+        """
 
     def cleanup(self) -> None:
-        """Discard any data from the previous state exchange."""
+        """Discard leftovers from the previous state exchange at each membership change. By default, do nothing."""
 
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
         """Apply an ordered message, and return the result for its client: a byte count, 0, or a negative errno.
@@ -132,5 +154,5 @@ class DfsmCallbacks:
         """React when the state machine enters SYNCED, so that all data is up to date. By default, this does nothing."""
 
     def checksum(self) -> bytes:
-        """Return a 32-byte checksum of all data, for the hourly verification."""
+        """Return a 32-byte checksum of all data, for the hourly verification. By default, it is all zeros."""
         return bytes(32)

@@ -6,7 +6,17 @@ from totemviz.totem.states import DescribedIntEnum
 
 
 class DfsmMode(DescribedIntEnum):
-    """A mode of the distributed state machine and its log message. Values from 128 are error modes."""
+    """The mode of a pmxcfs state machine. Each member's `text` is the message that is logged on entering it.
+
+    Attributes:
+        START: The process is joining the group.
+        START_SYNC: The members are exchanging their states.
+        SYNCED: The data is up to date.
+        UPDATE: This node is outdated, and is waiting for updates.
+        LEAVE: The process is leaving the group after an error, and will rejoin.
+        VERSION_ERROR: Another node uses a newer protocol. This mode is permanent.
+        ERROR: A local failure occurred. This mode is permanent.
+    """
 
     START = 0, "start cluster connection"
     START_SYNC = 1, "starting data syncronisation"  # The typo is in pmxcfs.

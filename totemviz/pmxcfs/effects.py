@@ -37,12 +37,13 @@ class FuseReply(Observation, frozen=True, gc=False, tag="fuse_reply"):
 
 
 class DiskIo(Observation, frozen=True, gc=False, tag="disk_io"):
-    """A disk operation that SQLite issued. The effects after it wait until it completes.
+    """A disk operation for the host to perform. The effects that follow it wait until it completes.
 
-    `op` is "write", "truncate", "sync", or "delete". `offset` and `length` are in bytes. The host decides how long the
-    operation takes.
-
-    For "truncate", `offset` is the new size of the file.
+    Attributes:
+        op: "write", "truncate", "sync", or "delete".
+        file: The name of the file, such as `config.db-wal`.
+        offset: The position of a write, or the new size for a truncate, in bytes.
+        length: The number of bytes to write, or 0.
     """
 
     op: str
@@ -86,13 +87,16 @@ class ChangeQueued(Observation, frozen=True, gc=False, tag="change_queued"):
 
 
 class ChangeApplied(Observation, frozen=True, gc=False, tag="change_applied"):
-    """A delivered change was applied to the tree in memory, but hasn't been committed yet.
-
-    `nodeid`, `pid`, and `count` together identify the message.
+    """A node has handled a delivered file operation in its in-memory tree, but hasn't committed it yet.
 
     Attributes:
+        nodeid: The ID of the node that sent the operation.
+        pid: The ID of the sender's pmxcfs process.
+        count: The number of the message among those of that process, as in `ChangeQueued`.
+        operation: "create", "write", "mkdir", "rename", "delete", "mtime", or "unlock".
+        path: The path, relative to /etc/pve.
         result: 0 or a byte count on success, or else a negative errno.
-        version: The version of the tree after the change.
+        version: The version of the tree after the operation.
         entry: The file or directory after the change, or None if no entry was written.
         gone: The inode that was deleted, or 0 if there is none.
     """
@@ -109,9 +113,10 @@ class ChangeApplied(Observation, frozen=True, gc=False, tag="change_applied"):
 
 
 class ChangeCommitted(Observation, frozen=True, gc=False, tag="change_committed"):
-    """SQLite committed version `version` of the tree.
+    """SQLite committed the /etc/pve tree with the number `version` to config.db.
 
-    After an update from the leader, `rows` holds the whole tree. Otherwise, it is empty.
+    `rows` holds the whole tree if the commit adopted another node's tree after a membership change. Otherwise, it is
+    empty.
     """
 
     version: int

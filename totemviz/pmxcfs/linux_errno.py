@@ -9,7 +9,7 @@ from totemviz.totem.states import DescribedIntEnum
 
 
 class Errno(DescribedIntEnum):
-    """A Linux error number and its glibc message. File operations return these values negated."""
+    """A Linux error number, with its glibc message in `text`. File operations return these values negated."""
 
     EPERM = 1, "Operation not permitted"
     ENOENT = 2, "No such file or directory"
@@ -37,6 +37,6 @@ def strerror(result: int) -> str:
 
 
 def get_errno_name(result: int) -> str:
-    """Return the symbolic name of a negative errno, such as "EACCES", or its number if it isn't in the table."""
+    """Return the name for a negative errno, such as "EACCES" for -13, or the positive number if it is unknown."""
     error = _BY_NUMBER.get(-result)
     return error.name if error else str(-result)

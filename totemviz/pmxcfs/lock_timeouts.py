@@ -16,7 +16,12 @@ LOCK_TIMEOUT_S = 120
 
 
 class LockTimer(msgspec.Struct, frozen=True):
-    """The checksum of a lock, and the local Unix time at which this node first saw that checksum."""
+    """The start of a cluster lock's timeout on one node.
+
+    Attributes:
+        since_s: The local Unix time at which this node first saw the lock with this checksum.
+        checksum: The lock's checksum from `compute_entry_checksum`, which changes with each renewal.
+    """
 
     since_s: int
     checksum: bytes
@@ -26,6 +31,9 @@ class LockTimers:
     """One node's timers for the cluster locks, which time out 120 seconds after they were acquired or renewed.
 
     Locks are identified by their path relative to /etc/pve, such as `priv/lock/ha_manager_lock`.
+
+    A new object has no timers. Fill it with `rebuild`, keep it current with `register` and `forget`, and query it with
+    `is_fresh` or `check_expired`.
     """
 
     def __init__(self) -> None:
@@ -47,8 +55,8 @@ class LockTimers:
     def rebuild(self, memdb: Memdb, now_s: int) -> None:
         """Restart the timers of all locks in `memdb` at the Unix time `now_s`.
 
-        pmxcfs is meant to keep the old times, but looks them up in the wrong table. As a result, every lock gets its
-        full timeout again after each update from a leader.
+        Every lock gets its full timeout again. This reproduces a bug in pmxcfs, which is meant to keep the old times.
+        Nothing happens if `memdb` has no `priv/lock` directory.
         """
         directory = memdb.lookup(LOCK_DIRECTORY)
         if directory is not None and directory.is_directory:

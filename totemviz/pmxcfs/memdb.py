@@ -96,10 +96,17 @@ class Memdb:
     Paths are relative to /etc/pve. The operations don't raise errors. They return an `OperationResult`, which holds a
     negative errno on failure.
 
+    Args:
+        entries: The initial entries by inode, including the root, or None for an empty tree.
+        quirks: The pmxcfs bugs to reproduce. The default is all of them.
+
     Attributes:
         entries: All entries by inode, including the root. Callers must not modify this dictionary.
         errors: Whether a database write has failed. Once this is set, every operation fails with EIO.
         guests: The VMs and containers that have a configuration file in the tree.
+
+    Raises:
+        DuplicateVmidError: Two guests in `entries` have the same VMID.
     """
 
     def __init__(self, entries: dict[int, TreeEntry] | None = None, quirks: PmxcfsQuirks | None = None) -> None:
@@ -140,7 +147,7 @@ class Memdb:
         return None if entry is None or entry.is_directory else entry.data
 
     def children(self, inode: int) -> tuple[str, ...]:
-        """Return the sorted names in the directory `inode`. For a file, the result is empty."""
+        """Return the sorted names in the directory `inode`. For a file or an unknown inode, the result is empty."""
         return tuple(sorted(self._children.get(inode, ())))
 
     def walk(self) -> Iterator[tuple[str, TreeEntry]]:
@@ -336,7 +343,9 @@ class Memdb:
         return OperationResult(0, TreeChange(root, deleted_inode=entry.inode))
 
     def replace_tree(self, entries: dict[int, TreeEntry]) -> None:
-        """Replace the whole tree with `entries`, which are keyed by inode, and rebuild the guest list.
+        """Replace the whole tree with `entries`, which are keyed by inode, and rebuild `guests`.
+
+        As in pmxcfs, `guests` stays unchanged if the new tree has no `nodes` directory.
 
         Raises:
             DuplicateVmidError: The guest list is invalid. The tree is replaced anyway.

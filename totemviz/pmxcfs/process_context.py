@@ -16,7 +16,7 @@ EPOCH_S = 1_700_000_000
 
 
 def convert_to_unix_time_s(now_ns: int) -> int:
-    """Convert simulated time to the Unix time in seconds that a correctly set clock shows."""
+    """Return the Unix time in seconds at the virtual time `now_ns`, for a run that starts at `EPOCH_S`."""
     return EPOCH_S + now_ns // SECOND
 
 
@@ -72,12 +72,19 @@ class ProcessCrash(Exception):  # noqa: N818 - a simulated event, not an error
 
 
 class ProcessContext:
-    """The identity, clock, and pending outputs of one pmxcfs process.
+    """The identity, clock, and pending outputs that all parts of one pmxcfs process share.
 
-    `wall_clock` converts virtual time in nanoseconds to the host's Unix time in seconds.
+    Set `now_ns` before each input. The parts then call `emit` and the log methods, and `drain_outputs` collects the
+    results.
+
+    Args:
+        identity: The node ID and PID of the process.
+        node_name: The name of the node.
+        address: The node's default IP address.
+        wall_clock: Converts a virtual time in nanoseconds to the host's Unix time in seconds.
+        quirks: The pmxcfs bugs to reproduce.
 
     Attributes:
-        address: The node's default IP address.
         now_ns: The virtual time of the input that is being handled.
         quorate: Whether the process considers the node quorate, and therefore allows writes.
         out: The effects and observations that haven't been returned to the host yet.
@@ -104,7 +111,7 @@ class ProcessContext:
         return self._wall_clock(self.now_ns)
 
     def emit(self, output: Output) -> None:
-        """Append an effect or observation to the pending outputs."""
+        """Append an effect (a request to the host) or an observation (a fact to record) to the pending outputs."""
         self.out.append(output)
 
     def emit_all(self, outputs: Iterable[Output]) -> None:

@@ -37,7 +37,10 @@ class ClusterNode(msgspec.Struct, frozen=True):
 
 
 class ClusterInfo(msgspec.Struct, frozen=True):
-    """The cluster information that pmxcfs reads from corosync's cmap (`confdb.c: cmap_read_config`)."""
+    """The cluster's `name`, the `config_version` of its corosync.conf (0 if it has none), and its `nodes`.
+
+    pmxcfs reads this information from corosync (`confdb.c: cmap_read_config`).
+    """
 
     name: str = ""
     config_version: int = 0
@@ -47,7 +50,11 @@ class ClusterInfo(msgspec.Struct, frozen=True):
 class ClusterStatusData(DfsmCallbacks):
     """The cluster status that pmxcfs replicates in memory: which nodes are online, and the cluster log.
 
-    `post(subtype, payload)` multicasts a message to the status group, without waiting for its delivery.
+    Pass it to the status `Dfsm` as its `callbacks`.
+
+    Args:
+        process: The pmxcfs process, which provides the clock and the log.
+        post: Called as `post(subtype, payload)` to multicast a message without waiting for its delivery.
 
     Attributes:
         cluster: The cluster's name and nodelist, or None until they have been read from corosync.
@@ -79,14 +86,20 @@ class ClusterStatusData(DfsmCallbacks):
                 self._process.notice(DOMAIN, "node has quorum" if quorate else "node lost quorum")
 
     def set_cluster(self, cluster: ClusterInfo) -> None:
-        """Store the cluster information that was read from corosync (`status.c: cfs_status_set_clinfo`)."""
+        """Store the cluster information that was read from corosync (`status.c: cfs_status_set_clinfo`).
+
+        The change is logged, and nodes that are no longer in the nodelist stop counting as online.
+        """
         self.cluster = cluster
         self._online &= {node.nodeid for node in cluster.nodes}
         text = f"update cluster info (cluster name  {cluster.name}, version = {cluster.config_version})"
         self._process.notice(DOMAIN, text)
 
     def handle_confchg(self, members: list[ProcessId]) -> None:
-        """Mark the configured nodes that are members of the status group as online."""
+        """Set `online` to the nodes in the nodelist that have a process among the status group's new `members`.
+
+        Nothing happens until `set_cluster` has supplied a nodelist.
+        """
         if self.cluster is not None and self.cluster.nodes:
             known = {node.nodeid for node in self.cluster.nodes}
             self._online = frozenset(member.nodeid for member in members if member.nodeid in known)
@@ -120,11 +133,14 @@ class ClusterStatusData(DfsmCallbacks):
         return clusterlog.encode_entry(entry)
 
     def get_state(self) -> bytes:
-        """Return the whole cluster log as this node's state."""
+        """Return the raw 128 KiB buffer of the cluster log, which is sent to all members after a membership change."""
         return self.log.get_state()
 
     def process_states(self, sync: SyncInfo, send: SendState) -> Blocking[None]:
-        """Merge the cluster logs of all members, and mark every member as synced."""
+        """Merge the cluster logs that the members in `sync` have sent, and mark every member as synced.
+
+        An invalid log is reported and skipped. No updates are needed, so `send` is unused.
+        """
         sync.mark_all_synced()
         rings: list[bytes | None] = []
         for member in sync.members:
@@ -143,7 +159,9 @@ class ClusterStatusData(DfsmCallbacks):
         yield from ()
 
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
-        """Apply a status message from another node, such as a cluster log entry. An invalid one is logged and skipped.
+        """Handle a delivered status message, by adding a log entry to the cluster log or validating an update.
+
+        This process's own messages are ignored. An invalid message is logged and skipped.
 
         Returns:
             0, or `-EACCES` if the type of the message is unknown.
@@ -191,7 +209,7 @@ def decode_status_update(payload: bytes) -> tuple[str, bytes]:
     """Decode the payload of a status UPDATE into (key, value).
 
     Raises:
-        MalformedMessageError: The payload is invalid. The message is empty if pmxcfs logs no details.
+        MalformedMessageError: The payload is invalid. The exception's text is empty if pmxcfs logs no details.
     """
     if len(payload) < _KEY.size:
         raise MalformedMessageError(f"received short kvstore message ({len(payload)} < {_KEY.size})")

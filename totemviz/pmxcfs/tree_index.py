@@ -27,12 +27,18 @@ def _digest_input(entry: TreeEntry) -> bytes:
 
 
 def compute_index_digest(entry: TreeEntry) -> bytes:
-    """Return the SHA-256 digest of an entry for the index, without its inode (`memdb_encode_index`)."""
+    """Return the SHA-256 digest by which nodes detect that their copies of a file or directory differ.
+
+    It covers the entry's metadata, name, and data, but not its inode (`memdb_encode_index`).
+    """
     return hashlib.sha256(_digest_input(entry)).digest()
 
 
 def compute_entry_checksum(entry: TreeEntry) -> bytes:
-    """Return the SHA-256 checksum that identifies the state of a lock (`memdb_tree_entry_csum`)."""
+    """Return the SHA-256 checksum of an entry's inode, metadata, name, and data (`memdb_tree_entry_csum`).
+
+    pmxcfs uses it to detect that a lock was renewed or recreated.
+    """
     return hashlib.sha256(_INODE.pack(entry.inode) + _digest_input(entry)).digest()
 
 

@@ -32,7 +32,17 @@ _STATE_BYTES = _BASE.size + _EPOCH.size
 
 
 class DfsmMessageType(IntEnum):
-    """The type of a DFSM message. NORMAL carries application data, and the others control the DFSM."""
+    """The type of a message between the distributed state machines (DFSM) of pmxcfs.
+
+    Attributes:
+        NORMAL: Application data, such as a file operation.
+        SYNC_START: The start of a state exchange after a membership change.
+        STATE: One member's state.
+        UPDATE: One entry that the leader sends to the outdated members.
+        UPDATE_COMPLETE: The end of the updates.
+        VERIFY_REQUEST: A request that all members compute a checksum of their data.
+        VERIFY: The checksum that the members compare with their own.
+    """
 
     NORMAL = 0
     SYNC_START = 1
@@ -47,7 +57,11 @@ _NORMAL = DfsmMessageType.NORMAL
 
 
 class DcdbMessageType(IntEnum):
-    """The subtype of a NORMAL message in the dcdb group, which identifies a replicated operation."""
+    """The operation on /etc/pve that a replicated message requests, as stored in `NormalMessage.subtype`.
+
+    Most members are named after a file operation, and `MTIME` sets the modification time. `UNLOCK_REQUEST` asks whether
+    a lock has expired, and `UNLOCK` removes an expired lock.
+    """
 
     WRITE = 1
     MKDIR = 2
@@ -60,7 +74,10 @@ class DcdbMessageType(IntEnum):
 
 
 class StatusMessageType(IntEnum):
-    """The subtype of a NORMAL message in the status group."""
+    """The kind of a message in the status group, as stored in `NormalMessage.subtype`.
+
+    `UPDATE` sets a per-node value, such as the IP address. `LOG` adds an entry to the cluster log.
+    """
 
     UPDATE = 1
     LOG = 3
@@ -100,6 +117,7 @@ class NormalMessage(msgspec.Struct, frozen=True, gc=False):
         subtype: A `DcdbMessageType` or `StatusMessageType` value, which determines the format of `payload`.
         time_s: The sender's Unix time.
         count: The number of the message among those of its process and state machine, from 1.
+        protocol_version: The version of the group's protocol.
     """
 
     subtype: int
@@ -115,7 +133,8 @@ class StateMessage(msgspec.Struct, frozen=True, gc=False):
     Attributes:
         type: A `DfsmMessageType` value, or an unknown value in an invalid message.
         time_s: The sender's Unix time.
-        epoch: The state exchange that the message belongs to. In any other epoch, it is ignored.
+        epoch: The state exchange that the message belongs to. Except for SYNC_START, a message from another exchange is
+            ignored.
     """
 
     type: int
@@ -129,7 +148,7 @@ DfsmMessage: TypeAlias = NormalMessage | StateMessage
 
 
 def encode_message(message: DfsmMessage) -> bytes:
-    """Encode a DFSM message, including its header."""
+    """Encode a message of the distributed state machine, with its header, as the payload of a CPG multicast."""
     if isinstance(message, NormalMessage):
         base = _BASE.pack(DfsmMessageType.NORMAL, message.subtype, message.protocol_version, message.time_s, 0)
         return base + _COUNT.pack(message.count) + message.payload
@@ -151,7 +170,9 @@ def read_protocol_version(data: bytes) -> int:
 
 
 def decode_message(data: bytes) -> DfsmMessage:
-    """Decode the header of a DFSM message with a supported protocol version. The payload stays raw.
+    """Decode a CPG payload into a `NormalMessage` or a `StateMessage`, whose own `payload` stays encoded.
+
+    The protocol version isn't checked, so call `read_protocol_version` first.
 
     Raises:
         MalformedMessageError: The message is too short.
@@ -281,10 +302,11 @@ def encode_verify_request(checksum_id: int) -> bytes:
 
 
 def decode_verify_request(payload: bytes) -> int:
-    """Return the checksum ID in a VERIFY_REQUEST payload.
+    """Decode the payload of a VERIFY_REQUEST message, and return the serial number of the verification.
 
     Raises:
-        MalformedMessageError: The length is wrong. The caller must append the sender to the message.
+        MalformedMessageError: The payload isn't 8 bytes long. The exception's text is the start of the line that pmxcfs
+            logs, which the caller completes with the sender's ID.
     """
     if len(payload) != _COUNT.size:
         raise MalformedMessageError(f"cpg received verify request with wrong length ({len(payload)} bytes)")
