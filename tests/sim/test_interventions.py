@@ -16,7 +16,7 @@ from totemviz.session.serialize import (
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.interventions.config import RELOADABLE_KEYS
-from totemviz.sim.scenario import Scenario, ScenarioError, build_cluster_conf
+from totemviz.sim.scenario import Scenario, ScenarioError, build_cluster_conf, make_default_scenario
 from totemviz.sim.scenario import validate_scenario as check_scenario
 from totemviz.state.token import InFlightPacket
 from totemviz.totem.config import TOTEM_KEYS
@@ -212,3 +212,17 @@ def test_held_packet_is_overtaken_by_the_next() -> None:
             if isinstance(event.body, ev.DatagramReceived) and event.node == flight.target
             and event.body.source == flight.source and event.body.sent >= flight.send_event_id]  # fmt: skip
     assert received.index(flight.send_event_id) > 0
+
+
+def test_restart_is_accepted_if_only_an_ha_daemon_is_missing() -> None:
+    scenario = make_default_scenario()
+    session = Simulation(scenario, build_cluster_conf(scenario))
+    session.advance(6 * SECOND)
+    restart = do.StartNode(node=2)
+    assert session.find_intervention_error(restart) == "node 2 is already running"
+
+    session.intervene(do.KillProcess(node=2, process="pve-ha-crm"))
+    assert session.find_intervention_error(restart) == ""
+    session.intervene(restart)
+    session.advance(4 * SECOND)
+    assert session.world.hosts[2].processes.is_alive("pve-ha-crm")

@@ -67,7 +67,8 @@ class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
 
     def explain_no_effect(self, world: SimulationApi) -> str:
         processes = world.hosts[self.node].processes
-        if not all(map(processes.is_alive, (COROSYNC, PMXCFS))):
+        daemons = (COROSYNC, PMXCFS, *(HA_DAEMONS if world.has_ha else ()))
+        if not all(map(processes.is_alive, daemons)):
             return ""
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))
         return f"node {self.node} is already running" + ("; kill the blocked daemon first" if is_stuck else "")
