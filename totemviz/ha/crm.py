@@ -26,7 +26,7 @@ _T = TypeVar("_T")
 class ClusterResourceManager(HaDaemon):
     """The pve-ha-crm daemon, which competes for the manager lock and acts as the HA master while it holds the lock.
 
-    Create it with the `HaHost` that it runs in, and drive the generator that `run` returns.
+    Create it with the `DaemonProcessApi` that it runs in, and drive the generator that `run` returns.
 
     Attributes:
         manager: The master's state and logic, or None while this daemon isn't the master.

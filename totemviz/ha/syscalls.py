@@ -170,8 +170,8 @@ class GuestOperationCall(NamedTuple):
 class ForkProcess(NamedTuple):
     """A request that an HA daemon yields to run `program` in a new process. The daemon is resumed with the PID.
 
-    `program` is called with the new process's `HaHost`, and returns a generator whose result is the exit code. Collect
-    that code with `ReapProcess`.
+    `program` is called with the new process's `DaemonProcessApi`, and returns a generator whose result is the exit
+    code. Collect the code with `ReapProcess`.
     """
 
     program: Callable[[DaemonProcessApi], HaCoroutine[int]]

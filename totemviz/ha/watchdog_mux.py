@@ -40,7 +40,7 @@ class _WatchdogClient(msgspec.Struct):
 class WatchdogMux:
     """The watchdog-mux daemon, which keeps the node from being reset for as long as its clients send keepalives.
 
-    Create it with the `HaHost` that it runs in, and drive the generator that `run` returns.
+    Create it with the `DaemonProcessApi` that it runs in, and drive the generator that `run` returns.
 
     Attributes:
         feeding: True until a client is silent for more than 60 seconds or disconnects uncleanly.

@@ -40,7 +40,8 @@ CoroutineTask: TypeAlias = Callable[[], Blocking[None] | None]
 class CoroutineThread:
     """A simulated pmxcfs thread, which runs its tasks one at a time. A blocked task delays all tasks after it.
 
-    Add tasks with `submit`. A task blocks by yielding a `CpgCall` or a `Sleep`, and continues when `resume` is called.
+    Add tasks with `submit`. A task blocks by yielding a `CpgCall` or a `ThreadSleep`, and continues when `resume` is
+    called.
 
     Args:
         name: The name of the thread, from which the name of its timer is made.

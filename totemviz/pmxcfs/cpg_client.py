@@ -43,7 +43,7 @@ class CpgHandle:
         self._domain = domain
 
     def initialize(self) -> bool:
-        """Open the handle if it is closed, and return whether it is now open. Opening fails if corosync isn't running."""
+        """Open the handle if it is closed, and return whether it is open. This fails if corosync isn't running."""
         if not self.open:
             if not self._process.corosync_running:
                 name = format_cpg_error(CpgError.LIBRARY)
