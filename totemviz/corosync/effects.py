@@ -128,7 +128,7 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
 
 
 class SyncCompleted(Observation, frozen=True, tag="sync_completed"):
-    """Corosync's services have finished synchronizing for the new ring `ring_id`, so clients can send again.
+    """Corosync's services have synchronized for the new membership `ring_id`, so clients can send again.
 
     The upstream equivalent is `main.c: corosync_sync_completed`.
     """

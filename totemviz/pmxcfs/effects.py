@@ -37,7 +37,7 @@ class FuseReply(Observation, frozen=True, gc=False, tag="fuse_reply"):
 
 
 class DiskIo(Observation, frozen=True, gc=False, tag="disk_io"):
-    """A disk operation for the host to perform. The effects that follow it wait until it completes.
+    """A process issued a disk operation. The effects that follow it wait until the host has completed it.
 
     Attributes:
         op: "write", "truncate", "sync", or "delete".
@@ -113,7 +113,7 @@ class ChangeApplied(Observation, frozen=True, gc=False, tag="change_applied"):
 
 
 class ChangeCommitted(Observation, frozen=True, gc=False, tag="change_committed"):
-    """SQLite committed the /etc/pve tree with the number `version` to config.db.
+    """SQLite committed a new `version` of the /etc/pve tree to config.db.
 
     `rows` holds the whole tree if the commit adopted another node's tree after a membership change. Otherwise, it is
     empty.

@@ -324,7 +324,7 @@ class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
 
 
 class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_installed"):
-    """A node has finished forming the new ring `ring_id`, and is operational again.
+    """The new membership `ring_id` became operational on a node.
 
     Attributes:
         members: The node IDs of the new ring.
