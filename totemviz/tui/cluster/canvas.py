@@ -97,7 +97,7 @@ class Canvas:
             self.put(end, y, "░" * (width - filled), Blend(Tone.BLOCK, tone, 0.55))
 
     def fill(self, region: Region, background: Paint) -> None:
-        """Clear a region and give it a background."""
+        """Erase the text in a region, and give its cells a background color."""
         x, top, width, height = region
         blank = " " * width
         for y in range(top, top + height):
@@ -118,7 +118,7 @@ class Canvas:
         return " ", Tone.PAGE
 
     def get_text(self, y: int) -> str:
-        """Return a row as plain text."""
+        """Return the characters of the zero-based row `y` as plain text. The row must be within the canvas."""
         return "".join(self._characters[y])
 
     def has_same_row(self, other: Canvas, y: int) -> bool:

@@ -300,7 +300,7 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
     Args:
         state: The cluster state.
         ring: The ring to describe.
-        layers: The visible layers, which limit what the captions mention.
+        layers: The visible parts of the Cluster view, which limit what the captions mention.
         is_split: Whether the cluster has several groups of nodes, in which case the votes are always of interest.
     """
     if ring.status is RingStatus.FORMING:

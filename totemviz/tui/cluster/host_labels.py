@@ -47,7 +47,9 @@ def create_not_recorded_label(state: ClusterState) -> Label:
 
 
 class HostLabels:
-    """Creates the labels for the layers above corosync in one node's card, from the guests down to the disk.
+    """Creates the Cluster view's labels for one node's guests, watchdog, HA lock, client, pmxcfs, and disk.
+
+    Each `label_*` method returns the labels for one of these parts, or for a line between two of them.
 
     Args:
         state: The cluster state.
@@ -83,7 +85,10 @@ class HostLabels:
         )
 
     def label_guests(self) -> Label:
-        """Return the label for the HA-managed guests that run on the node or belong to it."""
+        """Return the label that lists the HA-managed guests that run on the node or belong to it, or says "none".
+
+        If a guest is down unexpectedly or runs on two nodes, the label names only that guest.
+        """
         guests = [guest for guest in self._state.guests.values() if self._nodeid in (guest.runs_on or (guest.home,))]
         for guest in guests:
             name = format_guest(guest.name)
@@ -109,7 +114,10 @@ class HostLabels:
         )
 
     def label_watchdog(self) -> tuple[Label, float]:
-        """Return the label for the node's watchdog, and the fraction (0 to 1) of its countdown that has passed."""
+        """Return the label for the node's watchdog, and the fraction (0 to 1) of its countdown that has passed.
+
+        The fraction is 0 if the watchdog isn't armed. If the node is powered off, the label is `NO_LABEL`.
+        """
         node = self._node
         left_ns = get_time_until_reset_ns(node, self._now_ns)
         if node.is_powered_off:
@@ -189,7 +197,10 @@ class HostLabels:
         return LayerLabels(create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK", solid=is_new), file)
 
     def label_fuse(self) -> Label:
-        """Return the label for the FUSE line, which connects the client and the HA lock to pmxcfs."""
+        """Return the label for the FUSE line, which connects the client and the HA lock to pmxcfs.
+
+        It says whether a call is passing through, waiting, or denied. If the node is off, it is `NO_LABEL`.
+        """
         is_writing = self._own_write is not None and self._own_write.finished_ns < 0
         if self._node.is_powered_off:
             return NO_LABEL
@@ -260,7 +271,10 @@ class HostLabels:
         return create_label("pmxcfs_paused", Tone.PROBLEM, "is paused", "paused")
 
     def label_storage(self) -> Label:
-        """Return the label for the arrow from pmxcfs to the disk, which is highlighted during a write or a stall."""
+        """Return the label for the arrow from pmxcfs to the disk, which is highlighted during a write or a stall.
+
+        For a node that is powered off, this is `NO_LABEL`.
+        """
         if self._pmxcfs_stall and self._pmxcfs_stall.is_for_disk:
             return create_label("storage_waits", Tone.PROBLEM, "━▶")
         if self._stage in (WriteStage.CACHED, WriteStage.SYNCING):
@@ -317,7 +331,11 @@ class HostLabels:
         return create_label("all_durable", Tone.FAINT, "all on disk")
 
     def label_cpg(self) -> Label:
-        """Return the label for the CPG line, which connects pmxcfs to corosync."""
+        """Return the label for the line between pmxcfs and corosync (CPG, corosync's group messaging).
+
+        It says whether a change is being queued or delivered, or corosync is waiting. If the node is off, it is
+        `NO_LABEL`.
+        """
         stall = find_process_stall(self._node, "corosync", self._now_ns)
         if self._node.is_powered_off:
             return NO_LABEL
@@ -336,7 +354,8 @@ class HostLabels:
     def create_checklist(self) -> WriteChecklist:
         """Return which messages of the displayed write the node has delivered, applied, and made durable.
 
-        The checklist is empty if no write is displayed.
+        Only the write's last `MAX_CHECKLIST_MESSAGES` messages are included. The checklist is empty if no write is
+        displayed.
         """
         changes = self._write.changes[-MAX_CHECKLIST_MESSAGES:] if self._write else []
         return WriteChecklist(

@@ -42,7 +42,8 @@ def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> li
 def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, bool]]:
     """Wrap sentences into at most `height` lines of `width` characters.
 
-    The first sentence has its own lines. The other sentences follow as long as they fit completely.
+    The first sentence has its own lines. The first two sentences are truncated if necessary, and any others follow only
+    if they fit completely.
 
     Returns:
         A (text, whether it is part of the first sentence) pair for each line.
@@ -89,7 +90,7 @@ class NarrationBar(FastRenderWidget):
 
     @property
     def sentences(self) -> list[str]:
-        """All sentences, including those that don't fit on the screen."""
+        """All sentences of the narration, even if they don't fit. With a `notice`, the first one and the notice."""
         sentences = narrate(self.render_context, self.revealed) if self.render_context else []
         return [escape_controls(sentence) for sentence in ([*sentences[:1], self.notice] if self.notice else sentences)]
 

@@ -16,7 +16,10 @@ from totemviz.tui.color_palette import Blend, Paint, Tone
 
 
 def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
-    """Draw the network of each ring, the packets on it, and its faults."""
+    """Draw the network cables below the node cards, with the packets in flight and any faulty links.
+
+    Nothing is drawn if `layout` has no `NETWORK` row.
+    """
     rows = layout.plan.rows
     if LayoutRow.NETWORK not in rows:
         return

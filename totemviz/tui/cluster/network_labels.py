@@ -50,16 +50,21 @@ class NetworkLabels:
         self.splits = tuple(splits)
 
     def measure_progress(self, source: int, target: int, sent_ns: int) -> float:
-        """Return the fraction (0 to 1) of its path that a packet has traveled. For a recording, this is always 0.5.
+        """Return the fraction (0 to 1) of its path that a packet has traveled.
 
-        `source` and `target` are node IDs, and `sent_ns` is the virtual time at which the packet was sent.
+        `source` and `target` are node IDs, and `sent_ns` is the virtual time at which the packet was sent. For a
+        recording or a link without delay, the result is always 0.5.
         """
         link = self._state.links.get((source, target))
         delay_ns = link.delay_ns if link else int(self._defaults.delay)
         return min(1.0, (self._now_ns - sent_ns) / delay_ns) if self._state.is_simulated and delay_ns else 0.5
 
     def find_packet(self, ring: RingGroup, timeline: Timeline) -> PacketScene | None:
-        """Return the latest multicast or join message that is in flight within a ring, or None if there is none."""
+        """Return the latest multicast in flight within a ring, or else the latest join message, or else None.
+
+        `timeline` supplies the content of the packet for its label. A recording doesn't show what is in flight, so a
+        multicast counts for a moment after it was sent.
+        """
         state, members = self._state, set(ring.nodeids)
         messages = [
             message
@@ -114,8 +119,8 @@ class NetworkLabels:
     def label_link(self, node: NodeSnapshot) -> tuple[Label, tuple[int, int] | None]:
         """Return the label for the worst problem with the packets that are sent to a node, and a link that has it.
 
-        The link is a (source, target) pair of node IDs. It is None if the problem is a single lost packet. If there is
-        no problem, the result is `(NO_LABEL, None)`.
+        The link is a (source, target) pair of node IDs. It is None if the problem is a lost message. Cuts that are part
+        of `splits` aren't reported here. If there is no problem, the result is `(NO_LABEL, None)`.
         """
         state, nodeid = self._state, node.info.nodeid
         sources = [source for source in state.nodes if (source, nodeid) in self._cuts - self._split_cuts]

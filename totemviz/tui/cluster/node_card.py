@@ -111,9 +111,17 @@ def draw_sequence_numbers(
 def draw_card(
     canvas: Canvas, scene: ClusterScene, node: NodeScene, x: int, plan: CardGeometry, is_selected: bool
 ) -> None:
-    """Draw a node as a card, which is a box with a stack of layers, with its left edge at column `x`.
+    """Draw a node as a card, which is a box with a section for each part of the node, such as pmxcfs and the disk.
 
-    `plan` gives the card's width and rows, and `is_selected` highlights its title. The ring isn't drawn.
+    The ring's line and the token aren't drawn.
+
+    Args:
+        canvas: The canvas to draw on.
+        scene: The scene that contains the node.
+        node: The node to draw.
+        x: The canvas column of the card's left edge.
+        plan: The card's width and rows.
+        is_selected: Whether to highlight the node's name.
     """
     _CardPainter(canvas, scene, node, x, plan).draw(is_selected)
 

@@ -29,9 +29,10 @@ def draw_token_legend(canvas: Canvas, left: int, right: int, y: int) -> None:
 
 
 def draw_tables(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
-    """Draw the tables of the total order and of the current write's progress in `region`, with one row per node.
+    """Draw the tables of the message order and of the current write's progress in `region`, with one row per node.
 
-    Only the tables whose layers are visible are drawn. If only one fits, the write's table takes precedence.
+    `scene.layers` must have `ORDER`, `CHECKLIST`, or both, which selects the tables. If both are selected, the write's
+    table appears only while there is a write, and takes precedence if only one table fits.
     """
     name_width = min(_MAX_NAME_WIDTH, max(len(node.short_name) for node in scene.nodes.values()))
     has_order = Layer.ORDER in scene.layers

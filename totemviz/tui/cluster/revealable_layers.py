@@ -7,9 +7,20 @@ from enum import StrEnum
 
 
 class Layer(StrEnum):
-    """A part of the Cluster view that a lesson can show or hide, such as the disks or the token's fields.
+    """A part of the Cluster view that a lesson can show or hide.
 
-    Without any layer, the view shows only the nodes, the ring, and the token.
+    Without any layer, the view shows only the nodes, the ring, and the token. Most members are the section of that name
+    in each node's card.
+
+    Attributes:
+        MESSAGES: The messages that each node has received or queued, and those on the network.
+        TOKEN: The fields of the token, such as seq and aru.
+        STAGES: The four stages of a token visit.
+        ORDER: The table of the order in which the nodes deliver messages.
+        QUORUM: The votes and the QDevice.
+        CLIENT: The process that writes to /etc/pve.
+        CHECKLIST: The table of a write's progress on each node.
+        LOCK: The HA lock.
     """
 
     COROSYNC = "corosync"
@@ -51,9 +62,10 @@ SHOW_NAMES = tuple(dict.fromkeys(map(str, (*Layer, *_IMPLIED))))
 
 
 def resolve_layers(names: Iterable[str]) -> frozenset[Layer]:
-    """Return the layers that a lesson's `show` list reveals. Names that aren't in `SHOW_NAMES` are ignored.
+    """Return the parts (layers) of the Cluster view that the names in a lesson's `show` list reveal.
 
-    A name can stand for a group of layers, and each layer brings along the layers that it depends on.
+    A name is a `Layer` value, such as `disk`, or a group, such as `writes`. Names that aren't in `SHOW_NAMES` are
+    ignored. Each layer brings along the layers that it depends on.
     """
     layers: set[Layer] = set()
     for name in names:

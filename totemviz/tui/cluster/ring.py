@@ -55,7 +55,7 @@ def list_loop_cells(left: int, top: int, right: int, bottom: int) -> list[PathCe
 
 
 def choose_ring_color(ring: RingScene) -> Paint:
-    """Return the color of a ring's line."""
+    """Return the color of a ring's line: violet while it forms, gray if the token is overdue, and otherwise amber."""
     if ring.status is RingStatus.FORMING:
         return Blend(Tone.PAGE, Tone.MEMBERSHIP, 0.7)
     return Tone.FAINT if ring.is_stalled else RING_COLOR
@@ -215,7 +215,10 @@ def find_nodes_under_token(scene: ClusterScene, layout: CardLayout) -> set[int]:
 
 
 def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> None:
-    """Draw a ring as a closed line through the cards of its nodes, with its captions and its token."""
+    """Draw a ring as a closed line through the cards of its nodes, with its captions and its token.
+
+    Draw the cards first, because the line goes on top of them.
+    """
     plan, columns, first = layout.plan, layout.columns, ring.nodeids[0]
     path = _trace_ring(scene, ring, layout)
     (left, top, _), (right, bottom, _) = path[0], path[len(path) // 2]

@@ -73,11 +73,11 @@ def format_countdown(duration_ns: int) -> str:
 
 
 class LayerLabels(NamedTuple):
-    """The labels of one layer in a node's card, such as pmxcfs or the disk. Each label can be `NO_LABEL`.
+    """The labels of one section of a node's card, such as pmxcfs or the disk. Each label can be `NO_LABEL`.
 
     Attributes:
-        state: The status in the layer's header, such as "blocked".
-        content: What the layer holds or does, such as "memdb v12".
+        state: The status in the section's header, such as "blocked".
+        content: What this part of the node holds or does, such as "memdb v12".
         detail: One more line, such as the cause of a problem.
     """
 
@@ -119,7 +119,7 @@ class MessageRow(NamedTuple):
 
     @property
     def cell_width(self) -> int:
-        """The number of columns that one message takes."""
+        """The number of screen columns for each message, which is the width of the highest sequence number plus 2."""
         return len(str(self.first_seq + len(self.receipts) - 1)) + 2
 
     def select(self, count: int) -> list[tuple[int, MessageStatus]]:
@@ -212,7 +212,7 @@ class NodeScene:
 
     @property
     def has_problem(self) -> bool:
-        """Whether anything is wrong with the node."""
+        """Whether any of the node's labels shows a problem, which means that it has the tone `PROBLEM`."""
         return any(label.tone is Tone.PROBLEM for label in self.labels)
 
 

@@ -45,7 +45,7 @@ SAFE_WRITE_VISIBLE_NS = 10 * SECOND
 
 
 def is_too_fast_to_follow(context: RenderContext) -> bool:
-    """Return whether playback is running so fast that the token makes a whole lap in less than one frame."""
+    """Return whether playback is running at `CIRCLING_SPEED` or faster, so that the token's position can't be seen."""
     return context.playing and context.speed >= CIRCLING_SPEED
 
 
@@ -54,7 +54,7 @@ def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, p
 
     Args:
         context: The session and the playback state.
-        layers: The layers to show. Layers that the cluster doesn't have are left out.
+        layers: The parts of the view to show. Those that don't apply, such as HA in a cluster without it, are left out.
         phase: The wall-clock time in seconds, which moves the token during fast playback.
     """
     return _SceneBuilder(context, layers, phase).build()

@@ -31,11 +31,13 @@ _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
 
 @dataclass(eq=False)
 class DominoCard:
-    """A domino with its text and its position.
+    """The box in which the Timeline view shows one domino (a step of an incident). `arrange_cards` creates these.
 
     Attributes:
+        domino: The step that the card shows.
         badge: The text that marks the domino on the card and in its lane. It is the domino's number in the whole run,
-            so it doesn't depend on which other cards are shown.
+            so it doesn't depend on which other cards are shown. A domino without a number, such as a prediction, has a
+            symbol.
         subject: The first line, such as `C disk`.
         verb: The second line, such as `hangs`.
         time: The third line, such as `+1.0 s`.
@@ -61,26 +63,32 @@ class DominoCard:
 
     @property
     def tone(self) -> Tone:
-        """The color of the card."""
+        """The color of the card, which depends on the category of its step, such as a problem or a recovery."""
         return ROLE_TONES[self.domino.type.role]
 
     @property
     def named_badges(self) -> str:
-        """The badges of `named_causes`, such as `2,4`."""
+        """The numbers of the causes that are written in front of the card instead of an arrow, such as `2,4`, or ""."""
         return ",".join(cause.badge for cause in self.named_causes)
 
 
 def has_nonadjacent_causes(dominoes: list[Domino]) -> bool:
-    """Return whether any domino has a cause other than its predecessor, so that an arrow must pass over a card."""
+    """Return whether any domino (a step of an incident) has a direct cause in the list other than the previous one.
+
+    The arrow from such a cause has to pass over other cards. `dominoes` must be in time order.
+    """
     return any(cause != index - 1 for index, causes in enumerate(_find_cause_indexes(dominoes)) for cause in causes)
 
 
 def arrange_cards(surface: RunCanvas, dominoes: list[Domino], height: int, *, has_arrow_row: bool) -> list[DominoCard]:
-    """Return cards for the most important dominoes that fit, in time order, each as close to its time as possible.
+    """Choose which dominoes (steps of an incident) fit in one row of cards, and return these cards from left to right.
+
+    If not all of them fit, the least important ones are left out. Each card is placed as close to its time as possible.
+    If the token was at risk but hasn't timed out, a card that says so is added. Nothing is drawn.
 
     Args:
-        surface: The run that the dominoes belong to.
-        dominoes: The candidates, in time order.
+        surface: The drawing area of the run that the dominoes belong to.
+        dominoes: At least one domino, in time order.
         height: The rows of a card, from 1 to 3.
         has_arrow_row: Whether there is a row above the cards for arrows that pass over other cards.
     """

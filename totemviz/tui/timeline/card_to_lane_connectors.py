@@ -12,7 +12,14 @@ from totemviz.tui.timeline.run_canvas import RunCanvas, tint
 
 
 class Connector(NamedTuple):
-    """A line from the canvas column `card_x` below a card to the badge at (`time_x`, `badge_y`)."""
+    """A line that leads from the card of an incident's step down to its time on the axis. See `draw_connectors`.
+
+    Attributes:
+        card_x: The canvas column at which the line leaves the bottom of the card.
+        time_x: The canvas column of the step's time, down which the line continues.
+        badge_y: The canvas row in which the step's number is drawn, where the line ends, or 0 if there is none.
+        tone: The color of the line.
+    """
 
     card_x: int
     time_x: int
@@ -35,7 +42,15 @@ _SIDES = {(0, 1): (_Side.DOWN, _Side.UP), (1, 0): (_Side.RIGHT, _Side.LEFT), (-1
 
 
 def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[Connector]) -> None:
-    """Draw lines that bend within the `height` rows from `top`, and continue as dotted lines through empty cells."""
+    """Draw the lines that connect the card of each step of an incident to the step's number in the rows below.
+
+    Args:
+        surface: The drawing area of the run.
+        top: The canvas row just below the cards.
+        height: The number of rows, from `top`, in which the lines can bend sideways. Below these rows, each line
+            continues straight down as a dotted line, in empty cells only.
+        connectors: The lines, from left to right.
+    """
     canvas = surface.canvas
     sides: defaultdict[tuple[int, int], int] = defaultdict(int)
     tones: dict[tuple[int, int], Tone] = {}

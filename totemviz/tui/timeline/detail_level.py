@@ -10,16 +10,25 @@ from typing import Any
 
 @dataclass(frozen=True)
 class DetailLevel:
-    """The parts of a run that are drawn, and their heights in rows. Stacked runs get the same level of detail.
+    """The parts of the Timeline view that are drawn for each run, and their heights in rows.
+
+    The defaults give the smallest picture. Use `choose_detail` to get the richest one that fits. A card shows one step
+    of an incident, and a lane shows the states of one component over time.
 
     Attributes:
+        card_height: The rows of a card, from 1 to 3.
+        connector_height: The rows for the lines from the cards to the lanes, or 0 to omit these lines.
         token_height: The rows of the token plot, or 0 to omit the plot.
-        show_arrow_row: If an arrow must pass over a card, add a row for such arrows above the cards.
-        show_membership: Show the membership and the QDevice if they have a problem.
+        plot_height: The rows of each other plot.
         plot_count: The maximum number of plots other than that of the token.
+        show_arrow_row: If an arrow must pass over a card, add a row for such arrows above the cards.
+        show_membership: Show the membership and the QDevice if they have a problem. The other lanes below the plots
+            (`show_guests` and `show_cluster`) also require this.
+        show_guests: Show the guests that have a problem.
         show_context: Show the healthy lanes that put a problem in context.
         show_healthy: Show a row for the healthy nodes.
         show_cluster: Show the membership and the QDevice even if they are healthy.
+        show_legend: Show a row of notes at the bottom.
         top_padding: The empty rows above the cards.
         section_gap: The empty rows between nodes and plots.
         lane_gap: The empty rows between any two lanes.
@@ -93,7 +102,7 @@ def _apply_upgrade(detail: DetailLevel, index: int) -> DetailLevel:
 def choose_detail(
     measure: Callable[[DetailLevel], int], height: int | None, *, is_comparison: bool = False
 ) -> DetailLevel:
-    """Return the richest level of detail that fits.
+    """Return the richest level of detail at which the Timeline view fits, or a minimal one if even that doesn't fit.
 
     Args:
         measure: A function that returns the rows that the picture needs at a level of detail.

@@ -15,7 +15,10 @@ from totemviz.tui.timeline.run_canvas import MouseTarget, RunCanvas, choose_labe
 
 
 def draw_badge(surface: RunCanvas, x: int, y: int, card: DominoCard) -> None:
-    """Draw the number of a card, beginning at the canvas column `x` in the canvas row `y`."""
+    """Draw a card's number in the card's color, starting at column `x` and row `y` of the canvas.
+
+    The number gets the card's tooltip, and a click on it moves the cursor to the card's step of the incident.
+    """
     if card.is_ahead:
         surface.canvas.put(x, y, card.badge, card.tone, tint(card.tone, 0.2), bold=True)
     else:
@@ -32,7 +35,14 @@ def _add_target(surface: RunCanvas, region: Region, card: DominoCard) -> None:
 
 
 def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[DominoCard]) -> None:
-    """Draw cards from `arrange_cards` in the `height` rows from `top`. Long arrows use the row above them."""
+    """Draw the cards that show the steps of an incident, with arrows from each cause to its effects.
+
+    Args:
+        surface: The drawing area of the run.
+        top: The first canvas row of the cards. Arrows that pass over a card use the row above it.
+        height: The rows of a card, as passed to `arrange_cards`.
+        cards: The result of `arrange_cards`.
+    """
     for card in cards:
         _draw_card(surface, top, height, card)
     for previous, card in pairwise(cards):

@@ -36,7 +36,9 @@ class _Label(NamedTuple):
 
 
 class LanePainter:
-    """Draws rows of lanes.
+    """Draws lanes, which are the rows of the Timeline view that show the states of a component over time.
+
+    The constructor takes the run's drawing area. Call `draw_row` for each row, and then `draw_labels` once.
 
     Attributes:
         positions: The canvas row of each lane that has been drawn.
@@ -49,9 +51,10 @@ class LanePainter:
         self.positions: dict[LaneKey, int] = {}
 
     def draw_row(self, y: int, row: LaneRow, *, fill_above: bool = False) -> None:
-        """Draw a row in the canvas row `y`, without its labels.
+        """Draw a row's name and states in the canvas row `y`, with bars for problems and lines for healthy periods.
 
-        If `fill_above` is true, the gray block of an offline node also covers the canvas row above.
+        The text on the bars and lines is left for `draw_labels`. If `fill_above` is true, the gray bar of a node that
+        is offline also covers the row `y - 1`.
         """
         surface, canvas = self._surface, self._surface.canvas
         canvas.put(1, y, row.owners, Tone.HEAD if row.keys else Tone.DIM, bold=bool(row.keys))
@@ -122,7 +125,10 @@ class LanePainter:
             surface.put(start, y, character * (end - start), tone, surface.shade(tone, share, start))
 
     def draw_labels(self) -> None:
-        """Draw each label in the widest free part of its span. Call this after the badges have been drawn."""
+        """Write the description of each state that `draw_row` has drawn on its bar or line, if there is room.
+
+        The text avoids other text, so call this after the numbers of the incident's steps have been drawn.
+        """
         surface, known = self._surface, len(self._surface.edges_ns) - 1
         unlabeled: _Label | None = None
         for label in self._labels:

@@ -39,7 +39,14 @@ _Shape: TypeAlias = list[tuple[tuple[object, ...], int]]
 
 
 class LaneSegment(NamedTuple):
-    """The columns from `start` up to `end` that show one state, which began at `since_ns`."""
+    """A range of columns on the time axis in which a component stays in one state.
+
+    Attributes:
+        start: The first column, counted from 0 at the left edge of the axis.
+        end: The column after the last one.
+        state: The state that these columns show.
+        since_ns: The run's virtual time at which the state began, which can be before the first column.
+    """
 
     start: int
     end: int
@@ -49,10 +56,13 @@ class LaneSegment(NamedTuple):
 
 @dataclass
 class LaneRow:
-    """One line of the picture, for one lane or for several that look the same.
+    """One row of the Timeline view, which shows a lane (a component's states over time) or several that look alike.
 
     Attributes:
-        owners: The names of the nodes, on the first row of a group, and otherwise "".
+        keys: The lanes that the row stands for. Empty for a row that only summarizes the healthy nodes.
+        spans: The states, from left to right.
+        name: The label to the left of the axis, such as `disk`.
+        owners: The names of the nodes, on the first row of a group of nodes, and otherwise "".
         is_last: Whether the row is the last one of its group.
     """
 
@@ -82,7 +92,11 @@ class _Group:
 
 
 def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
-    """Return the states of a lane in the columns between some edges. A column shows the worst state in it."""
+    """Divide a component's states over time into ranges of columns, and return these ranges from left to right.
+
+    `edges_ns` has the run's virtual time at the left edge of each column, followed by the end of the last column. If
+    the state changes within a column, the column shows the worst problem that began in it, or else its last state.
+    """
     spans: list[LaneSegment] = []
     column, count = 0, len(edges_ns) - 1
     while column < count:
@@ -100,11 +114,19 @@ def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
 
 
 class LaneRows:
-    """The lanes of one run that have something to show between some edges.
+    """Chooses the rows in which the Timeline view shows one run's lanes (the states of each component over time).
+
+    Nodes or guests whose problems look the same share their rows. Call `list_node_rows` and `list_cluster_rows` to get
+    the rows.
+
+    Args:
+        data: The history of the run.
+        edges_ns: The run's virtual time at the left edge of each column, followed by the end of the last column.
+        owner_width: The number of columns for the names of the nodes.
 
     Attributes:
-        membership: The row of the membership lane, or None.
-        components: The components for which any lane is known.
+        membership: The row of the membership lane, or None if the membership is unknown in these columns.
+        components: The components that have a known state in these columns.
     """
 
     def __init__(self, data: HistoryData, edges_ns: list[int], owner_width: int) -> None:
@@ -121,11 +143,13 @@ class LaneRows:
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows)
 
     def list_node_rows(self, *, show_context: bool, show_healthy: bool) -> list[LaneRow]:
-        """Return the rows of the nodes that have a problem.
+        """Return a row for each component of a node that has a problem, with the earliest affected nodes first.
 
         Args:
-            show_context: Also show healthy lanes that put a problem in context, or all lanes if there is no problem.
-            show_healthy: Add one row for all healthy nodes.
+            show_context: If the disk, pmxcfs, or corosync has a problem, show all three. If no node has a problem, show
+                all components.
+            show_healthy: Add one row for all healthy nodes. If no node has a problem and `show_context` is false, this
+                row is always added.
         """
         is_calm = not any(group.shapes for group in self._node_groups)
         result: list[LaneRow] = []
@@ -171,10 +195,11 @@ class LaneRows:
         return LaneRow([], spans, owners=self._format_owners(nodes, self._owner_width + 8))
 
     def list_cluster_rows(self, *, show_guests: bool, show_healthy: bool) -> list[LaneRow]:
-        """Return the rows of the membership, the QDevice, and the guests that have a problem.
+        """Return the rows that don't belong to a node: the membership, the QDevice, and the guests.
 
-        The guests are omitted unless `show_guests` is true. If `show_healthy` is true, the membership and the QDevice
-        get a row even without a problem.
+        Args:
+            show_guests: Include the guests that have a problem. Healthy guests never get a row.
+            show_healthy: Include the membership and the QDevice even if they have no problem.
         """
         rows = [row for row in (self.membership, self._qdevice) if row and (show_healthy or row.has_problem)]
         for group in self._guest_groups if show_guests else ():

@@ -13,7 +13,10 @@ from totemviz.tui.timeline.scene import TimedTextLine
 
 
 def list_log_lines(surface: RunCanvas, count: int) -> list[TimedTextLine]:
-    """Return the last `count` log lines of a recording up to the cursor. A simulation has none."""
+    """Return the last `count` log messages of the surface's run up to the cursor, oldest first.
+
+    For a simulation, the list is empty.
+    """
     timeline, event_ids = surface.run.history.timeline, surface.data.log_event_ids
     end = bisect_right(event_ids, timeline.position_at(surface.cursor_ns))
     events = (timeline[event_id] for event_id in event_ids[max(0, end - count) : end])
@@ -28,7 +31,10 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TimedTextLine]:
 
 
 def wrap_text_lines(steps: list[TimedTextLine], width: int) -> list[TimedTextLine]:
-    """Split each step into lines of at most `width` columns."""
+    """Return the lines with their text wrapped at `width` characters, or at 10 if `width` is smaller.
+
+    Each additional line is indented, keeps the event and the time of the original, and has `is_continuation` set.
+    """
     return [
         step._replace(text=line, is_continuation=index > 0)
         for step in steps
@@ -37,7 +43,10 @@ def wrap_text_lines(steps: list[TimedTextLine], width: int) -> list[TimedTextLin
 
 
 def draw_text_lines(surface: RunCanvas, top: int, steps: list[TimedTextLine]) -> None:
-    """Draw lines of text with their times, from the canvas row `top`. The line at the cursor is highlighted."""
+    """Draw one line of text per row from the canvas row `top` down, with each line's time to the left of the axis.
+
+    The last line whose event the cursor has reached is highlighted. A click on a line moves the cursor to its event.
+    """
     canvas, scene = surface.canvas, surface.scene
     current = max((step.event_id for step in steps if step.event_id <= scene.cursor_event_id), default=-1)
     for y, step in enumerate(steps, top):

@@ -25,12 +25,16 @@ _EIGHTHS = " ▁▂▃▄▅▆▇█"
 
 
 class Plot(NamedTuple):
-    """A plot other than that of the token.
+    """The definition of a bar chart in the Timeline view, such as the fsync latency. Pass it to `draw_plot`.
 
     Attributes:
-        place: The name by which dominoes refer to the plot.
-        name: The two lines of its label. `short_name` is used if there is only one row.
-        term: The glossary entry that explains it.
+        place: The name by which `DominoType.place` refers to the plot, such as `write_latency`.
+        name: The two lines of the label to the left of the plot.
+        short_name: The label if the plot has only one row.
+        term: The glossary entry that explains the plot.
+        tone: The color of the bars.
+        get_series: Returns the data to plot from a run's history.
+        format_value: Formats the highest value, which is a rate per second for a `CountSeries`.
     """
 
     place: str
@@ -81,7 +85,11 @@ def _summarize(series: PeakSeries | CountSeries, start_ns: int, end_ns: int) -> 
 
 
 def choose_plots(surface: RunCanvas, dominoes: Sequence[Domino]) -> list[Plot]:
-    """Return the plots that matter in the visible period, with the most important one first."""
+    """Return the plots that are worth showing for the visible period of a run, with the most important one first.
+
+    For example, the fsync latency is included if it was high. `dominoes` has the steps of the visible incident. If it
+    is empty, the plots of normal activity are added. The token plot is never in the result.
+    """
 
     def measure(plot: Plot) -> float:
         return _summarize(plot.get_series(surface.data), surface.edges_ns[0], surface.edges_ns[-1])
@@ -100,7 +108,12 @@ def choose_plots(surface: RunCanvas, dominoes: Sequence[Domino]) -> list[Plot]:
 
 
 def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
-    """Draw a plot in the `height` rows from `top`, scaled to its highest visible value. Return that value's label."""
+    """Draw a plot's bars and name in the `height` canvas rows from `top`, scaled to the highest visible value.
+
+    Returns:
+        The label of that value, such as `max 685 ms`. Pass it to `draw_plot_scale_label` after everything else is
+            drawn.
+    """
     series = plot.get_series(surface.data)
     values = [_summarize(series, start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
     peak = max(values, default=0) or 1
@@ -114,7 +127,10 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
 
 
 def draw_plot_scale_label(surface: RunCanvas, top: int, height: int, label: str) -> None:
-    """Draw the label that `draw_plot` returned: above the plot's name, or in the plot if that has too few rows."""
+    """Draw a plot's scale label, as returned by `draw_plot` for the same `top` (a canvas row) and `height`.
+
+    The label goes above the plot's name if `height` is more than 2, and otherwise in an empty part of the top row.
+    """
     if height > 2:
         surface.put_name(top, label, Tone.FAINT)
     else:
@@ -155,9 +171,15 @@ _WAIT_COLORS = {_Wait.NORMAL: (Tone.SUCCESS, 0.3), _Wait.LATE: (Tone.TOKEN, 0.75
 
 
 class TokenPlot:
-    """The longest time that any running node has waited for the token, against the token timeout.
+    """A bar chart of the longest time that any running node has waited for the token, with the timeout as a line.
 
-    The timeout is always at the same height, so that the scale doesn't change when it first expires.
+    The timeout is always at the same height, so that the scale doesn't change when it first expires. Call `draw`, then
+    draw anything that goes on top of the plot, and call `draw_labels` last.
+
+    Args:
+        surface: The drawing area of the run, which supplies the data.
+        top: The first canvas row of the plot.
+        height: The number of rows.
     """
 
     def __init__(self, surface: RunCanvas, top: int, height: int) -> None:
@@ -174,7 +196,10 @@ class TokenPlot:
         self._tone = Tone.DIM if all(verdict is _Wait.NORMAL for verdict in self._verdicts) else Tone.PROBLEM
 
     def find_y(self, column: int, *, is_timeout: bool) -> int:
-        """Return the canvas row of the top of the bar in an axis `column`, or of the timeout if `is_timeout`."""
+        """Return the canvas row of the timeout's line if `is_timeout` is true, or else of the top of a bar.
+
+        `column` selects the bar, and counts from 0 at the left edge of the time axis.
+        """
         if is_timeout:
             return self._timeout_y
         wait_ns = self._waits_ns[column] if column < len(self._waits_ns) else 0
@@ -192,7 +217,10 @@ class TokenPlot:
             surface.canvas.explain(0, y, surface.left, "token timeout")
 
     def draw_labels(self) -> None:
-        """Write the explanations in the free parts of the plot. Call this after the badges have been drawn."""
+        """Write the timeout, the longest wait, and notes about calm periods in the empty parts of the plot.
+
+        The text avoids other text, so call this after `draw` and after the numbers of the incident's steps are drawn.
+        """
         surface, verdicts, tone = self._surface, self._verdicts, self._tone
         limit = f"{self._timeout_ns / SECOND:g} s"
         labels = (f"token timeout {limit}", f"timeout {limit}", "timeout")

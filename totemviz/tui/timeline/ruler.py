@@ -14,7 +14,10 @@ _TICK_STEPS_NS = (
 
 
 def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
-    """Draw the ticks, the compressed waits, and the cursor from the canvas row `y`. `height` is 1 or 2 rows."""
+    """Draw the time scale of the Timeline view, with its labels, its compressed periods, and the cursor's position.
+
+    `y` is the ruler's first canvas row, and `height` is 1 or 2. With two rows, the ruler also shows the cursor's time.
+    """
     axis, scene, canvas = surface.axis, surface.scene, surface.canvas
     is_tall, label_y = height > 1, y + height - 1
     taken: set[int] = set()

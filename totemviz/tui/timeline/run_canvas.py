@@ -35,12 +35,13 @@ _NON_TEXT = frozenset(" ─╌┄┊│▏▁▂▃▄▅▆▇█▒░")
 
 
 class MouseTarget(NamedTuple):
-    """An area that reacts to the mouse.
+    """An area of the Timeline view that has a tooltip and moves the cursor when it is clicked.
 
     Attributes:
-        tooltip: The text to show on hover, or "".
-        axis_ns: The time that a click goes to, or None for the time under the pointer.
-        event_id: The event of the first run that a click goes to, or -1.
+        region: The cells of the canvas that the area covers.
+        tooltip: The text to show on hover, or "". Its first line is the heading.
+        axis_ns: The time on the shared axis that a click goes to, or None for the time under the pointer.
+        event_id: The ID of the first run's event that a click goes to, or -1 to go only to the time.
     """
 
     region: Region
@@ -50,17 +51,20 @@ class MouseTarget(NamedTuple):
 
 
 def tint(tone: Tone, share: float) -> Blend:
-    """Return a tone mixed into the background of the view. `share` ranges from 0 (background) to 1 (pure tone)."""
+    """Return the background color of the Timeline view with a fraction `share` (0 to 1) of `tone` mixed in."""
     return Blend(Tone.CARD, tone, round(share, 2))
 
 
 def choose_label(labels: Iterable[str], width: int) -> str:
-    """Return the first label that fits in `width` columns, or "" if none does."""
+    """Return the first of the labels that is at most `width` cells wide, or "" if none is."""
     return next((label for label in labels if cell_len(label) <= width), "")
 
 
 def find_longest_true_streak(flags: Iterable[bool], start: int = 0) -> range:
-    """Return the positions of the first longest run of true values. The first flag has the position `start`."""
+    """Return the indexes of the longest sequence of consecutive true values, counting the first flag as `start`.
+
+    In a tie, the first sequence wins. If no flag is true, the range is empty.
+    """
     longest = range(start, start)
     for flag, same in groupby(flags):
         end = start + len(list(same))
@@ -71,13 +75,25 @@ def find_longest_true_streak(flags: Iterable[bool], start: int = 0) -> range:
 
 
 class RunCanvas:
-    """A canvas together with the axis, as one run sees them. Times are the run's own.
+    """The drawing area of one run in the Timeline view, which combines the canvas with the time axis.
+
+    A `column` counts from 0 at the left edge of the axis, whereas `x` and `y` are positions on the canvas. Times are
+    the run's own virtual times, which differ from those of the shared axis by `run.origin_ns`.
+
+    Args:
+        canvas: The canvas to draw on.
+        scene: All runs and the position of the cursor.
+        run: The run of the scene that this area is for.
+        axis: The time axis that all runs share.
+        left: The canvas column at which the axis begins.
 
     Attributes:
-        left: The canvas column at which the axis begins.
-        edges_ns: The edges of the columns for which the run is known. The last one is the end of the run.
-        cursor_column: The column of the cursor on the axis, which can be outside it.
-        targets: The areas that react to the mouse.
+        data: The history of the run.
+        edges_ns: The time at the left edge of each column that the run has reached, followed by the end of the last
+            one.
+        cursor_ns: The time of the cursor.
+        cursor_column: The column of the cursor, which can be outside the axis.
+        targets: The areas that react to the mouse. Drawing functions append to this list.
     """
 
     def __init__(self, canvas: Canvas, scene: TimelineScene, run: DisplayedRun, axis: TimeAxis, left: int) -> None:
@@ -92,38 +108,52 @@ class RunCanvas:
         self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)
 
     def to_column(self, time_ns: int) -> int:
-        """Return the axis column that contains the run's own time `time_ns`. It is outside the axis if the time is."""
+        """Return the column that contains the run's own virtual time `time_ns`, where 0 is the axis's left edge.
+
+        The result isn't clamped, so it is negative or at least `axis.width` for a time that isn't visible. Add `left`
+        to get the column on the canvas.
+        """
         return self.axis.to_column(time_ns - self.run.origin_ns)
 
     def shade(self, tone: Tone, share: float, column: int) -> Blend:
-        """Return `tint(tone, share)` for a `column` of the axis, faded if the column is after the cursor."""
+        """Return the view's background color with a fraction `share` (0 to 1) of `tone` mixed in.
+
+        The color is weaker if `column`, counted from the start of the time axis, is to the right of the cursor.
+        """
         return tint(tone, share * self.faded_share if column > self.cursor_column else share)
 
     def put(self, column: int, y: int, text: str, color: Paint, background: Paint | None = None) -> None:
-        """Draw text at a `column` of the axis in the canvas row `y`. If `background` is None, it stays as it is."""
+        """Draw text in the canvas row `y`, starting at `column`, which counts from 0 at the start of the time axis.
+
+        Without `background`, the cells keep their background.
+        """
         self.canvas.put(self.left + column, y, text, color, background)
 
     def put_name(self, y: int, text: str, color: Paint = Tone.TEXT) -> None:
-        """Draw a name in the canvas row `y`, aligned so that it ends just left of the axis."""
+        """Draw the name of the canvas row `y`, right-aligned in the margin to the left of the time axis."""
         self.canvas.put_right(self.left - 1, y, text, color)
 
     def is_clear(self, x: int, y: int) -> bool:
-        """Return whether the canvas cell (`x`, `y`) and its left and right neighbors are free of text and badges."""
+        """Return whether the canvas cell at (`x`, `y`) and its left and right neighbors are free of text.
+
+        Lines and bars don't count as text.
+        """
         get_cell = self.canvas.get_cell
         return {get_cell(x - 1, y)[0], get_cell(x, y)[0], get_cell(x + 1, y)[0]} <= _NON_TEXT
 
     def find_room(self, y: int, start: int, end: int) -> range:
-        """Return the longest stretch of axis columns in the canvas row `y` where new text would touch no other text.
+        """Return the longest range of columns in the canvas row `y` in which new text wouldn't touch existing text.
 
-        Only the columns from `start` up to `end` are considered. The range is empty if there is no room.
+        The search includes `start` and excludes `end`. These and the result count from the start of the time axis. If
+        there is no room, the range is empty.
         """
         is_text = [self.canvas.get_cell(self.left + x, y)[0] not in _NON_TEXT for x in range(start - 1, end + 1)]
         return find_longest_true_streak([not any(is_text[x : x + 3]) for x in range(end - start)], start)
 
     def split_at_cursor(self, start: int, end: int) -> list[tuple[int, int]]:
-        """Split the axis columns from `start` up to `end` into the part up to the cursor and the part after it.
+        """Split the axis columns from `start` up to but excluding `end` at the cursor, and return (start, end) pairs.
 
-        Each part is a (start, end) pair, and an empty part is omitted.
+        The first part includes the cursor's column, and the second part is after it. An empty part is left out.
         """
         middle = min(max(self.cursor_column + 1, start), end)
         return [(first, last) for first, last in ((start, middle), (middle, end)) if first < last]

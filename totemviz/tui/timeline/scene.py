@@ -15,13 +15,15 @@ from totemviz.units import SECOND
 
 @dataclass(frozen=True)
 class DisplayedRun:
-    """One run on the time axis.
+    """One simulation or recording in the Timeline view, and its position on the time axis that all runs share.
 
     Attributes:
-        origin_ns: The run's own time at time 0 of the axis.
-        label: The text that distinguishes the run from the other one. By default, the run's title is shown.
-        note: A fact that the recording doesn't show, such as `pve3 disk hangs`, or "".
-        note_ns: The run's own time at which that happened.
+        history: The states, plots, and incidents of the run.
+        origin_ns: The run's own virtual time at time 0 of the axis. Subtract it to get a time on the axis.
+        label: The title that distinguishes the run from the other one, or "" for the run's own title.
+        note: A fact that the recording doesn't show, such as `pve3 disk hangs`, or "". It is drawn as an additional
+            step.
+        note_ns: The run's own virtual time at which that happened.
     """
 
     history: History
@@ -32,11 +34,15 @@ class DisplayedRun:
 
     @property
     def end_ns(self) -> int:
-        """The time on the axis up to which the run is known."""
+        """The time up to which the run is known, on the shared axis (the run's own time minus `origin_ns`)."""
         return self.history.end_ns - self.origin_ns
 
     def find_dominoes(self, axis_ns: int) -> list[Domino]:
-        """Return the incident around the axis time `axis_ns`, with the note and with a deadline that is running."""
+        """Return the steps (dominoes) of the incident at `axis_ns`, a time on the shared axis, in time order.
+
+        This is the result of `History.find_incident` without any clean shutdowns at its end that are still to come. A
+        step for `note` and one for a pending watchdog reset are added if they apply.
+        """
         history = self.history
         dominoes = history.find_incident(axis_ns + self.origin_ns)
         while dominoes[1:] and dominoes[-1].kind == "left" and dominoes[-1].time_ns > axis_ns + self.origin_ns:
@@ -52,7 +58,14 @@ class DisplayedRun:
 
 
 class TimedTextLine(NamedTuple):
-    """A line of text below the axis. If it belongs to no event, `event_id` is -1."""
+    """A line of text below the time axis, which is a log message or a part of an explanation.
+
+    Attributes:
+        text: The text, without its time.
+        event_id: The ID of the event that the line describes, or -1 for a note without an event.
+        time_ns: The run's virtual time of that event.
+        is_continuation: Whether this is the wrapped rest of the previous line, so that its time isn't repeated.
+    """
 
     text: str
     event_id: int = -1
@@ -61,7 +74,12 @@ class TimedTextLine(NamedTuple):
 
 
 class EventExplanation(NamedTuple):
-    """The answer to why an event happened, as dominoes and as detailed steps. Both end with the event itself."""
+    """The causes of one event, which the Timeline view shows after the "Explain why" command.
+
+    Attributes:
+        dominoes: The main steps that led to the event, followed by the event itself. They are drawn as cards.
+        steps: The detailed chain of causes as lines of text, which also ends with the event.
+    """
 
     dominoes: list[Domino]
     steps: list[TimedTextLine]
@@ -69,17 +87,19 @@ class EventExplanation(NamedTuple):
 
 @dataclass(frozen=True)
 class TimelineScene:
-    """The runs on the axis, and the user's position in them.
+    """Everything that the Timeline view shows, independent of its size. Pass it to `draw_timeline`.
+
+    Times are on the axis that all runs share, which is a run's virtual time minus its `origin_ns`.
 
     Attributes:
-        runs: The runs from top to bottom. The axis is labeled with the clock of the first one.
-        cursor_ns: The time of the cursor on the axis.
-        cursor_event_id: The event of the first run at the cursor, or -1 if that doesn't matter.
+        runs: At least one run, from top to bottom. The axis is labeled with the clock of the first one.
+        cursor_ns: The time of the cursor.
+        cursor_event_id: The ID of the first run's event at the cursor, or -1 if that doesn't matter.
         can_grow: Whether the runs might continue, so that the axis should leave room for that.
-        planned_end_ns: The time at which a scripted run ends, or 0.
-        is_compact: Whether to omit titles and text, as in the history strip.
-        explanation: If set, the first run shows only the dominoes that explain one event.
-        scroll: The rows by which the lanes or the steps are scrolled if not all of them fit.
+        planned_end_ns: The time at which a scripted run ends, or 0 if no end is planned.
+        is_compact: Whether to omit titles and text, as in the small timeline below the Cluster view.
+        explanation: If set, the first run shows the causes of one event instead of the whole incident.
+        scroll: The number of rows by which the content is scrolled down if it doesn't fit.
     """
 
     runs: tuple[DisplayedRun, ...]
@@ -93,13 +113,19 @@ class TimelineScene:
 
     @cached_property
     def dominoes(self) -> tuple[list[Domino], ...]:
-        """The dominoes to show for each run."""
+        """For each run in `runs`, the steps (dominoes) of the incident at the cursor, in time order.
+
+        If `explanation` is set, the first run has the steps of the explanation instead.
+        """
         found = [run.find_dominoes(self.cursor_ns) for run in self.runs]
         return tuple(found) if self.explanation is None else (self.explanation.dominoes, *found[1:])
 
     @cached_property
     def selected_domino(self) -> Domino | None:
-        """The domino that the cursor is on, or None. Of simultaneous dominoes, it is the one at the cursor's event."""
+        """The shown step of an incident (a domino) whose time is exactly that of the cursor, or None.
+
+        If there are several, the last one whose event the cursor has reached in the first run is preferred.
+        """
         first_run, *other_runs = (
             [domino for domino in dominoes if domino.event_id >= 0 and domino.time_ns - run.origin_ns == self.cursor_ns]
             for run, dominoes in zip(self.runs, self.dominoes, strict=True)
@@ -109,13 +135,19 @@ class TimelineScene:
 
     @cached_property
     def fault_ns(self) -> int:
-        """The time on the axis of the first domino in any run, from which the cards count."""
+        """The time on the shared axis of the earliest step of the shown incidents, or 0 if there is none.
+
+        The cards of the steps give their times relative to this one.
+        """
         firsts = zip(self.runs, self.dominoes, strict=True)
         return min((dominoes[0].time_ns - run.origin_ns for run, dominoes in firsts if dominoes), default=0)
 
     @property
     def clock_offset_ns(self) -> int:
-        """The Unix time at time 0 of the axis, or the first run's own time there if the run has no date."""
+        """The value to add to a time on the shared axis to get the time that the labels show.
+
+        The sum is a Unix time in nanoseconds if the first run has a date, and otherwise that run's virtual time.
+        """
         return self.runs[0].history.data.start.epoch_ns + self.runs[0].origin_ns
 
     @property
@@ -124,14 +156,18 @@ class TimelineScene:
         return bool(self.runs[0].history.data.start.epoch_ns)
 
     def find_next_stop(self, axis_ns: int, event_id: int, *, backward: bool) -> tuple[int, int] | None:
-        """Return the time on the axis and the event ID of the next domino in any run, or None if there is none.
+        """Find the next step of an incident (a domino) in any run, which is where an arrow key moves the cursor.
+
+        Only steps within the duration of the first run count.
 
         Args:
-            axis_ns: The time to start from.
-            event_id: The event of the first run to start from, which tells simultaneous dominoes apart.
-            backward: Whether to find the previous domino instead.
+            axis_ns: The time on the shared axis to start from.
+            event_id: The ID of the first run's event to start from, which orders steps that have the same time.
+            backward: Whether to find the previous step instead.
 
-        The returned ID is -1 unless the domino belongs to the first run and fell at the very time of its event.
+        Returns:
+            The step's (time on the axis, event ID), or None if there is no further step. The ID is -1 if the step
+                belongs to another run, or if its time differs from that of its event.
         """
         first_run, direction = self.runs[0], -1 if backward else 1
         stops = []
@@ -145,18 +181,19 @@ class TimelineScene:
         return min(stops, key=lambda stop: (stop[0] * direction, stop[1] < 0, stop[1] * direction), default=None)
 
     def format_time(self, axis_ns: int, decimals: int = 1) -> str:
-        """Format the axis time `axis_ns` like the clock of the first run, as `03:04:05` or as `12.5 s`.
+        """Format a time on the shared axis as `03:04:05.6` if the first run has a date, and otherwise as `12.5 s`.
 
-        `decimals` is the number of digits for fractions of a second.
+        `decimals` is the number of digits after the decimal point, from 0 to 3.
         """
         if not self.has_date:
             return f"{(axis_ns + self.clock_offset_ns) / SECOND:.{decimals}f} s"
         return format_time_of_day(axis_ns + self.clock_offset_ns)[: 9 + decimals].removesuffix(".")
 
     def format_domino_time(self, axis_ns: int) -> str:
-        """Format the axis time `axis_ns` for a card.
+        """Format the time of an incident's step for its card. `axis_ns` is a time on the shared axis.
 
-        A single recording shows the time of day. Other scenes show the time since the first domino, such as `+1.0 s`.
+        For a single run with a date, the result is the time of day, such as `03:04:05`. Otherwise, it is the time since
+        the first step, such as `+1.0 s`. Without a date, the first step itself gives `at 12.5 s`.
         """
         if self.has_date and len(self.runs) == 1:
             return self.format_time(axis_ns, 0)

@@ -31,9 +31,11 @@ LOG_ROWS = 5
 
 
 class RenderedTimeline(NamedTuple):
-    """A drawn scene.
+    """The result of `draw_timeline`.
 
     Attributes:
+        canvas: The drawn cells.
+        axis: The mapping between times and columns that was used.
         left: The canvas column at which the axis begins.
         targets: The areas that react to the mouse. Later ones cover earlier ones.
         scroll_range: The values of `TimelineScene.scroll` that give different pictures.
@@ -58,21 +60,21 @@ def _measure_owner_width(scene: TimelineScene, width: int) -> int:
 
 
 def measure_axis_width(scene: TimelineScene, width: int) -> int:
-    """Return the number of columns that the axis gets in a picture that is `width` columns wide."""
+    """Return how many of a picture's `width` columns remain for the time axis, beside the names of the rows."""
     return max(1, width - _measure_owner_width(scene, width) - NAME_WIDTH - 1)
 
 
 def draw_timeline(
     scene: TimelineScene, width: int, height: int | None, *, flat: bool = False, axis: TimeAxis | None = None
 ) -> RenderedTimeline:
-    """Draw a scene.
+    """Draw the Timeline view on a new canvas, with as much detail as fits, and return it with its mouse targets.
 
     Args:
-        scene: What to draw.
+        scene: The runs and the position of the cursor.
         width: The number of columns.
         height: The number of rows, or None for as many as the content needs.
         flat: Whether the terminal can't show shaded backgrounds.
-        axis: The axis, whose width must be that of `measure_axis_width`. By default, it is fitted to the incident.
+        axis: The time axis, whose width must be that of `measure_axis_width`. By default, it is fitted to the incident.
     """
     owner_width = _measure_owner_width(scene, width)
     axis = axis or fit_axis_to_incident(scene, measure_axis_width(scene, width))
@@ -134,9 +136,13 @@ def _draw_text(surface: RunCanvas, steps: list[TimedTextLine], top: int, bottom:
 def render_timeline(
     timelines: Sequence[Timeline], width: int, height: int | None, palette: Palette
 ) -> list[list[Segment]]:
-    """Return the styled lines of the first incident in one or more complete timelines, which share their time 0.
+    """Draw the Timeline view of the first incident of each run, and return each row as Rich segments.
 
-    `width` is in columns and `height` is in lines. If `height` is None, the picture has as many lines as it needs.
+    Args:
+        timelines: The events of one or more runs, which are drawn from top to bottom with their starts aligned.
+        width: The number of columns.
+        height: The number of rows, or None for as many as the content needs.
+        palette: The colors.
     """
     histories = [History(timeline) for timeline in timelines]
     for history in histories:

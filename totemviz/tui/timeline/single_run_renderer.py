@@ -30,10 +30,17 @@ FIRST_DATED_S = 366 * 86_400
 
 
 class SingleRunRenderer:
-    """One run, which can be measured at any level of detail and then drawn.
+    """Draws one run of the Timeline view: its title, the steps of its incident, its components' states, and its plots.
+
+    Call `measure` to find a level of detail that fits, and then call `draw` once.
+
+    Args:
+        surface: The drawing area of the run.
+        dominoes: The steps of the incident to show, in time order. The list can be empty.
+        owner_width: The number of columns for the names of the nodes.
 
     Attributes:
-        hidden_row_count: The number of lanes that didn't fit when the panel was drawn.
+        hidden_row_count: The number of components' rows that didn't fit in `draw`.
     """
 
     def __init__(self, surface: RunCanvas, dominoes: list[Domino], owner_width: int) -> None:
@@ -72,7 +79,7 @@ class SingleRunRenderer:
         return sum(map(len, self._list_rows(detail)))
 
     def measure(self, detail: DetailLevel) -> int:
-        """Return the number of rows that the panel needs."""
+        """Return the number of rows that the run needs to be drawn completely at a level of detail."""
         (above, below), plot_count = self._list_rows(detail), len(self._list_plots(detail))
         heights = [detail.token_height] * self._has_token_plot + [detail.plot_height] * plot_count
         sections = sum(bool(row.owners) for row in above) + len(heights) + bool(below) + self._has_legend(detail)
@@ -88,7 +95,11 @@ class SingleRunRenderer:
         return detail.show_legend and has_content and not self.surface.scene.is_compact
 
     def draw(self, top: int, height: int, detail: DetailLevel) -> None:
-        """Draw the panel in some rows. If it needs more of them, some lanes are scrolled out of view."""
+        """Draw the run at a level of detail in the `height` canvas rows from `top`.
+
+        If `height` is less than `measure(detail)`, some of the components' rows are left out, and the scene's `scroll`
+        decides which.
+        """
         surface, bottom = self.surface, top + height
         surface.canvas.fill(Region(0, top, surface.canvas.width, height), Tone.CARD)
         if not surface.scene.is_compact:

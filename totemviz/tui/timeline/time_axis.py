@@ -33,7 +33,7 @@ CURSOR_MARGIN = 6
 
 
 class CompressedPeriod(NamedTuple):
-    """A compressed period, and the number of columns that it takes."""
+    """A long period without changes, from `start_ns` to `end_ns`, which the time axis compresses into `columns`."""
 
     start_ns: int
     end_ns: int
@@ -42,11 +42,16 @@ class CompressedPeriod(NamedTuple):
 
 @dataclass(frozen=True)
 class TimeAxis:
-    """A mapping between times and columns, which is linear except for its compressed waits.
+    """The time axis of the Timeline view, which maps times to columns. Column 0 is its left edge.
+
+    The mapping is linear, except in the compressed periods. Use `fit_axis_to_incident` or `fit_axis_to_whole_run` to
+    get an instance.
 
     Attributes:
         start_ns: The time at the left edge, before scrolling.
-        column_ns: The duration of a column outside the waits.
+        column_ns: The duration of a column outside the compressed periods.
+        width: The number of visible columns.
+        waits: The long periods without changes that are compressed, in time order.
         offset: The number of columns by which the axis is scrolled to the future.
     """
 
@@ -62,7 +67,10 @@ class TimeAxis:
         return [self.to_time_ns(column) for column in range(self.width + 1)]
 
     def to_time_ns(self, column: float) -> int:
-        """Return the time at a `column`, which counts from 0 at the left edge and can be fractional or off the axis."""
+        """Return the time at `column`, where 0 is the left edge of the axis and 0.5 is the middle of the first column.
+
+        Positions beyond either end of the axis are extrapolated.
+        """
         time_ns, remaining = float(self.start_ns), column + self.offset
         for wait in self.waits:
             before = (wait.start_ns - time_ns) / self.column_ns
@@ -74,7 +82,10 @@ class TimeAxis:
         return round(time_ns + remaining * self.column_ns)
 
     def to_column(self, time_ns: int) -> int:
-        """Return the column that contains `time_ns`, counted from 0. It is outside the axis if the time is."""
+        """Return the zero-based column that contains a time.
+
+        The result isn't clamped, so it is negative or at least `width` for a time that isn't visible.
+        """
         if self.contains(time_ns):
             return bisect_right(self.edges_ns, time_ns) - 1
         position = (time_ns - self.start_ns) / self.column_ns
@@ -88,18 +99,23 @@ class TimeAxis:
         return self.edges_ns[0] <= time_ns < self.edges_ns[-1]
 
     def scroll(self, columns: int) -> TimeAxis:
-        """Return the axis moved to the future by a number of `columns`, or to the past if that is negative."""
+        """Return a copy of the axis that is scrolled by `columns` to the future, or to the past if it is negative."""
         return replace(self, offset=self.offset + columns) if columns else self
 
     def follow(self, time_ns: int) -> TimeAxis:
-        """Return the axis scrolled just enough to show `time_ns` with a margin."""
+        """Return a copy of the axis that is scrolled to show a time, or the same axis if no scrolling is needed.
+
+        The axis scrolls if the time is before its left edge, or is near or beyond its right edge. The time then ends up
+        a few columns from that edge.
+        """
         column, margin = self.to_column(time_ns), min(CURSOR_MARGIN, self.width // 4)
         return self.scroll(column - margin if column < 0 else max(0, column - (self.width - 1 - margin)))
 
     def zoom(self, factor: float, anchor_ns: int) -> TimeAxis:
-        """Return a linear axis that is magnified by `factor`, with the time `anchor_ns` staying in its column.
+        """Return a new axis that is magnified by `factor`, with the time `anchor_ns` staying in its column.
 
-        A factor below 1 zooms out.
+        A factor below 1 zooms out. The new axis has no compressed periods, and a column is between `RESOLUTION_NS` and
+        a day long.
         """
         column = min(max(self.to_column(anchor_ns), 0), self.width - 1)
         column_ns = (self.edges_ns[-1] - self.edges_ns[0]) / self.width / factor
@@ -108,14 +124,18 @@ class TimeAxis:
 
 
 def fit_axis_to_whole_run(scene: TimelineScene, width: int) -> TimeAxis:
-    """Return a linear axis from the start of the runs to their end."""
+    """Return a linear time axis of `width` columns that covers all runs of a scene from start to end."""
     start_ns = min(-run.origin_ns for run in scene.runs)
     end_ns = max(start_ns + SECOND, scene.cursor_ns, *(run.end_ns for run in scene.runs))
     return TimeAxis(start_ns, (end_ns - start_ns) / max(1, width - 1), width)
 
 
 def fit_axis_to_incident(scene: TimelineScene, width: int) -> TimeAxis:
-    """Return an axis that shows the cursor and the scene's dominoes, or the recent past if there are none."""
+    """Return a time axis of `width` columns that covers the cursor and the steps of the scene's incidents.
+
+    Long periods without changes can be compressed. Without an incident, the axis covers the time around the cursor if
+    the runs can still grow, and otherwise the whole runs.
+    """
     moments_ns = _list_domino_moments(scene)
     if not moments_ns and not scene.can_grow:
         return fit_axis_to_whole_run(scene, width)

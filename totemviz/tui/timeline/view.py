@@ -36,14 +36,19 @@ WHEEL_SCROLL_COLUMNS = 8
 
 
 class TimelineView(FastRenderWidget, Navigable):
-    """Shows the session's run as dominoes, lanes, and plots, optionally with a second run on the same axis.
+    """The widget of the Timeline view, which shows an incident's steps, the components' states, and plots over time.
 
     The widget draws only when Textual paints it. It posts `SeekToEvent` and `SeekToTime` to move the cursor.
 
+    Args:
+        compact: Whether to omit the title and the text, as in the small timeline below the Cluster view.
+        explains: Whether to show only the causes of the event at the cursor, with their detailed steps.
+        id: The Textual ID of the widget.
+
     Attributes:
         render_context: The session and the playback state. Assign it again after the cursor has moved.
-        comparison: The run to show below that of the session, or None.
-        note: The text and the time of a fact that the session's recording doesn't show, or None.
+        comparison: A second run to show below that of the session on the same axis, or None.
+        note: The (text, virtual time in ns) of a fact that the session's recording doesn't show, or None.
         palette: The colors.
     """
 
@@ -61,13 +66,6 @@ class TimelineView(FastRenderWidget, Navigable):
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
     def __init__(self, *, compact: bool = False, explains: bool = False, id: str | None = None) -> None:
-        """Create the view.
-
-        Args:
-            compact: Whether this is the history strip, which has no title and no text.
-            explains: Whether to show only the causes of the event at the cursor, with their detailed steps.
-            id: The ID of the widget.
-        """
         super().__init__(id=id)
         self._is_compact, self._explains = compact, explains
         self._viewport = Viewport()
@@ -94,7 +92,7 @@ class TimelineView(FastRenderWidget, Navigable):
         return None if self.picture is None else self._scene
 
     def fit(self) -> None:
-        """Undo any zooming and scrolling, and explain the event that is now at the cursor."""
+        """Undo any zooming and scrolling, and redraw. A view that shows causes switches to the event at the cursor."""
         self._viewport.reset()
         self._explanation, self._scrolled_rows = None, 0
         self._request_redraw()
@@ -198,7 +196,11 @@ class TimelineView(FastRenderWidget, Navigable):
     # Keys
 
     def move(self, rows: int) -> None:
-        """Move the cursor to the next domino, or to the previous one if `rows` is negative."""
+        """Ask the screen to move the cursor to the next step of an incident, or to the previous one if `rows` < 0.
+
+        Only the sign of `rows` matters. While the view explains an event, the cursor moves along its chain of causes.
+        If there is no further step, nothing happens.
+        """
         if self.picture is None or (scene := self._scene) is None or (context := self.render_context) is None:
             return
         # On a slow connection, keys arrive faster than frames are drawn, so the scene's cursor can be out of date.
@@ -212,9 +214,9 @@ class TimelineView(FastRenderWidget, Navigable):
             self._seek(*stop)
 
     def move_page(self, pages: int) -> None:
-        """Scroll down by a number of `pages` (up if negative) through the lanes or steps that don't fit.
+        """Scroll down through the rows that don't fit, or up if `pages` is negative.
 
-        If all of them fit, scroll the axis instead.
+        If all rows fit, scroll the time axis instead, by half its width per page. Positive values go to the future.
         """
         if (picture := self.picture) is None or self._scene is None:
             return

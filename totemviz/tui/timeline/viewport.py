@@ -11,11 +11,11 @@ ZOOM_STEPS = 2
 
 
 class Viewport:
-    """Chooses the axis for each picture, and changes it as rarely as possible.
+    """Keeps the visible period of the Timeline view between frames, and changes it as rarely as possible.
 
-    During playback, the scale never changes. The axis only scrolls when the cursor reaches its edge. While the
-    simulation is paused, the axis is fitted again if the cursor or a domino lies outside it, unless the user has zoomed
-    or scrolled.
+    Create it without arguments, and call `choose_axis` before each frame. During playback, the scale never changes, and
+    the axis scrolls only when the cursor reaches its edge. While playback is paused, the axis is fitted again if the
+    cursor or a step of the incident lies outside it, unless the user has zoomed or scrolled.
     """
 
     def __init__(self) -> None:
@@ -25,11 +25,16 @@ class Viewport:
         self._cursor_ns = 0
 
     def reset(self) -> None:
-        """Fit the axis to the incident in the next picture."""
+        """Forget any zooming and scrolling, so that the next `choose_axis` fits the axis to the incident."""
         self._axis, self._is_manual, self._zoom_step = None, False, 0
 
     def choose_axis(self, scene: TimelineScene, width: int, *, is_playing: bool) -> TimeAxis:
-        """Return the axis of `width` columns for the next picture. While `is_playing`, the axis can only scroll."""
+        """Return the time axis of `width` columns for the next frame, and remember it.
+
+        During playback (`is_playing`), the previous axis only scrolls to follow the cursor. Otherwise, it is kept if it
+        still shows the cursor and the incident, or if the user has zoomed or scrolled. A new width always gives a new
+        axis.
+        """
         axis, has_moved, self._cursor_ns = self._axis, scene.cursor_ns != self._cursor_ns, scene.cursor_ns
         if axis is None or axis.width != width:
             self.reset()
@@ -42,12 +47,18 @@ class Viewport:
         return axis
 
     def zoom(self, factor: float, anchor_ns: int) -> None:
-        """Magnify the axis by `factor` around the axis time `anchor_ns`. A factor below 1 zooms out."""
+        """Magnify the time axis by `factor`, or zoom out if that is below 1, keeping the time `anchor_ns` in place.
+
+        Before the first `choose_axis` and right after `reset`, this does nothing.
+        """
         if self._axis is not None:
             self._axis, self._is_manual = self._axis.zoom(factor, anchor_ns), True
 
     def scroll(self, columns: int, scene: TimelineScene) -> None:
-        """Scroll the axis by `columns` (negative for the past), unless that would move all runs out of view."""
+        """Scroll the time axis by `columns` to the future, or to the past if it is negative.
+
+        Nothing happens if that would move all runs of `scene` out of view, or if no axis has been chosen yet.
+        """
         if self._axis is None:
             return
         axis = self._axis.scroll(columns)
@@ -56,7 +67,7 @@ class Viewport:
             self._axis, self._is_manual = axis, True
 
     def cycle_zoom(self, scene: TimelineScene) -> None:
-        """Switch to the next zoom level."""
+        """Switch to the next zoom level: 4× and 16× around the cursor, then the whole run, and then the incident."""
         if self._axis is None or self._zoom_step > ZOOM_STEPS:
             self.reset()
             return
