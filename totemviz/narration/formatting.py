@@ -29,7 +29,7 @@ MAX_LISTED_NODES = 5
 
 
 def format_seconds(duration_ns: int) -> str:
-    """Format a duration in whole seconds, rounded down. Every countdown to a fence uses this, so that they agree."""
+    """Format a duration in whole seconds, rounded down, such as `41 s`. All countdowns to fencing use this format."""
     return f"{duration_ns // SECOND} s"
 
 

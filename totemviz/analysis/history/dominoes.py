@@ -200,16 +200,18 @@ class DominoChain:
         return domino
 
     def get_latest(self, kind: str) -> Domino | None:
-        """Return the domino of a kind that was added last, or None if there is none."""
+        """Return the last added domino (a step of an incident) of a kind such as `fenced`, or None if there is none."""
         return self._latest.get(kind)
 
     def find_recent(self, kinds: Iterable[str], since_ns: int, nodes: Collection[int] = ()) -> list[Domino]:
-        """Return the latest domino of any of some kinds as a list of causes, which is empty if there is none.
+        """Return a list with the most recent matching domino (a step of an incident), or an empty list.
+
+        The list can be passed to `add` as `causes`. Only the last added domino of each kind is considered.
 
         Args:
-            kinds: The kinds to consider.
-            since_ns: The earliest time at which the domino can have last occurred.
-            nodes: If any IDs are given, the domino must affect one of these nodes.
+            kinds: The keys of `DOMINO_TYPES` to consider.
+            since_ns: The domino must have occurred or been repeated at this virtual time or later.
+            nodes: If any node IDs are given, the domino must affect one of these nodes.
         """
         latest = (domino for domino in map(self._latest.get, kinds) if domino and domino.last_ns >= since_ns)
         matching = [domino for domino in latest if not nodes or any(node in nodes for node in domino.nodes)]

@@ -194,7 +194,7 @@ class DiskScreen(Screen[Scenario | None]):
 
     @on(events.Click, ".load")
     def choose_load(self, event: events.Click) -> None:
-        """Switch to the load whose tab was clicked."""
+        """Switch between an idle disk and a running backup when the user clicks the tab that isn't selected."""
         if event.widget is not None and not event.widget.has_class("selected"):
             self.action_toggle_backup()
 

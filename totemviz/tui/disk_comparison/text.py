@@ -73,7 +73,10 @@ def format_rate(fsyncs_per_second: float) -> str:
 
 
 def judge_selection(comparison: DiskComparison) -> tuple[str, bool]:
-    """Return a sentence that says whether the selected disk suits a system disk, and whether it is a warning."""
+    """Return a sentence that says whether the selected disk is good enough as a system disk, and True if it isn't.
+
+    Until the simulated backup on that disk has finished, the sentence says that the test is running, with False.
+    """
     result = comparison.results.get(comparison.get_verdict_trial(comparison.selected))
     if result is None:
         return "Testing whether this disk is good enough as a system disk…", False
