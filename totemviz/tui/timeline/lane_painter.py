@@ -134,11 +134,12 @@ class LanePainter:
         for label in self._labels:
             span, y, choices, color, _ = label
             is_line = span.state.severity is LaneSeverity.HEALTHY
-            if is_line and unlabeled and unlabeled.tone and (unlabeled.y, unlabeled.span.end) == (y, span.start):
+            room = surface.find_room(y, span.start + 1, span.end - 1)
+            can_point_back = is_line and room.start <= span.start + 2  # Otherwise, the pointer would mean a badge.
+            if can_point_back and unlabeled and unlabeled.tone and (unlabeled.y, unlabeled.span.end) == (y, span.start):
                 # The bar before this line is too short for its label.
                 choices = tuple(f"◂ {choice}" for choice in unlabeled.choices if len(choice) <= 16)
                 color = surface.shade(unlabeled.tone, 1, unlabeled.span.start)
-            room = surface.find_room(y, span.start + 1, span.end - 1)
             text = choose_label(choices, len(room) - is_line)
             if not text and span.end == known < surface.axis.width:
                 # The state has only just begun, so use the empty future.

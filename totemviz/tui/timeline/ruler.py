@@ -40,7 +40,7 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
         if start < end:
             duration = format_round_duration(wait.end_ns - wait.start_ns)
             hides_label = not is_tall and start <= surface.cursor_column < end
-            label = "" if hides_label else choose_label([f" ({duration}) "], end - start - 2)
+            label = "" if hides_label else choose_label([f" ({duration}) "], end - start)
             surface.put(start, y, label.center(end - start, "┄"), Tone.DIM)
             surface.put_name(y, choose_label(["┄ compressed", "┄ skipped"], surface.left - 1), Tone.FAINT)
             taken.update(() if is_tall else range(start, end))

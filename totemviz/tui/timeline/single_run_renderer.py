@@ -9,7 +9,7 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.history_data import TimelineSource
-from totemviz.analysis.history.state_lanes import NODE_COMPONENTS, Component
+from totemviz.analysis.history.state_lanes import NODE_COMPONENTS, Component, LaneKey
 from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.card_layout import DominoCard, arrange_cards, has_nonadjacent_causes
 from totemviz.tui.timeline.card_to_lane_connectors import Connector, draw_connectors
@@ -209,7 +209,10 @@ class SingleRunRenderer:
         if place in ("token", "tokens_resent") and self._token_plot is not None:
             return self._token_plot.find_y(column, is_timeout=domino.kind == "token_timeout")
         owners = {*domino.guests} if place == Component.GUEST else {*domino.nodes}
-        places = (domino.process or place, place, Component.HOST if domino.nodes and place in NODE_COMPONENTS else "")
+        # The block of a node that is offline covers all of its lanes. Otherwise, another lane would be misleading.
+        hosts = (self.surface.data.lanes.get(LaneKey(node, Component.HOST)) for node in domino.nodes)
+        is_offline = any(host and host.get_state(domino.time_ns).is_problem for host in hosts)
+        places = (domino.process or place, place, Component.HOST if is_offline and place in NODE_COMPONENTS else "")
         return next(
             (
                 y
