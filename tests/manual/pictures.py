@@ -6,10 +6,12 @@ Each picture is recorded twice, once for a desktop and once for a phone.
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import NamedTuple
+from unittest.mock import patch
 
 from tests.interop.qdevice_recorder import build_conf
 from tests.manual.reference import DOCS
@@ -306,7 +308,10 @@ def render_files(name: str) -> dict[Path, str]:
     """Return the SVG text of a picture's desktop and phone versions, by the path of their file."""
     picture = PICTURES[name]
     sizes = {".svg": picture.size, NARROW_SUFFIX: PHONE_SIZE}
-    return {IMAGES / f"{name}{suffix}": asyncio.run(render_picture(picture, size)) for suffix, size in sizes.items()}
+    # The pictures must not depend on the terminal of whoever records them.
+    with patch.dict(os.environ, TERM="xterm-256color"):
+        os.environ.pop("NO_COLOR", None)
+        return {IMAGES / f"{name}{end}": asyncio.run(render_picture(picture, size)) for end, size in sizes.items()}
 
 
 def main(names: list[str]) -> None:

@@ -1,0 +1,23 @@
+"""Tests that the pictures in the README and the manual show the current program."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.manual.pictures import IMAGES, PICTURES, render_files
+from totemviz.web.manual import NARROW_SUFFIX
+
+STATE_DIAGRAM = "membership-states.svg"
+"""The only picture that isn't a screen recording. `tests/totem/test_diagram.py` checks it."""
+
+
+def test_every_image_has_a_generator() -> None:
+    recorded = {f"{name}{suffix}" for name in PICTURES for suffix in (".svg", NARROW_SUFFIX)}
+    assert {path.name for path in IMAGES.iterdir()} == {*recorded, STATE_DIAGRAM}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", PICTURES)
+def test_picture_is_current(name: str) -> None:
+    stale = [path.name for path, svg in render_files(name).items() if path.read_text(encoding="utf-8") != svg]
+    assert stale == [], f"run: python -m tests.manual.pictures {name}"
