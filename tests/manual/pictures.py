@@ -308,7 +308,7 @@ def render_files(name: str) -> dict[Path, str]:
     """Return the SVG text of a picture's desktop and phone versions, by the path of their file."""
     picture = PICTURES[name]
     sizes = {".svg": picture.size, NARROW_SUFFIX: PHONE_SIZE}
-    # The pictures must not depend on the terminal of whoever records them.
+    # The pictures must not depend on the terminal in which they are recorded.
     with patch.dict(os.environ, TERM="xterm-256color"):
         os.environ.pop("NO_COLOR", None)
         return {IMAGES / f"{name}{end}": asyncio.run(render_picture(picture, size)) for end, size in sizes.items()}
