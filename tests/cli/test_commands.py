@@ -228,3 +228,12 @@ def test_pmxcfs_never_has_quorum_without_a_quorum_section(tmp_path: Path) -> Non
     text = (tmp_path / "logs/pmxcfs-n1.log").read_text()
     assert "quorum_initialize returned wrong quorum_type: 0" in text
     assert "node has quorum" not in text
+
+
+def test_until_reports_the_event_number_that_the_simulator_uses(tmp_path):
+    """The header and the "Go to" dialog count events from 1, like the lines of the event file."""
+    condition = "happened(membership_installed)"
+    result = run_totemviz("run", "--headless", "--until", condition, "--out", "run.jsonl", cwd=tmp_path)
+    lines = (tmp_path / "run.jsonl").read_text().splitlines()
+    number = next(number for number, line in enumerate(lines, 1) if '"membership_installed"' in line)
+    assert f"(event #{number})" in result.stderr

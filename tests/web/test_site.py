@@ -28,7 +28,7 @@ from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.units import SECOND, Duration
 from totemviz.web import bundler
 from totemviz.web.__main__ import main
-from totemviz.web.html_mirror import render_page_state
+from totemviz.web.html_panels import render_page_state
 from totemviz.web.pages import render_pages
 from totemviz.web.ring_svg import render_ring
 from totemviz.web.textual_driver import BrowserDriver, dispatch_input

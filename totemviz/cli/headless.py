@@ -114,7 +114,7 @@ def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOption
         warn(f"“{condition.text}” didn't become true within {world.now_ns / 1e9:.6f} s.")
         return EXIT_CHECK_FAILED
     time_s, position = simulation.cursor_time_ns / 1e9, simulation.cursor.position
-    warn(f"“{condition.text}” became true at {time_s:.6f} s (event {position}).")
+    warn(f"“{condition.text}” became true at {time_s:.6f} s (event #{position + 1}).")
     return 0
 
 

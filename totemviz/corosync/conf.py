@@ -37,7 +37,7 @@ from totemviz.corosync.conf_schema import (
     REQUIRED_KEYS,
     UNCHECKED_SECTIONS,
     check_value,
-    correct_misspelled_keyword,
+    correct_keyword_in_line,
 )
 from totemviz.corosync.votequorum_options import QuorumOptions, read_quorum_options
 from totemviz.fileio.filetypes import check_conf_file_type
@@ -243,7 +243,7 @@ def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError
             return parse(text, path, errors), (*corrected_errors, *errors)
         except ConfError as error:
             lines = text.split("\n")
-            corrected = correct_misspelled_keyword(fix_common_typos(_get_line(text, error.line)))
+            corrected = correct_keyword_in_line(fix_common_typos(_get_line(text, error.line)))
             if lines[error.line - 1] == corrected or len(corrected_errors) >= _MAX_CORRECTIONS:
                 raise [*corrected_errors, *errors, error][0] from None
             corrected_errors.append(error)

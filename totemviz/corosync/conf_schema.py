@@ -129,7 +129,7 @@ def check_value(value: str, rule: ValueRule) -> tuple[bool, str]:
     return False, ""
 
 
-def correct_misspelled_keyword(line: str) -> str:
+def correct_keyword_in_line(line: str) -> str:
     """Return a `key: value` line of corosync.conf with an invalid value replaced by the most similar valid keyword.
 
     If no keyword is similar, return "", so that the default applies. Lines without an invalid keyword are returned

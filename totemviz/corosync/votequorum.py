@@ -198,7 +198,10 @@ class Votequorum(ServiceEngine):
             self._core.emit(QdeviceVoteRequested(self.ring_id, self._members))
 
     def sync_activate(self) -> None:
-        """Recalculate the quorum, and notify the quorum service even if nothing has changed."""
+        """Finish the synchronization after a membership change, once all members have sent their votes.
+
+        This recalculates the quorum, and notifies the quorum service even if nothing has changed.
+        """
         self._recalculate()
         self._send_quorum_notification()
         self._syncing = False

@@ -36,13 +36,14 @@ class DaemonProcessApi(Protocol):
     def report_state_change(
         self, kind: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str
     ) -> None:
-        """Report a state change.
+        """Tell the simulator that a state has changed, so that it can record an event in the timeline.
 
         Args:
             kind: Whose state changed: this daemon, a node or service that the master tracks, or a watchdog-mux client.
             name: The node name, service ID, or client PID. It is empty for the daemon itself.
             old: The previous state.
-            new: The new state. The states of a client are "heard", "silent", "expired", and "gone".
+            new: The new state. A daemon's state is a key of its `STATES`, a node's is an `HaNodeState`, a service's is
+                a `ServiceState`, and a client's is "heard", "silent", "expired", or "gone".
         """
 
     def notify(self, subject: str) -> None:

@@ -60,7 +60,8 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         why: The explanation of the outage.
         interventions: The faults that cause the outage.
         node_count: The number of nodes in the cluster.
-        end: Patterns for the outcomes, in order. Their causal chains explain the incident.
+        end: The events that are the outcomes of the incident, in order, each given as an `EventPattern` (an event kind
+            and the values of its fields). Their causal chains explain the incident.
         start: The virtual time of the problem report, or 0 for the lesson's start time.
         staged: The number of initial interventions that are only setup, and aren't explained.
     """

@@ -195,8 +195,9 @@ class Dfsm:
     def send(self, subtype: int, payload: bytes, call: PendingFuseCall | None = None) -> Blocking[None]:
         """Multicast a data message to the group (`dfsm_send_message_sync`).
 
-        This must run on the writer thread, so that message counts are sent in ascending order. As in pmxcfs, any send
-        failure is reported as EBUSY, and a state machine that has stopped permanently never replies.
+        Run this coroutine with `yield from` on the writer thread, so that message counts are sent in ascending order.
+        If sending fails, `call` is answered with a `FuseReply` of EBUSY, as in pmxcfs. If the state machine has stopped
+        permanently, `call` is never answered, or with EIO if the quirk `writers_hang_in_error_mode` is off.
 
         Args:
             subtype: A `DcdbMessageType` or `StatusMessageType`.

@@ -278,9 +278,9 @@ class DiskComparison:
         return self._loops[key]
 
     def get_trial(self, profile: DiskProfile, host_model: HostModel) -> DiskTrial:
-        """Return the cluster simulation (trial) for a disk and a host model, with the current value of `backup`.
+        """Return the key in `results` and `progress` for the simulation of a cluster with this disk and host model.
 
-        This doesn't run the trial. Use the result as a key in `results` and `progress`.
+        The key also records whether a backup currently loads the disk. Nothing is simulated.
         """
         return DiskTrial(profile.name, host_model, self.backup)
 

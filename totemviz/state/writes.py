@@ -23,7 +23,7 @@ REMOVING_OPERATIONS = ("delete", "rename")
 """The operations after which the path no longer exists."""
 
 
-class ChangeProgress(msgspec.Struct):
+class FileOperationProgress(msgspec.Struct):
     """The progress of one replicated operation, such as a create or a rename, that is part of a write to /etc/pve.
 
     Times and numbers are -1 until the operation reaches the stage that sets them. Each dict maps a node ID to the
@@ -79,7 +79,7 @@ class WriteProgress(msgspec.Struct):
     started_ns: int
     finished_ns: int = -1
     result: int | None = None
-    changes: list[ChangeProgress] = []
+    changes: list[FileOperationProgress] = []
 
     @property
     def failed(self) -> bool:
@@ -87,7 +87,7 @@ class WriteProgress(msgspec.Struct):
         return self.finished_ns >= 0 and (self.result is None or self.result < 0)
 
     @property
-    def latest_change(self) -> ChangeProgress | None:
+    def latest_change(self) -> FileOperationProgress | None:
         """The operation that was sent last, or the first operation if none was sent yet, or None if there are none."""
         sent = (change for change in reversed(self.changes) if change.seq >= 0)
         return next(sent, self.changes[0] if self.changes else None)
@@ -192,7 +192,7 @@ class WriteTracker:
         else:
             self._refs.pop(key, None)
 
-    def _iter_mutable_changes(self, *key: object) -> Iterator[ChangeProgress]:
+    def _iter_mutable_changes(self, *key: object) -> Iterator[FileOperationProgress]:
         """Yield the operations that are registered under a key, ready to be modified."""
         for number, index in self._refs.get(key, ()):
             yield self._get_mutable_write(number).changes[index]
@@ -215,7 +215,9 @@ class WriteTracker:
         if body.write > 0:
             changes = self._get_mutable_write(body.write).changes
             self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)
-            changes.append(ChangeProgress(body.call_id, body.operation, delivered={}, applied={}, durable={}, lost={}))
+            changes.append(
+                FileOperationProgress(body.call_id, body.operation, delivered={}, applied={}, durable={}, lost={})
+            )
 
     def on_fuse_called(self, event: ev.Event, body: pmxcfs.FuseCalled) -> None:
         """Rename a tracked `write` operation to `truncate` if pmxcfs received it without data. Ignore other calls."""
@@ -260,7 +262,7 @@ class WriteTracker:
 
     def find_changes_in_packet(
         self, ring_id: totem.RingId | None, seq: int
-    ) -> list[tuple[WriteProgress, ChangeProgress]]:
+    ) -> list[tuple[WriteProgress, FileOperationProgress]]:
         """Return a (write, operation) pair for each operation whose message ends in the packet `seq` of a ring.
 
         The list is empty if the packet carries no tracked write.

@@ -20,6 +20,7 @@ def store_message(node: TotemInstance, mcast: Mcast, datagram: bytes) -> None:
     """Store a multicast message of the current ring, and advance the node's aru ("all received up to").
 
     In the OPERATIONAL state, the messages that are now in order are also delivered. A duplicate isn't stored again.
+    A message that is resent from an old ring goes to the recovery queue, and one outside the queue's range is dropped.
     `datagram` is the encoded form of `mcast`, which is kept for retransmission.
 
     Source: `totemsrp.c: message_handler_mcast`.

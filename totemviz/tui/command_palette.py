@@ -31,7 +31,10 @@ class PaletteEntry(NamedTuple):
 
 
 class PaletteEntryProvider(Provider):
-    """A provider for Textual's command palette that searches the list in its class attribute `entries`."""
+    """A provider for Textual's command palette that searches a fixed list of commands.
+
+    To use it, create a subclass whose class attribute `entries` lists the `PaletteEntry` items to offer.
+    """
 
     entries: Sequence[PaletteEntry] = ()
 

@@ -15,7 +15,7 @@ In the browser:
 
 - `site/page.js` runs on every page, and loads the simulator or the log analyzer on demand.
 - The simulator runs in `site/app-worker.js`, which calls `totemviz.cli.run_in_browser`. `textual_driver` connects
-  Textual to the xterm.js terminal in `site/app.js`. `html_mirror` also renders lessons and dialogs as HTML, so that
+  Textual to the xterm.js terminal in `site/app.js`. `html_panels` also renders lessons and dialogs as HTML, so that
   they work with a touch screen and a screen reader, and `ring_svg` draws the cluster on narrow screens.
 - The log analyzer runs in `site/analyzer-worker.js`. `log_analyzer` and `timeline_picture` render its results as HTML.
 

@@ -2,7 +2,7 @@
 
 Frames are written to standard output, which `site/app-worker.js` forwards to the terminal. The worker passes input and
 size changes to `dispatch_input` and `set_terminal_size`. Messages for the surrounding page, such as the state from
-`html_mirror`, are sent as JSON in the private escape sequence `OSC 7378`, so they stay in order with the frames.
+`html_panels`, are sent as JSON in the private escape sequence `OSC 7378`, so they stay in order with the frames.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from textual.widgets import Input, OptionList
 
 from totemviz.tui.screens.fault_menu import NodeButton
 from totemviz.tui.widget_messages import CommandRequested
-from totemviz.web.html_mirror import render_page_state
+from totemviz.web.html_panels import render_page_state
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp

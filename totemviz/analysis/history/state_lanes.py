@@ -192,6 +192,7 @@ class Lane:
 
         This is the most severe problem that began in the period, if it is worse than the state at the end of the
         period, and otherwise that last state. The period includes the virtual time `start_ns` and excludes `end_ns`.
+        The result is -1 if the period ends before the first state.
         """
         first, last = bisect_left(self.times_ns, start_ns), bisect_left(self.times_ns, end_ns) - 1
         if first < last:

@@ -101,7 +101,9 @@ class LinkObserver:
         self._previewed_until_ns = max(self._previewed_until_ns, time_ns)
 
     def handle_ping(self, time_ns: int, host: int, link: int) -> None:
-        """Record that the observed node sent a ping, and add an event for each link that has timed out by then.
+        """Record that the observed node sent a ping.
+
+        For each link that has timed out by then, this queues a `HostLinkChanged` event for the timeline.
 
         Args:
             time_ns: The Unix time of the ping.

@@ -12,7 +12,7 @@ from totemviz.state.fence_threat import FenceCause, find_fence_threat
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.watchdog_countdown import WATCHDOG_RESET_NS, get_time_until_reset_ns
-from totemviz.state.writes import ChangeProgress, WriteProgress, WriteStage
+from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.tui.cluster.scene import NO_LABEL, Label, LayerLabels, WriteChecklist, create_label, format_countdown
 from totemviz.tui.color_palette import Tone
 from totemviz.units import SECOND
@@ -76,7 +76,7 @@ class HostLabels:
         return write if write is self._write or not 0 <= write.finished_ns < self._now_ns - RESULT_VISIBLE_NS else None
 
     @cached_property
-    def _applied_change(self) -> ChangeProgress | None:
+    def _applied_change(self) -> FileOperationProgress | None:
         """The latest change of the current write that this node has applied."""
         write = self._state.writes[self._step.write] if self._step else self._write
         changes = reversed(write.changes) if write else ()

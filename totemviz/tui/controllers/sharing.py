@@ -18,7 +18,7 @@ from totemviz.tui.workspace_state import Workspace
 MAX_PREVIEW_CHARS = 300
 
 
-class SharingController:
+class SaveAndShareController:
     """The controller that saves the open session to a file, or shares it as a string or a link.
 
     The constructor takes the workspace to operate on.

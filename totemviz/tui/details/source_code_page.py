@@ -297,7 +297,10 @@ class SourceCodePage(TextPanel):
         return Drawing(lines)
 
     def choose_top_row(self, context: RenderContext, lines: list[Line], height: int) -> int:
-        """Return the index of the line to scroll to, so that the first highlighted line is within `height` rows."""
+        """Return the index of the line to scroll to, so that the line that produced the event is within `height` rows.
+
+        That line has the role `ON_CURSOR`. The result is 0 if no line has that role, or if the line is already visible.
+        """
         marked_row = next((row for row, line in enumerate(lines) if any(ON_CURSOR in role for _, role in line)), 0)
         return marked_row - max(MIN_CONTEXT_LINES, height // 2) if marked_row >= height - 1 else 0
 

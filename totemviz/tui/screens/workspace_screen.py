@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from totemviz.tui.controllers.comparison_run import ComparisonRunController
     from totemviz.tui.controllers.interventions import InterventionController
     from totemviz.tui.controllers.lesson import LessonController
-    from totemviz.tui.controllers.sharing import SharingController
+    from totemviz.tui.controllers.sharing import SaveAndShareController
     from totemviz.tui.widgets.lesson import LessonPanel
 
 FRAME_HEIGHT = 9
@@ -112,10 +112,10 @@ class WorkspaceScreen(Screen[None]):
         return ComparisonRunController(self.workspace)
 
     @cached_property
-    def sharing(self) -> SharingController:
-        from totemviz.tui.controllers.sharing import SharingController
+    def sharing(self) -> SaveAndShareController:
+        from totemviz.tui.controllers.sharing import SaveAndShareController
 
-        return SharingController(self.workspace)
+        return SaveAndShareController(self.workspace)
 
     @cached_property
     def lessons(self) -> LessonController:

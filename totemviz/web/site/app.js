@@ -1,4 +1,4 @@
-// The simulator's user interface: the terminal, the toolbar, and the HTML that html_mirror.py renders.
+// The simulator's user interface: the terminal, the toolbar, and the HTML that html_panels.py renders.
 // The Python code runs in app-worker.js.
 import { FitAddon } from "./addon-fit.js";
 import { Unicode11Addon } from "./addon-unicode11.js";

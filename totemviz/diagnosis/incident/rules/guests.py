@@ -83,7 +83,7 @@ def detect_guest_recovery(history: LogHistory) -> Iterator[Finding]:
 
 
 @register_rule("guest_failed")
-def detect_guest_failure(history: LogHistory) -> Iterator[Finding]:
+def detect_failed_guest_operation(history: LogHistory) -> Iterator[Finding]:
     """Detect guests that HA can't start, stop, migrate, or place without manual intervention.
 
     The rule yields one finding for each group of guests that failed in the same way.
