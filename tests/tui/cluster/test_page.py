@@ -58,3 +58,10 @@ async def test_narration_gives_up_its_margins_so_that_32_nodes_have_a_row_each()
 async def test_header_does_not_call_five_nodes_three() -> None:
     async with drive(TotemvizApp(simulate(0.001, nodes=5))) as user:
         assert "5 nodes" in user.lines[0]
+
+
+async def test_history_strip_has_no_good_news_while_the_token_is_stuck() -> None:
+    async with drive(TotemvizApp(SITUATIONS["article"]())) as user:
+        assert "token timeout in" in user.text
+        assert "last token" in user.text
+        assert "no timeout" not in user.text

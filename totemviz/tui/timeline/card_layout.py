@@ -148,6 +148,9 @@ def _confirm_no_timeout(surface: RunCanvas, dominoes: list[Domino]) -> list[Domi
     is_known = surface.data.source is not TimelineSource.LOG and surface.scene.explanation is None
     if not is_known or not kinds & _TOKEN_THREATS or kinds & {"token_timeout", "watchdog_due", "fenced"}:
         return []
+    ended = {domino.ends for domino in dominoes}
+    if any(domino.kind == "corosync_blocked" and domino not in ended for domino in dominoes):
+        return []  # The token is still stuck, so it is too early for good news.
     if any(
         surface.data.get_state(node, Component.COROSYNC).severity is LaneSeverity.FAULT for node in surface.data.names
     ):
