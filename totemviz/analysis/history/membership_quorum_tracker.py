@@ -115,7 +115,10 @@ class MembershipQuorumTracker:
                 stopped = make_lane_state(LaneSeverity.OFFLINE, "stopped", inferred=True)
                 data.set_state(node, Component.COROSYNC, event.time_ns, stopped)
         if removed:
-            domino = chain.add("removed", event, removed, causes=chain.find_causes(event) or self._find_timeout())
+            # A node that gives up after FAILED TO RECEIVE is removed immediately, without a token timeout.
+            isolation = chain.find_recent(["node_isolated"], event.time_ns - SECOND, removed)
+            causes = chain.find_causes(event) or self._find_timeout() or isolation
+            domino = chain.add("removed", event, removed, causes=causes)
             if set(domino.nodes) == set(data.names):
                 domino.kind = "split"
         elif body.unannounced and (latest := chain.get_latest("removed")):
