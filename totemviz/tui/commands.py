@@ -1,7 +1,7 @@
 """The table of all commands, from which the key bindings, footer, help, command palette, and start menu are built.
 
-To add a command, add a row to `COMMANDS` and an `action_*` method to `SimulatorScreen`. If the command also works on
-the start screen, prefix its action with `app.` and add the method to `TotemvizApp` instead.
+To add a command, add an `action_*` method to `SimulatorScreen` and `SimulatorActions`, and a row to `COMMANDS`. If the
+command also works on the start screen, add the method to `TotemvizApp` and `AppActions` instead.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import NamedTuple
 from textual.binding import Binding
 
 from totemviz.lessons.tracks import TRACKS
+from totemviz.tui.key_actions import AppActions, SimulatorActions, format_action, format_app_action
 
 
 class CommandGroup(StrEnum):
@@ -99,115 +100,257 @@ def _group(group: CommandGroup, *commands: Command) -> Iterator[Command]:
 COMMANDS = (
     *_group(
         CommandGroup.TIME,
-        Command("step.next", "Step forward", "step", "right", "step"),
-        Command("step.back", "Step back", "step(True)", "left", "step"),
-        Command("step.size", "Choose the step size", "choose_step_size", "s", "step size"),
-        Command("play", "Run or pause", "play", "space", "run"),
-        Command("faster", "Run faster", "change_speed(1)", "plus,equals_sign", "speed"),
-        Command("slower", "Run slower", "change_speed(-1)", "minus", "speed"),
-        Command("start", "Go to the start", "go_to_start", "home", "start"),
-        Command("end", "Go to the end", "go_to_end", "end", "now"),
-        Command("goto", "Go to a time or event", "go_to", "g", "go to"),
-        Command("play.back", "Run backward", "play(True)"),
-        Command("problem.next", "Go to the next problem", "go_to_problem(1)", caption="next problem"),
-        Command("problem.back", "Go to the previous problem", "go_to_problem(-1)"),
-        Command("breakpoints", "Breakpoints", "breakpoints", description="Pause when a condition becomes true"),
+        Command("step.next", "Step forward", format_action(SimulatorActions.action_step), "right", "step"),
+        Command("step.back", "Step back", format_action(SimulatorActions.action_step, backward=True), "left", "step"),
+        Command(
+            "step.size",
+            "Choose the step size",
+            format_action(SimulatorActions.action_choose_step_size),
+            "s",
+            "step size",
+        ),
+        Command("play", "Run or pause", format_action(SimulatorActions.action_play), "space", "run"),
+        Command(
+            "faster", "Run faster", format_action(SimulatorActions.action_change_speed, 1), "plus,equals_sign", "speed"
+        ),
+        Command("slower", "Run slower", format_action(SimulatorActions.action_change_speed, -1), "minus", "speed"),
+        Command("start", "Go to the start", format_action(SimulatorActions.action_go_to_start), "home", "start"),
+        Command("end", "Go to the end", format_action(SimulatorActions.action_go_to_end), "end", "now"),
+        Command("goto", "Go to a time or event", format_action(SimulatorActions.action_go_to), "g", "go to"),
+        Command("play.back", "Run backward", format_action(SimulatorActions.action_play, backward=True)),
+        Command(
+            "problem.next",
+            "Go to the next problem",
+            format_action(SimulatorActions.action_go_to_problem, 1),
+            caption="next problem",
+        ),
+        Command("problem.back", "Go to the previous problem", format_action(SimulatorActions.action_go_to_problem, -1)),
+        Command(
+            "breakpoints",
+            "Breakpoints",
+            format_action(SimulatorActions.action_breakpoints),
+            description="Pause when a condition becomes true",
+        ),
     ),
     *_group(
         CommandGroup.LOOK,
-        Command("view.cluster", "Cluster view", "show('cluster')", "1"),
-        Command("view.timeline", "Timeline view", "show('timeline')", "2"),
-        Command("view.sequence", "Sequence view", "show('sequence')", "3"),
-        Command("view.details", "Details view", "show('details')", "4"),
-        Command("tab.next", "Next page of Details", "cycle_page(1)", "tab", "page"),
-        Command("up", "Previous node or row", "move(-1)", "up", "select"),
-        Command("down", "Next node or row", "move(1)", "down", "select"),
-        Command("page.up", "Scroll up", "move_page(-1)", "pageup", "scroll"),
-        Command("page.down", "Scroll down", "move_page(1)", "pagedown", "scroll"),
-        Command("node.next", "Select the next node", "cycle_node(1)", "n", "node"),
-        Command("zoom", "Change the level of detail", "zoom", "z", "zoom"),
-        Command("filter", "Filter the events", "filter", caption="filter"),
-        Command("compare.next", "Compare with a second run", "compare_runs", "c", "compare"),
-        Command("tab.why", "Explain why this happened", "explain", "y", "why"),
-        Command("tab.events", "Show the events", "show('events')"),
-        Command("tab.log", "Show the log", "show('log')", description="What corosync and pmxcfs logged"),
-        Command("tab.packet", "Show the packet", "show('packet')", description="The bytes of the current packet"),
-        Command("tab.source", "Show the source code", "show('source')", description="The code behind this event"),
-        Command("tab.files", "Show the files", "show('files')", description="/etc/pve, compared between nodes"),
-        Command("tab.node", "Show the node's details", "show('node')"),
-        Command("origins", "Find where a value comes from", "show_value_origins"),
-        Command("compare.choose", "Choose a run to compare with", "compare_runs(True)"),
-        Command("compare", "Compare two nodes or branches", "compare"),
-        Command("report", "Show the diagnosis", "show_report", description="What the logs or the capture reveal"),
+        Command("view.cluster", "Cluster view", format_action(SimulatorActions.action_show, "cluster"), "1"),
+        Command("view.timeline", "Timeline view", format_action(SimulatorActions.action_show, "timeline"), "2"),
+        Command("view.sequence", "Sequence view", format_action(SimulatorActions.action_show, "sequence"), "3"),
+        Command("view.details", "Details view", format_action(SimulatorActions.action_show, "details"), "4"),
+        Command(
+            "tab.next", "Next page of Details", format_action(SimulatorActions.action_cycle_page, 1), "tab", "page"
+        ),
+        Command("up", "Previous node or row", format_action(SimulatorActions.action_move, -1), "up", "select"),
+        Command("down", "Next node or row", format_action(SimulatorActions.action_move, 1), "down", "select"),
+        Command("page.up", "Scroll up", format_action(SimulatorActions.action_move_page, -1), "pageup", "scroll"),
+        Command("page.down", "Scroll down", format_action(SimulatorActions.action_move_page, 1), "pagedown", "scroll"),
+        Command("node.next", "Select the next node", format_action(SimulatorActions.action_cycle_node, 1), "n", "node"),
+        Command("zoom", "Change the level of detail", format_action(SimulatorActions.action_zoom), "z", "zoom"),
+        Command("filter", "Filter the events", format_action(SimulatorActions.action_filter), caption="filter"),
+        Command(
+            "compare.next",
+            "Compare with a second run",
+            format_action(SimulatorActions.action_compare_runs),
+            "c",
+            "compare",
+        ),
+        Command("tab.why", "Explain why this happened", format_action(SimulatorActions.action_explain), "y", "why"),
+        Command("tab.events", "Show the events", format_action(SimulatorActions.action_show, "events")),
+        Command(
+            "tab.log",
+            "Show the log",
+            format_action(SimulatorActions.action_show, "log"),
+            description="What corosync and pmxcfs logged",
+        ),
+        Command(
+            "tab.packet",
+            "Show the packet",
+            format_action(SimulatorActions.action_show, "packet"),
+            description="The bytes of the current packet",
+        ),
+        Command(
+            "tab.source",
+            "Show the source code",
+            format_action(SimulatorActions.action_show, "source"),
+            description="The code behind this event",
+        ),
+        Command(
+            "tab.files",
+            "Show the files",
+            format_action(SimulatorActions.action_show, "files"),
+            description="/etc/pve, compared between nodes",
+        ),
+        Command("tab.node", "Show the node's details", format_action(SimulatorActions.action_show, "node")),
+        Command("origins", "Find where a value comes from", format_action(SimulatorActions.action_show_value_origins)),
+        Command(
+            "compare.choose",
+            "Choose a run to compare with",
+            format_action(SimulatorActions.action_compare_runs, choose=True),
+        ),
+        Command("compare", "Compare two nodes or branches", format_action(SimulatorActions.action_compare)),
+        Command(
+            "report",
+            "Show the diagnosis",
+            format_action(SimulatorActions.action_show_report),
+            description="What the logs or the capture reveal",
+        ),
         Command(
             "about",
             "About this recording",
-            "show_recording_description",
+            format_action(SimulatorActions.action_show_recording_description),
             description="What to look for, and how it differs from production",
         ),
     ),
     *_group(
         CommandGroup.CHANGE,
-        Command("write", "Write to /etc/pve", "write", "w", "write"),
-        Command("fault", "Inject a fault", "inject_fault", "x", "fault"),
-        Command("undo", "Undo", "undo", "u", "undo"),
-        Command("redo", "Redo", "redo"),
-        Command("packets", "Drop or delay a packet", "change_packet", description="Choose a packet in flight"),
-        Command("whatif", "What if", "what_if", description="Run again without the fault that caused this event"),
-        Command("branches", "Branches", "branches", description="Switch between the variants of this run"),
+        Command("write", "Write to /etc/pve", format_action(SimulatorActions.action_write), "w", "write"),
+        Command("fault", "Inject a fault", format_action(SimulatorActions.action_inject_fault), "x", "fault"),
+        Command("undo", "Undo", format_action(SimulatorActions.action_undo), "u", "undo"),
+        Command("redo", "Redo", format_action(SimulatorActions.action_redo)),
+        Command(
+            "packets",
+            "Drop or delay a packet",
+            format_action(SimulatorActions.action_change_packet),
+            description="Choose a packet in flight",
+        ),
+        Command(
+            "whatif",
+            "What if",
+            format_action(SimulatorActions.action_what_if),
+            description="Run again without the fault that caused this event",
+        ),
+        Command(
+            "branches",
+            "Branches",
+            format_action(SimulatorActions.action_branches),
+            description="Switch between the variants of this run",
+        ),
         Command(
             "model",
             "Switch the simulation model",
-            "switch_host_model",
+            format_action(SimulatorActions.action_switch_host_model),
             description="Measured model or article model",
         ),
     ),
-    Command("links", "Links", "links", description="Packet loss, delay, and link status", group=CommandGroup.LOOK),
+    Command(
+        "links",
+        "Links",
+        format_action(SimulatorActions.action_links),
+        description="Packet loss, delay, and link status",
+        group=CommandGroup.LOOK,
+    ),
     *_group(
         CommandGroup.LESSON,
-        Command("lesson.next", "Continue", "confirm", "enter", "continue"),
-        Command("lesson.hint", "Show a hint", "hint", "h", "hint"),
-        Command("lesson.free", "Free play", "toggle_free_play", "", "free play", "Leave the lesson, or return to it"),
+        Command("lesson.next", "Continue", format_action(SimulatorActions.action_confirm), "enter", "continue"),
+        Command("lesson.hint", "Show a hint", format_action(SimulatorActions.action_hint), "h", "hint"),
+        Command(
+            "lesson.free",
+            "Free play",
+            format_action(SimulatorActions.action_toggle_free_play),
+            "",
+            "free play",
+            "Leave the lesson, or return to it",
+        ),
     ),
     *_group(
         CommandGroup.GENERAL,
-        Command("back", "Close or go back", "back", "escape", "menu"),
-        Command("menu", "Go to the start screen", "app.show_start_screen", caption="menu"),
-        Command("palette", "Search all commands", "app.command_palette", "ctrl+p", "commands"),
-        Command("help", "Help and glossary", "app.help", "question_mark,f1", "help"),
-        Command("suspend", "Suspend to the shell", "app.suspend_process", "ctrl+z"),
-        Command("quit", "Quit", "app.quit", "q", "quit"),
-        Command("share", "Save or share this run", "share"),
-        Command("copy", "Copy the view as text", "copy_view"),
-        Command("screenshot", "Save a screenshot", "app.save_svg", description="As an SVG file"),
-        Command("export.timeline", "Export the timeline", "export_timeline", description="As an SVG file"),
+        Command("back", "Close or go back", format_action(SimulatorActions.action_back), "escape", "menu"),
+        Command(
+            "menu", "Go to the start screen", format_app_action(AppActions.action_show_start_screen), caption="menu"
+        ),
+        Command(
+            "palette", "Search all commands", format_app_action(AppActions.action_command_palette), "ctrl+p", "commands"
+        ),
+        Command("help", "Help and glossary", format_app_action(AppActions.action_help), "question_mark,f1", "help"),
+        Command("suspend", "Suspend to the shell", format_app_action(AppActions.action_suspend_process), "ctrl+z"),
+        Command("quit", "Quit", format_app_action(AppActions.action_quit), "q", "quit"),
+        Command("share", "Save or share this run", format_action(SimulatorActions.action_share)),
+        Command("copy", "Copy the view as text", format_action(SimulatorActions.action_copy_view)),
+        Command(
+            "screenshot",
+            "Save a screenshot",
+            format_app_action(AppActions.action_save_svg),
+            description="As an SVG file",
+        ),
+        Command(
+            "export.timeline",
+            "Export the timeline",
+            format_action(SimulatorActions.action_export_timeline),
+            description="As an SVG file",
+        ),
         Command(
             "export.animation",
             "Export an animation",
-            "export_animation",
+            format_action(SimulatorActions.action_export_animation),
             description="This view, as an animated SVG file",
         ),
-        Command("theme", "Change the theme", "app.change_theme", description="Dark, light, or color-blind safe"),
+        Command(
+            "theme",
+            "Change the theme",
+            format_app_action(AppActions.action_change_theme),
+            description="Dark, light, or color-blind safe",
+        ),
     ),
     *_group(
         CommandGroup.OPEN,
         *(
-            Command(f"track.{name}", track.title, f"app.choose_lesson('{name}')", description=track.summary)
+            Command(
+                f"track.{name}",
+                track.title,
+                format_app_action(AppActions.action_choose_lesson, name),
+                description=track.summary,
+            )
             for name, track in TRACKS.items()
         ),
-        Command("lessons", "All lessons", "app.choose_lesson", description="Choose a lesson and see your progress"),
-        Command("demos", "Watch a demo", "app.choose_demo", description="Watch an outage unfold"),
+        Command(
+            "lessons",
+            "All lessons",
+            format_app_action(AppActions.action_choose_lesson),
+            description="Choose a lesson and see your progress",
+        ),
+        Command(
+            "demos",
+            "Watch a demo",
+            format_app_action(AppActions.action_choose_demo),
+            description="Watch an outage unfold",
+        ),
         Command(
             "recordings",
             "Replay a real cluster",
-            "app.choose_recording",
+            format_app_action(AppActions.action_choose_recording),
             description="Six recordings of real daemons",
         ),
-        Command("disks", "Compare disks", "app.compare_disks", description="Is a USB stick good enough?"),
-        Command("challenges", "Challenges", "app.choose_challenge", description="Diagnose an outage from its logs"),
-        Command("open", "Open my own files", "app.open_files", description="Logs, captures, or corosync.conf"),
-        Command("sandbox", "Sandbox", "app.open_sandbox", description="Write files and inject faults"),
-        Command("resume", "Resume a session", "app.resume", description="Continue an autosaved simulation"),
+        Command(
+            "disks",
+            "Compare disks",
+            format_app_action(AppActions.action_compare_disks),
+            description="Is a USB stick good enough?",
+        ),
+        Command(
+            "challenges",
+            "Challenges",
+            format_app_action(AppActions.action_choose_challenge),
+            description="Diagnose an outage from its logs",
+        ),
+        Command(
+            "open",
+            "Open my own files",
+            format_app_action(AppActions.action_open_files),
+            description="Logs, captures, or corosync.conf",
+        ),
+        Command(
+            "sandbox",
+            "Sandbox",
+            format_app_action(AppActions.action_open_sandbox),
+            description="Write files and inject faults",
+        ),
+        Command(
+            "resume",
+            "Resume a session",
+            format_app_action(AppActions.action_resume),
+            description="Continue an autosaved simulation",
+        ),
     ),
 )
 

@@ -27,6 +27,7 @@ from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.disk_comparison.renderer import draw_comparison, place_cards
 from totemviz.tui.disk_comparison.text import ADVICE, HEADLINE, METHOD, describe_selected_disk, judge_selection
+from totemviz.tui.key_actions import format_action
 from totemviz.tui.screens.dialogs import KeyButton, PromptDialog, PromptField
 from totemviz.tui.theme import DARK
 from totemviz.units import MS
@@ -84,16 +85,6 @@ class DiskScreen(Screen[Scenario | None]):
     """
 
     AUTO_FOCUS = ""
-    BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("left", "select(-1)", "Previous disk", priority=True),
-        Binding("right", "select(1)", "Next disk", priority=True),
-        Binding("up,pageup", "scroll(-1)", "Scroll up"),
-        Binding("down,pagedown", "scroll(1)", "Scroll down"),
-        Binding("b,tab", "toggle_backup", "Start or stop the backup"),
-        Binding("f", "enter_rate", "Enter your disk's FSYNCS/SECOND"),
-        Binding("enter", "run_cluster", "Run a cluster on this disk"),
-        Binding("escape", "dismiss", "Go back"),
-    ]
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
@@ -209,6 +200,17 @@ class DiskScreen(Screen[Scenario | None]):
 
     def action_run_cluster(self) -> None:
         self.dismiss(self.comparison.get_trial(self.comparison.selected, HostModel.MEASURED).create_scenario())
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("left", format_action(action_select, -1), "Previous disk", priority=True),
+        Binding("right", format_action(action_select, 1), "Next disk", priority=True),
+        Binding("up,pageup", format_action(action_scroll, -1), "Scroll up"),
+        Binding("down,pagedown", format_action(action_scroll, 1), "Scroll down"),
+        Binding("b,tab", format_action(action_toggle_backup), "Start or stop the backup"),
+        Binding("f", format_action(action_enter_rate), "Enter your disk's FSYNCS/SECOND"),
+        Binding("enter", format_action(action_run_cluster), "Run a cluster on this disk"),
+        Binding("escape", format_action(Screen.action_dismiss), "Go back"),
+    ]
 
 
 def _parse_rate(text: str) -> DiskProfile:

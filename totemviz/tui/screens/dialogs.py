@@ -20,6 +20,7 @@ from textual.widgets.option_list import Option
 
 from totemviz.session.jobs import Job
 from totemviz.tui.commands import format_key
+from totemviz.tui.key_actions import format_action
 
 T = TypeVar("T")
 
@@ -58,7 +59,6 @@ class Dialog(ModalScreen[ScreenResultType]):
         buttons: What each key does, by Textual key name.
     """
 
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape,q,ctrl+c", "cancel", "Close", show=False)]
     CHROME_HEIGHT = 6
     """The rows that the border, the title, and the buttons need."""
     CLOSES_ON_OUTSIDE_CLICK = True
@@ -97,6 +97,10 @@ class Dialog(ModalScreen[ScreenResultType]):
         """Cancel the dialog after a single click outside its box, if `CLOSES_ON_OUTSIDE_CLICK` is set."""
         if self.CLOSES_ON_OUTSIDE_CLICK and event.widget is self and event.chain == 1:
             self.action_cancel()
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("escape,q,ctrl+c", format_action(action_cancel), "Close", show=False)
+    ]
 
 
 class PromptField(NamedTuple):
@@ -255,7 +259,9 @@ class TextDialog(Dialog[None]):
     """
 
     AUTO_FOCUS = "VerticalScroll"
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("enter,space", "cancel", "Close", show=False)]
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("enter,space", format_action(Dialog.action_cancel), "Close", show=False)
+    ]
     CHROME_WIDTH = 7
     """The columns that the border, the padding, and the scrollbar need."""
 

@@ -16,6 +16,7 @@ from textual.widgets import Input, Static
 
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.commands import CommandGroup, Keymap
+from totemviz.tui.key_actions import format_action
 from totemviz.tui.screens.dialogs import Dialog
 
 MOUSE_ACTIONS = (
@@ -71,13 +72,6 @@ class HelpDialog(Dialog[None]):
     """
 
     AUTO_FOCUS = "Input"
-    BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("down", "scroll_text(2)", show=False),
-        Binding("up", "scroll_text(-2)", show=False),
-        Binding("pagedown", "scroll_text(12)", show=False),
-        Binding("pageup", "scroll_text(-12)", show=False),
-        Binding("enter,f1", "cancel", show=False, priority=True),
-    ]
 
     def __init__(self, keymap: Keymap, view_help: tuple[str, str] | None = None, search: str = "") -> None:
         super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
@@ -146,3 +140,11 @@ class HelpDialog(Dialog[None]):
 
     def action_scroll_text(self, lines: int) -> None:
         self.query_one(VerticalScroll).scroll_relative(y=lines, animate=False)
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("down", format_action(action_scroll_text, 2), show=False),
+        Binding("up", format_action(action_scroll_text, -2), show=False),
+        Binding("pagedown", format_action(action_scroll_text, 12), show=False),
+        Binding("pageup", format_action(action_scroll_text, -12), show=False),
+        Binding("enter,f1", format_action(Dialog.action_cancel), show=False, priority=True),
+    ]

@@ -12,6 +12,7 @@ from totemviz.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.tui.cluster.revealable_layers import Layer
 from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.commands import build_bindings
+from totemviz.tui.key_actions import SimulatorActions, format_action
 from totemviz.tui.render.context import choose_displayed_node
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.screens.workspace_screen import WorkspaceScreen
@@ -40,7 +41,10 @@ class SimulatorScreen(WorkspaceScreen):
 
     BINDINGS: ClassVar[list[BindingType]] = [
         *build_bindings(is_global=False),
-        *(Binding(key, f"answer({index})", show=False, priority=True) for index, key in enumerate(ANSWER_KEYS)),
+        *(
+            Binding(key, format_action(SimulatorActions.action_answer, index), show=False, priority=True)
+            for index, key in enumerate(ANSWER_KEYS)
+        ),
     ]
 
     # What is allowed now
@@ -222,7 +226,7 @@ class SimulatorScreen(WorkspaceScreen):
         else:
             self.post_message(CommandRequested("menu"))
 
-    def action_show_origins(self) -> None:
+    def action_show_value_origins(self) -> None:
         from totemviz.tui.controllers.origin_and_link_dialogs import show_value_origins
 
         if self._can_inspect():
@@ -353,3 +357,6 @@ class SimulatorScreen(WorkspaceScreen):
     def action_toggle_free_play(self) -> None:
         if self._allow("" if self.workspace.lesson else "You aren't in a lesson, so all commands are available."):
             self.lessons.toggle_free_play()
+
+
+_: type[SimulatorActions] = SimulatorScreen  # This makes mypy check that the screen has every action.

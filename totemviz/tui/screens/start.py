@@ -23,6 +23,7 @@ from totemviz.tui.cluster.revealable_layers import resolve_layers
 from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.color_palette import Palette
 from totemviz.tui.commands import Command, Keymap
+from totemviz.tui.key_actions import format_action
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.screens.dialogs import JobRunner, MenuItem, build_menu_options
 from totemviz.tui.widget_messages import CommandRequested
@@ -85,7 +86,6 @@ class StartScreen(Screen[None]):
     """
 
     AUTO_FOCUS = "OptionList"
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "back", "Continue", show=False)]
 
     palette: var[Palette | None] = var(None)
 
@@ -162,3 +162,5 @@ class StartScreen(Screen[None]):
     def action_back(self) -> None:
         if self._can_return and self.is_active:
             self.dismiss()
+
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", format_action(action_back), "Continue", show=False)]
