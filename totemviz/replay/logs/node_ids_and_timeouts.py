@@ -64,18 +64,25 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     statuses = history.get_outputs(QuorumStatus)
     if list(hosts) == [""] and len(statuses) == 1 and statuses[0].local_id.isdecimal():
         numbers.setdefault("", int(statuses[0].local_id))  # A log without a host name comes with that host's status.
-    # A node that HA only mentions as healthy can be any member that never failed.
-    failed = {node for host in history.hosts for ring in host.rings for node in ring.gone}
-    failed |= {entry.values[0] for entry in history.iter_entries(*_LINK_FAILURES)}
-    failed_names = {entry.values[0] for entry in _iter_ha_failures(history)}
-    for name, host in hosts.items():
-        for node in candidates[name] if host is None and name not in failed_names else ():
-            if node not in failed:
-                assign(name, node)
+    for name, node in _iter_healthy_pairs(history, {name: candidates[name] for name in hosts if hosts[name] is None}):
+        assign(name, node)
     numbers |= {f"node {node}": int(node) for node in unnamed}
     for name in sorted(hosts, key=lambda name: (len(name), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
+
+
+def _iter_healthy_pairs(history: LogHistory, candidates: dict[str, list[str]]) -> Iterator[tuple[str, str]]:
+    """Yield the (host name, node ID) pairs that might be the same node, because neither ever failed.
+
+    `candidates` has the possible IDs of each host that only HA mentions.
+    """
+    failed = {node for host in history.hosts for ring in host.rings for node in ring.gone}
+    failed |= {entry.values[0] for entry in history.iter_entries(*_LINK_FAILURES)}
+    failed_names = {entry.values[0] for entry in _iter_ha_failures(history)}
+    for name, nodes in candidates.items():
+        if name not in failed_names:
+            yield from ((name, node) for node in nodes if node not in failed)
 
 
 def _iter_ha_failures(history: LogHistory) -> Iterator[LogEntry]:
