@@ -150,7 +150,7 @@ def _confirm_no_timeout(surface: RunCanvas, dominoes: list[Domino]) -> list[Domi
         return []
     ended = {domino.ends for domino in dominoes}
     if any(domino.kind == "corosync_blocked" and domino not in ended for domino in dominoes):
-        return []  # The token is still stuck, so it is too early for good news.
+        return []  # The token is still stuck, so it can still time out.
     if any(
         surface.data.get_state(node, Component.COROSYNC).severity is LaneSeverity.FAULT for node in surface.data.names
     ):
