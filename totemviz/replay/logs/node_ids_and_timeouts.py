@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice
 
 from totemviz.logcatalog.matcher import catalog
@@ -51,10 +51,8 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
         if host is not None and host.local_id.isdecimal():
             numbers.setdefault(name, int(host.local_id))
             unnamed = [node for node in unnamed if node != host.local_id]
-    # Most admins number their hosts in the order in which they join, such as pve1 or pve11 for node 1.
-    for name in hosts:
-        if (suffix := _parse_suffix(name)) is not None and len(offsets) <= 1:
-            assign(name, str(suffix - min(offsets, default=0)))
+    for name, node in _iter_numbered_pairs(hosts, offsets):
+        assign(name, node)
     for name, host in hosts.items():
         if host is not None and find_candidate_node_ids(host):  # The host is certainly one of its memberships' nodes.
             for node in candidates[name]:
@@ -64,7 +62,7 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     statuses = history.get_outputs(QuorumStatus)
     if list(hosts) == [""] and len(statuses) == 1 and statuses[0].local_id.isdecimal():
         numbers.setdefault("", int(statuses[0].local_id))  # A log without a host name comes with that host's status.
-    for name, node in _iter_healthy_pairs(history, {name: candidates[name] for name in hosts if hosts[name] is None}):
+    for name, node in _iter_healthy_pairs(history, candidates):
         assign(name, node)
     numbers |= {f"node {node}": int(node) for node in unnamed}
     for name in sorted(hosts, key=lambda name: (len(name), name)):
@@ -72,16 +70,28 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     return numbers
 
 
+def _iter_numbered_pairs(names: Iterable[str], offsets: set[int]) -> Iterator[tuple[str, str]]:
+    """Yield each host name that ends in a number, with the node ID that this number suggests.
+
+    Most admins number their hosts in the order in which they join, such as pve1 or pve11 for node 1. `offsets` has the
+    differences between the number and the ID of the known nodes. If they disagree, nothing is yielded.
+    """
+    for name in names:
+        if (suffix := _parse_suffix(name)) is not None and len(offsets) <= 1:
+            yield name, str(suffix - min(offsets, default=0))
+
+
 def _iter_healthy_pairs(history: LogHistory, candidates: dict[str, list[str]]) -> Iterator[tuple[str, str]]:
     """Yield the (host name, node ID) pairs that might be the same node, because neither ever failed.
 
-    `candidates` has the possible IDs of each host that only HA mentions.
+    `candidates` has the possible IDs of each host. Only the hosts that have no log of their own are considered.
     """
     failed = {node for host in history.hosts for ring in host.rings for node in ring.gone}
     failed |= {entry.values[0] for entry in history.iter_entries(*_LINK_FAILURES)}
     failed_names = {entry.values[0] for entry in _iter_ha_failures(history)}
+    logged_names = {host.name for host in history.hosts}
     for name, nodes in candidates.items():
-        if name not in failed_names:
+        if name not in failed_names and name not in logged_names:
             yield from ((name, node) for node in nodes if node not in failed)
 
 
