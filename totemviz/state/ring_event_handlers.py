@@ -160,7 +160,14 @@ def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> 
 
 
 def on_capture_gap(state: ClusterData, event: ev.Event, _body: ev.CaptureGap) -> None:
-    """Forget the position of the token, because the capture lacks some packets."""
+    """Forget where the token is and when each node last had it, because the capture lacks some packets.
+
+    The token timeouts become unknown too, so that the missing packets don't look like a stopped token.
+    """
+    state.tokens.clear()
+    for node in state.nodes.values():
+        node.last_token, node.token_deadline_ns = None, -1
+        node.seq = node.aru = ev.UNKNOWN
     state.move_token(TokenPosition("none", 0, 0, event.time_ns))
 
 

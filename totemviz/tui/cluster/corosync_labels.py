@@ -321,7 +321,8 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
     if ring.stalled_ns:
         return
     if ring.token is None:
-        wordings = ["logical ring (logs don't show the token)"] if state.is_from_logs else []
+        source = "logs don't" if state.is_from_logs else "the capture doesn't"
+        wordings = [] if state.is_simulated else [f"logical ring ({source} show the token)"]
         yield create_label("ring", Tone.TOKEN, *wordings, "logical ring", "ring")
         return
     sent_count, visit = ring.token.fcc, state.visit
