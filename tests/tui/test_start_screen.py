@@ -61,15 +61,6 @@ async def test_track_offers_its_first_lesson(entry: str, lesson: str) -> None:
         assert (user.app.screen, user.workspace.lesson.lesson.name) == (user.simulator, lesson)
 
 
-async def test_demo_pauses_at_its_first_fault() -> None:
-    async with drive(TotemvizApp(start_screen=True)) as user:
-        await user.click_text("Watch a demo")
-        await user.press("enter", "g", *"+60s", "enter")
-        assert type(user.workspace.session.cursor.event.body).__name__ == "Intervened"
-        assert "to continue" in user.workspace.notice
-        assert not user.workspace.autosaver.has_changes
-
-
 async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resumed() -> None:
     async with drive(TotemvizApp(first := started())) as user:
         await user.press("w", "enter", "3")

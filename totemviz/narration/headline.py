@@ -110,7 +110,9 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics
     if topics.hosts and (guest_change := [*guests.report_guest_event(event)]):
         return guest_change
     has_own_statement = isinstance(body, ev.NodeSilent) or getattr(body, "kind", "") in ("orf_token", "memb_join")
-    return [EventOccurred(event)] if is_headline_event(event) and not has_own_statement else []
+    if is_headline_event(event) and not has_own_statement:
+        return [EventOccurred(event)]
+    return [EventOccurred(cause)] if (cause := state.find_scripted_cause(event)) else []
 
 
 def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:

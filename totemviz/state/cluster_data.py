@@ -31,7 +31,7 @@ class ClusterData:
         host_links: The latest change of each knet link in a recording, by (node ID, peer's node ID, link number).
         packets_in_flight: Packets that haven't arrived yet, by (ID of the sending event, target node ID).
         guests: The HA-managed guests, by service ID, such as `vm:130`.
-        last_intervention_ns: The virtual time of the latest intervention, or -1 if there was none.
+        last_intervention: The latest `Intervened` event, or None if there was none.
     """
 
     def __init__(self) -> None:
@@ -62,7 +62,19 @@ class ClusterData:
 
         The milestones are the loss of a member, each later membership, a fenced node, and a recovered guest.
         """
-        self.last_intervention_ns = -1
+        self.last_intervention: ev.Event | None = None
+
+    @property
+    def last_intervention_ns(self) -> int:
+        """The virtual time of the latest intervention, or -1 if there was none."""
+        return -1 if self.last_intervention is None else self.last_intervention.time_ns
+
+    def find_scripted_cause(self, event: ev.Event) -> ev.Event | None:
+        """Return the latest intervention if the scenario scripted it and `event` is its immediate effect, else None."""
+        cause = self.last_intervention
+        if cause is None or (cause.id, cause.time_ns) != (event.cause, event.time_ns):
+            return None
+        return cause if isinstance(cause.body, ev.Intervened) and cause.body.is_scripted else None
 
     @property
     def cut_links(self) -> dict[tuple[int, int], ev.LinkChanged]:

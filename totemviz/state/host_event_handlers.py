@@ -112,12 +112,12 @@ def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWritt
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
-    """Record the time of an action of the user or the scenario, such as an injected fault.
+    """Record an action of the user or the scenario, such as an injected fault.
 
     For `break_watchdog` and `power_loss`, also mark the watchdog as broken or the node as powered off, because no other
     event does that.
     """
-    state.last_intervention_ns = event.time_ns
+    state.last_intervention = event
     if body.action == "break_watchdog":
         for nodeid, node in state.nodes.items():
             node.watchdog_broken |= event.node in (0, nodeid)

@@ -150,7 +150,7 @@ COMMANDS = (
         Command("filter", "Filter the events", format_action(SimulatorActions.action_filter), caption="filter"),
         Command(
             "compare.next",
-            "Compare with a second run",
+            "Compare models or runs",
             format_action(SimulatorActions.action_compare_runs),
             "c",
             "compare",

@@ -12,7 +12,7 @@ from totemviz.tui.widgets.footer import KeyHint
 _PAGE_KEYS = {
     Page.CLUSTER: (KeyHint("down", "node"), KeyHint("tab.why")),
     Page.TIMELINE: (KeyHint("compare.next"), KeyHint("down", "domino"), KeyHint("zoom"), KeyHint("tab.why")),
-    Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "whole timeline"), KeyHint("page.down")),
+    Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "back"), KeyHint("page.down")),
     Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom")),
     Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),
     Page.LOG: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
@@ -40,7 +40,13 @@ def choose_lesson_footer_hints(context: RenderContext, page: Page, command_ids: 
 
 
 def choose_footer_hints(
-    context: RenderContext, page: Page, step_size: StepSize, *, has_lesson: bool
+    context: RenderContext,
+    page: Page,
+    step_size: StepSize,
+    *,
+    has_lesson: bool,
+    suggested_model: str,
+    is_comparing: bool,
 ) -> tuple[KeyHint, ...]:
     """Return the keys that the footer shows outside of a guided lesson, in order.
 
@@ -49,6 +55,8 @@ def choose_footer_hints(
         page: The visible view or page, whose own keys are included.
         step_size: The current step size, which a caption shows.
         has_lesson: Whether the user has left a lesson to experiment, and needs a key to return to it.
+        suggested_model: The name of the host model to offer for comparison, or "".
+        is_comparing: Whether the Timeline view has a second run, which the user needs a key to close.
     """
     session, page_keys = context.session, _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
@@ -59,8 +67,14 @@ def choose_footer_hints(
         KeyHint("faster") if context.playing else KeyHint("step.size", f"by {step_size}"),
         KeyHint("play", _describe_play_key(context), priority=2),
     ]
+    if suggested_model:
+        hints.append(KeyHint("compare.next", f"{suggested_model} model", priority=2))
+        page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
+    elif is_comparing and page is Page.TIMELINE:
+        hints.append(KeyHint("back", "close", priority=1))
     if not session.can_intervene:
         return *hints, *page_keys, KeyHint("problem.next")
     if page is Page.CLUSTER:
-        return *hints, KeyHint("write", priority=1), KeyHint("fault", priority=1), *page_keys
+        # A narrow screen has space for only one of these beside the comparison, and the fault menu has the repairs.
+        return *hints, KeyHint("write", priority=0 if suggested_model else 1), KeyHint("fault", priority=1), *page_keys
     return *hints, *page_keys, KeyHint("write"), KeyHint("fault")

@@ -61,6 +61,7 @@ class Workspace:
         session: The session on the screen.
         lesson: The lesson that the session belongs to, or None.
         notice: A message to the user, which stays until the cursor moves.
+        is_comparing: Whether the Timeline view has a second run to compare the session with.
         picked_event_id: The event that the user jumped to, which the Timeline view can explain, or -1.
         autosaver: The autosaver of the simulation. It is None for recordings and during lessons.
         has_autosaved: Whether any session has been autosaved since the app started.
@@ -87,6 +88,7 @@ class Workspace:
         self.lesson: LessonRun | None = None
         self.clock = PlaybackClock(time.monotonic, settings.speed)
         self.notice = ""
+        self.is_comparing = False
         self.picked_event_id = -1
         self.autosaver: Autosaver | None = None
         self.has_autosaved = False
@@ -128,6 +130,22 @@ class Workspace:
         """Whether a new simulation is still running through its startup, in slices between frames."""
         return self._boot_job is not None
 
+    @property
+    def suggested_model(self) -> str:
+        """The host model to offer for comparison, `article` or `measured`, or "" to offer none.
+
+        A simulation with a disk fault has one, except during a lesson or a comparison.
+        """
+        session = self.session
+        if self.guiding_lesson or self.is_comparing or not (isinstance(session, Simulation) and session.has_disk_fault):
+            return ""
+        return "measured" if session.scenario.host_model == "article" else "article"
+
+    @property
+    def is_demo_unfinished(self) -> bool:
+        """Whether the session is a demo, and the cursor is before its end."""
+        return self._demo_end_ns is not None and self.session.cursor_time_ns < self._demo_end_ns
+
     @cached_property
     def progress(self) -> ProgressStore:
         """The user's progress in all lessons."""
@@ -151,7 +169,7 @@ class Workspace:
             self._screen.app.pop_screen()
         self.session, self.lesson = session, lesson
         self._saved_progress = lesson.progress_key if lesson is not None else None
-        self.picked_event_id, self._demo_end_ns = -1, None
+        self.picked_event_id, self._demo_end_ns, self.is_comparing = -1, None, False
         self.set_autosave(lesson is None)
         self.clock.set_speed(self.settings.speed)
         self._screen.post_message(self.Opened())
@@ -176,7 +194,7 @@ class Workspace:
                 self._screen.set_timer(BOOT_PAUSE_S, lambda: self._continue_boot(job))
                 return
         self._boot_job = None
-        self.show_notice(self.describe_pause())
+        self.show_notice(self.describe_pause() or self._describe_demo_start())
 
     def _read_in_background(self, session: Session) -> None:
         """Keep reading a live capture or a large file. A live capture plays, and a file ends with its diagnosis."""
@@ -196,10 +214,11 @@ class Workspace:
         if session.is_live:
             self.play()
 
-    def start_demo(self, end_ns: int) -> None:
+    def start_demo(self, end_ns: int, start_ns: int | None = None) -> None:
         """Prepare the session to be watched as a demo, and tell the user how to start playback.
 
-        This sets a fast speed, and adds breakpoints for the key events and for the virtual time `end_ns`.
+        This sets a fast speed, and adds breakpoints for the key events and for the virtual time `end_ns`. If
+        `start_ns` is given, the session must be a new simulation, which first runs up to that virtual time.
         """
         self._demo_end_ns = end_ns
         for condition in (*DEMO_BREAKPOINTS, f"time >= {end_ns // MS}ms"):
@@ -207,7 +226,24 @@ class Workspace:
         self.clock.set_speed(DEMO_SPEED)
         self.autosaver = None  # These breakpoints aren't the user's work, so start again without saving them.
         self.set_autosave(True)
-        self.show_notice(f"Press {self.keymap.describe('play')} to run. The simulation pauses at each key event.")
+        if start_ns is None:
+            self.show_notice(self._describe_demo_start())
+        else:
+            self._boot_job = self.simulation.iter_run_until(start_ns)
+            self._continue_boot(self._boot_job)
+
+    def _describe_demo_start(self) -> str:
+        if not self.is_demo_unfinished:
+            return ""
+        play = self.keymap.describe("play")
+        if offer := self._offer_comparison():
+            return f"Press {offer}, or {play} to run."
+        return f"Press {play} to run. The simulation pauses at each key event."
+
+    def _offer_comparison(self) -> str:
+        """Return the words that follow "Press" to offer `suggested_model`, or "" if there is none."""
+        model = self.suggested_model
+        return f"{self.keymap.describe('compare.next')} to compare with the {model} model" if model else ""
 
     def remove_demo_pauses(self) -> None:
         """Let a demo play to its end without pausing at the key events. This has no effect on other sessions."""
@@ -301,10 +337,14 @@ class Workspace:
             return ""
         if self.lesson is not None and self.lesson.has_failed:
             return "The task can't be completed from here. Follow the advice marked ✗."
+        offer = self._offer_comparison()
         if self._demo_end_ns is None:
-            return f"Paused: {reason.text.removesuffix('.')}."
+            return f"Paused: {reason.text.removesuffix('.')}." + (f" Press {offer}." if offer else "")
         if reason.time_ns >= self._demo_end_ns:
-            return f"This is the end of the demo. Press {describe('tab.why')} to see why it happened."
+            why = f"{describe('tab.why')} to see why it happened"
+            return f"This is the end of the demo. Press {f'{offer}, or {why}' if offer else why}."
+        if offer:
+            return f"Press {offer}, or {describe('play')} to continue."
         return f"Press {describe('play')} to continue, or {describe('tab.why')} to see why this happened."
 
     # Long jobs
@@ -376,6 +416,12 @@ class Workspace:
         """Stop running a new simulation through its startup, and leave the cursor where it is."""
         self._boot_job = None
 
+    def _show_effects_of_intervention(self) -> None:
+        """If the cursor is on a scripted intervention, move it past the immediate effects, so that they are visible."""
+        cursor = self.session.cursor
+        while not cursor.at_end and self.state.find_scripted_cause(cursor.timeline[cursor.position + 1]):
+            cursor.move_to(cursor.position + 1)
+
     def _play_frame(self) -> None:
         if not self.clock.playing:
             return
@@ -385,6 +431,8 @@ class Workspace:
         notice = self.notice
         if not self.clock.advance_frame(self.session):
             self.pause()
+            if self.is_demo_unfinished and not self.clock.backward:
+                self._show_effects_of_intervention()
             notice = self.describe_pause()
         elif (
             self.session.can_intervene and len(self.session.timeline) - self._event_count_at_start > MAX_EVENTS_PER_PLAY

@@ -24,9 +24,11 @@ class WriteStageReached(Statement, frozen=True):
         version: The version of memdb after the change, or -1 before it is applied.
         change_count: The number of changes that the message carries, including those of other writes.
         age_ns: The time since the write started.
+        is_first_operation: Whether the operation is the first of its write.
         is_rejected: Whether the operation failed.
         is_journal_header: Whether an fsync covers only the header of a new SQLite journal.
         is_flushed_by_kernel: Whether the data reached the disk through the kernel's writeback instead of an fsync.
+        is_durable_elsewhere: Whether the change is on the disk of another node.
         not_durable: The nodes that have applied the change, but have it only in RAM.
     """
 
@@ -39,9 +41,11 @@ class WriteStageReached(Statement, frozen=True):
     version: int
     change_count: int
     age_ns: int
+    is_first_operation: bool
     is_rejected: bool
     is_journal_header: bool
     is_flushed_by_kernel: bool
+    is_durable_elsewhere: bool
     not_durable: tuple[int, ...]
 
 
@@ -164,9 +168,11 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         version=change.version,
         change_count=len(state.write_tracker.find_changes_in_packet(node.ring_id, change.seq)),
         age_ns=age_ns,
+        is_first_operation=change is write.changes[0],
         is_rejected=(change.result or 0) < 0,
         is_journal_header=node.only_wal_header_written,
         is_flushed_by_kernel=isinstance(event.body, ev.DiskWrittenBack),
+        is_durable_elsewhere=bool(change.durable.keys() - {step.node}),
         not_durable=tuple(sorted(change.applied.keys() - change.durable.keys())),
     )
     if step.stage is WriteStage.SENT and node.queue > 0:

@@ -18,7 +18,7 @@ from totemviz.tui.color_palette import Tone
 from totemviz.units import SECOND
 
 RESULT_VISIBLE_NS = 3 * SECOND
-"""How long a client shows the result of its write."""
+"""How long a card shows the result of a write: the reply to the client, and that a change is applied or durable."""
 
 MAX_CHECKLIST_MESSAGES = 3
 
@@ -84,6 +84,14 @@ class HostLabels:
             (change for change in changes if self._nodeid in change.applied and (change.result or 0) >= 0), None
         )
 
+    def _is_recent(self, time_ns: int) -> bool:
+        return self._now_ns - time_ns < RESULT_VISIBLE_NS
+
+    def _add_duration(self, since_ns: int, *texts: str) -> list[str]:
+        """Return each text followed by the time since `since_ns`, or an empty list if no time has passed yet."""
+        elapsed_ns = self._now_ns - since_ns
+        return [f"{text} {format_countdown(elapsed_ns)}" for text in texts if elapsed_ns > 0]
+
     def label_guests(self) -> Label:
         """Return the label that lists the HA-managed guests that run on the node or belong to it, or says "none".
 
@@ -96,8 +104,8 @@ class HostLabels:
                 wordings = [f"● {name} runs twice", f"{guest.vmid} twice", "twice"]
                 return create_label("guest_twice", Tone.PROBLEM, *wordings, solid=True, value=guest.name)
             if classify_guest(guest) in ("waits", "starting"):
-                duration = format_countdown(self._now_ns - guest.down_since_ns)
-                wordings = [f"○ {name} down for {duration}", f"○ {name} down", f"○ {guest.vmid}"]
+                wordings = [*self._add_duration(guest.down_since_ns, f"○ {name} down for"), f"○ {name} down"]
+                wordings.append(f"○ {guest.vmid}")
                 return create_label("guest_down", Tone.PROBLEM, *wordings, value=guest.name)
         if not guests:
             return create_label("guests", Tone.FAINT, "none", value=())
@@ -132,7 +140,7 @@ class HostLabels:
         if not self._threat:
             return create_label("watchdog_armed", Tone.FAINT, "armed"), share
         left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
-        wordings = [f"fences {name} in {left}", f"fence in {left}", f"fence {left}", left]
+        wordings = [f"fences {name} in {left}", f"fence in {left}", f"{left} left", left]
         return create_label("watchdog_fences", Tone.PROBLEM, *wordings, value=left_ns), share
 
     def label_feed(self) -> Label:
@@ -230,15 +238,13 @@ class HostLabels:
         wordings = [f"memdb {version}", version]
         memdb = create_label("memdb_version", Tone.DIM, *wordings, value=node.version)
         if stall := self._pmxcfs_stall:
-            duration = format_countdown(self._now_ns - stall.since_ns)
-            blocked = create_label(
-                "pmxcfs_blocked", Tone.PROBLEM, f"blocked {duration}", "blocked", solid=not stall.is_for_disk
-            )
+            wordings = [*self._add_duration(stall.since_ns, "blocked"), "blocked"]
+            blocked = create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=not stall.is_for_disk)
             return LayerLabels(blocked, self._label_backlog() or memdb, self._label_stall_cause(stall.is_for_disk))
         if mode := self._label_pmxcfs_mode():
             return LayerLabels(mode, memdb, mode if mode.kind == "pmxcfs_read_only" else NO_LABEL)
         change = self._applied_change
-        if change is None:
+        if change is None or not self._is_recent(change.applied[self._nodeid]):
             return LayerLabels(NO_LABEL, memdb)
         applied = create_label("applied", Tone.SUCCESS, f"✓ applied {change.seq}", "✓ applied", value=change.version)
         if self._stage is WriteStage.APPLIED:
@@ -288,8 +294,7 @@ class HostLabels:
         if not self._state.is_simulated:
             return LayerLabels(NO_LABEL, file, create_not_recorded_label(self._state))
         if node.is_disk_hung(now_ns):
-            duration = format_countdown(now_ns - node.disk_hung_since_ns)
-            wordings = [f"hung for {duration}", f"hung {duration}"] if now_ns > node.disk_hung_since_ns else []
+            wordings = self._add_duration(node.disk_hung_since_ns, "hung for", "hung")
             hung = create_label("disk_hung", Tone.PROBLEM, *wordings, "hung", solid=True)
             return LayerLabels(hung, file, create_label("disk_silent", Tone.PROBLEM, "no response"))
         return LayerLabels(self._label_disk_activity(), file, self._label_durability())
@@ -301,7 +306,7 @@ class HostLabels:
             return create_label("disk_fault", Tone.PROBLEM, *wordings, solid=True, value=node.disk_fault)
         is_cause = bool(self._pmxcfs_stall and self._pmxcfs_stall.is_for_disk)
         if node.fsync_since_ns >= 0:
-            wordings = [f"fsync {format_countdown(self._now_ns - node.fsync_since_ns)}", "fsync"]
+            wordings = [*self._add_duration(node.fsync_since_ns, "fsync"), "fsync"]
             tone = Tone.PROBLEM if is_cause else Tone.DATA
             return create_label("disk_syncs", tone, *wordings, solid=is_cause or self._stage is WriteStage.SYNCING)
         if self._stage is WriteStage.CACHED:
@@ -318,6 +323,8 @@ class HostLabels:
         node, change = self._node, self._applied_change
         if not node.pmxcfs_alive:
             return NO_LABEL
+        if change is not None and not self._is_recent(change.durable.get(self._nodeid, change.applied[self._nodeid])):
+            change = None
         if change is not None and self._nodeid in change.durable:
             wordings = [f"✓ {change.seq} is durable", f"✓ {change.seq} durable", "✓ durable"]
             return create_label("durable", Tone.SUCCESS, *wordings, value=change.version)
@@ -327,7 +334,9 @@ class HostLabels:
         if change is not None:
             return create_label("not_durable", Tone.DIM, "○ not durable yet", "○ not durable", value=change.version)
         if count := node.cached_changes:
-            return create_label("page_cache", Tone.FAINT, f"{count} in page cache", f"{count} not flushed")
+            changes = format_count(count, "change")
+            wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed"]
+            return create_label("page_cache", Tone.FAINT, *wordings)
         return create_label("all_durable", Tone.FAINT, "all on disk")
 
     def label_cpg(self) -> Label:

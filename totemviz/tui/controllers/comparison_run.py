@@ -89,6 +89,7 @@ class ComparisonRunController:
         self._session, self._scenario = self.workspace.session, self._get_scenario()
         self._comparison = None if option is None else option.create()
         self._option = None if self._comparison is None else option
+        self.workspace.is_comparing = self._comparison is not None
 
     def _get_scenario(self) -> Scenario | None:
         session = self.workspace.session
@@ -173,4 +174,6 @@ class ComparisonRunController:
         model = self._comparison.world.scenario.host_model
         is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
         remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""
+        if workspace.is_demo_unfinished and not workspace.clock.playing:
+            remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
         workspace.show_notice(f"Below: {option.title[0].lower()}{option.title[1:]}. {remark}".strip())

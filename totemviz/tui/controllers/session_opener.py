@@ -18,7 +18,7 @@ from totemviz.fileio.filetypes import FileType
 from totemviz.session.autosave import AutosaveSummary, list_autosaves
 from totemviz.session.jobs import Job
 from totemviz.session.serialize import prepare_session, restore_session
-from totemviz.session.session import Session, Simulation
+from totemviz.session.session import WARM_UP_NS, Session, Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.controllers.example_recordings import introduce_recording
@@ -130,7 +130,9 @@ class SessionOpener:
         self.workspace.show_dialog(menu, lambda choice: self.open_demo(*choice.value))
 
     def open_demo(self, scenario: Scenario, conf: CorosyncConf | None = None) -> None:
-        """Open a scenario as a demo. Once the user starts playback, it runs fast and pauses at each key event.
+        """Open a scenario as a demo, at its first intervention after the cluster has started.
+
+        Once the user starts playback, the demo runs fast and pauses at each key event.
 
         `conf` is its corosync.conf, which by default is built from the scenario.
         """
@@ -138,8 +140,9 @@ class SessionOpener:
         scripted = tuple(
             msgspec.structs.replace(intervention, scripted=True) for intervention in scenario.interventions
         )
-        self.workspace.open(restore_session(msgspec.structs.replace(scenario, interventions=scripted), conf))
-        self.workspace.start_demo(int(scenario.stop_after))
+        start_ns = min((int(each.at) for each in scripted if each.at >= WARM_UP_NS), default=WARM_UP_NS)
+        self.workspace.open(Simulation(msgspec.structs.replace(scenario, interventions=scripted), conf), boot=False)
+        self.workspace.start_demo(int(scenario.stop_after), start_ns)
 
     def choose_autosave(self) -> None:
         """Let the user continue an autosaved session other than the current session."""

@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 MAX_FIELD_CHARS = 65_536
 MIN_DETAIL_WIDTH = 40
-PROGRESS_DELAY_S = 0.2
+PROGRESS_DELAY_S = 1.0
 """Jobs that finish within this time don't show a progress dialog."""
 
 JOB_SLICE_S = 0.04

@@ -168,6 +168,8 @@ class SimulatorScreen(WorkspaceScreen):
         """
         page = self._details_page if name == "details" else Page(name)
         if not self.hides_cause or page in CHALLENGE_PAGES or self._can_inspect():
+            if page is Page.WHY and self.page is not Page.WHY:
+                self._page_before_why = self.page
             self.page = page
             self.workspace.session.panel = "" if page is Page.CLUSTER else page.value
 
@@ -213,14 +215,20 @@ class SimulatorScreen(WorkspaceScreen):
             self.set_focus(self._filter)
 
     def action_back(self) -> None:
-        """Handle Escape: close the event filter, leave the "why" page, or deselect the node, whichever applies first.
+        """Handle Escape: close the event filter, the "why" page, or the comparison, or else deselect the node.
 
-        If none of these applies, go to the start screen. During a lesson, the "why" page stays open.
+        Closing the "why" page or the comparison returns to the view that the user came from. During a lesson, both stay
+        open. If none of this applies, go to the start screen.
         """
+        is_guided = self.workspace.guiding_lesson is not None
         if self._filter.display:
             self._clear_filter()
-        elif self.page is Page.WHY and self.workspace.guiding_lesson is None:
-            self.action_show(Page.TIMELINE)
+        elif self.page is Page.WHY and not is_guided:
+            self.action_show(self._page_before_why)
+        elif self.page is Page.TIMELINE and self.workspace.is_comparing and not is_guided:
+            self.comparison.set_visible(False)
+            self.action_show(self._page_before_comparison)
+            self.workspace.show_notice("")
         elif self.selected_node:
             self.selected_node = 0
         else:
@@ -238,6 +246,8 @@ class SimulatorScreen(WorkspaceScreen):
 
     def action_compare_runs(self, choose: bool = False) -> None:
         if self._can_inspect():
+            if not self.workspace.is_comparing:
+                self._page_before_comparison = self._page_before_why if self.page is Page.WHY else self.page
             (self.comparison.choose if choose else self.comparison.show_next)()
 
     def action_explain(self) -> None:

@@ -88,6 +88,7 @@ class WorkspaceScreen(Screen[None]):
         self._filter = Input(placeholder="Filter by words or node letters", id="filter", compact=True)
         self._throttle = throttle
         self._details_page = Page.EVENTS
+        self._page_before_why = self._page_before_comparison = Page.TIMELINE
         self._lesson_step: object = None
         self._lesson_step_size: StepSize | None = None
 
@@ -156,6 +157,7 @@ class WorkspaceScreen(Screen[None]):
         self._clear_filter()
         self.selected_node, self.step_size = 0, StepSize.STAGE
         self._lesson_step = self._lesson_step_size = None
+        self._page_before_why = self._page_before_comparison = Page.TIMELINE
         self.page = PAGES_BY_NAME.get(self.workspace.session.panel, Page.CLUSTER)
         self._follow_lesson()
 
@@ -237,7 +239,14 @@ class WorkspaceScreen(Screen[None]):
 
     def _choose_key_hints(self, context: RenderContext) -> tuple[KeyHint, ...]:
         if not context.in_lesson:
-            return choose_footer_hints(context, self.page, self.step_size, has_lesson=self.workspace.lesson is not None)
+            return choose_footer_hints(
+                context,
+                self.page,
+                self.step_size,
+                has_lesson=self.workspace.lesson is not None,
+                suggested_model=self.workspace.suggested_model,
+                is_comparing=self.workspace.is_comparing,
+            )
         scroll_keys = ["page.down"] if self.lesson_panel is not None and self.lesson_panel.can_scroll else []
         return choose_lesson_footer_hints(context, self.page, (*scroll_keys, *self.lessons.list_useful_commands()))
 

@@ -28,6 +28,9 @@ from totemviz.tui.widgets.base import Panel
 
 MIN_WIDTH_FOR_ALL_VIEW_NAMES = 76
 MIN_TITLE_WIDTH = 12
+WIDTH_WITHOUT_RUN = 80
+"""The columns that the name of the program, the views, and the clock need together."""
+
 NODE_PAGES = (Page.LOG, Page.FILES, Page.NODE)
 """The pages that show the selected node."""
 
@@ -78,7 +81,10 @@ class Header(Panel):
 
     def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
         is_wide = width >= MIN_WIDTH_FOR_ALL_VIEW_NAMES
-        left: Line = [(" totemviz  " if is_wide else " ", TOKEN)]
+        title, kind = _describe_run(context)
+        # The name of the program gives way to that of the run. The clock's width varies, so it isn't measured here.
+        has_name = is_wide and (context.in_lesson or len(title) + len(kind) + WIDTH_WITHOUT_RUN <= width)
+        left: Line = [(" totemviz  " if has_name else " ", TOKEN)]
         regions = []
         if self.lesson_title and (self.page is Page.CLUSTER or context.hides_cause):
             left.append((self.lesson_title, PLAIN))
@@ -89,12 +95,12 @@ class Header(Panel):
                 regions.append(ClickRegion(measure_line_width(left), 0, len(key) + len(name) + 2, "item", index))
                 left += [(f" {key} {name}", SELECTED)] if is_current else [(f" {key} ", HEADING), (name, DIM)]
         right = _draw_clock(context)
-        title, kind = _describe_run(context)
         is_unrealistic = context.state.run is not None and context.state.run.host_model == "article"
-        if measure_line_width([*left, *right]) + len(kind) + 3 <= width:
-            right.insert(0, (f"  {kind} ", HEADING if is_unrealistic else DIM))
-        if title and (room := width - measure_line_width([*left, *right]) - 2) >= MIN_TITLE_WIDTH:
-            right[:0] = clip_line([(title, USER if context.branch_name else DIM)], room)
+        room = width - measure_line_width([*left, *right])
+        kind = next((text for text in (f"{kind} ", kind, kind.partition(" ")[0]) if len(text) < room), "")
+        right.insert(0, (kind, HEADING if is_unrealistic else DIM))
+        if title and (room := room - len(kind) - 3) >= MIN_TITLE_WIDTH:
+            right[:0] = [*clip_line([(title, USER if context.branch_name else DIM)], room), ("  ", PLAIN)]
         return Drawing([_join_ends(left, right, width)], tuple(regions))
 
     def handle_click(self, region: ClickRegion) -> None:

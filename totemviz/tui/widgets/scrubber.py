@@ -34,6 +34,14 @@ from totemviz.units import SECOND
 MARK_ROLES = {"▲": USER, "✖": ERROR, "■": SUCCESS, "╂": MEMBERSHIP}
 ANOMALY_GAP_NS = SECOND
 
+LEGEND = """\
+Click or drag to move in time.
+● The current time
+▲ Your action
+✖ A failure or a scripted action
+╂ A new membership
+■ A guest runs again"""
+
 
 def get_tick_glyph(event: Event) -> str:
     """Return the glyph that marks an event on the time bar, or "" if the event isn't marked.
@@ -120,11 +128,12 @@ class TickIndex(IncrementalIndex):
 class Scrubber(Panel):
     """A time bar for the whole run, with marks for notable events.
 
-    Assign to `render_context` to draw the bar. A click or a drag posts `SeekToTime`.
+    Assign to `render_context` to draw the bar. A click or a drag posts `SeekToTime`. A tooltip explains the marks.
     """
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
+        self.tooltip = LEGEND
         self.ticks = TickIndex()
         self._start = 2
         self._width = 1

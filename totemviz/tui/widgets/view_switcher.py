@@ -86,7 +86,7 @@ class ClusterViewContainer(Vertical):
         if self.strip is not None:
             if (is_shown, self._strip_height) != self._applied_layout:
                 self._applied_layout = is_shown, self._strip_height
-                gap = int(self._strip_height > GOOD_STRIP_HEIGHT)
+                gap = int(self._strip_height > MIN_STRIP_HEIGHT)
                 self.strip.display, self.strip.styles.height = is_shown, max(0, self._strip_height - gap)
                 self.strip.styles.margin = (gap, 0, 0, 0)
             self.strip.palette = self.cluster.palette

@@ -1,0 +1,76 @@
+"""Demos, and the way from a demo to the comparison of the host models and back."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.tui.cluster.situations import CUT, HANG, at, simulate
+from tests.tui.harness import drive
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import Scenario
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.view_names import Page
+
+
+async def test_eight_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> None:
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.press("down", "down", "down", "down", "enter")
+        await user.press("enter")
+        await user.wait_until(lambda: not user.workspace.is_booting)
+        await user.settle()
+        assert "Scenario: hang the disk on C" in user.text
+        assert "hung" in user.lines[user.find("disk             nvme")[1]]
+        assert "Press c to compare with the article model" in user.text
+        assert "c article model" in user.lines[-1]
+        assert not user.workspace.autosaver.has_changes
+
+        await user.press("c")
+        assert "Press Space" in user.text
+        user.workspace.clock.set_speed(1000)
+        await user.press("space")
+        await user.wait_until(lambda: not user.workspace.clock.playing and user.simulator.comparison.update())
+        user.simulator.redraw_now()
+        await user.settle()
+        assert "end of the demo" in user.text
+        for model in ("MEASURED MODEL", "ARTICLE MODEL"):
+            heading = user.lines[user.find(model)[1]]
+            assert "C fenced" in heading and "C removed" in heading
+
+
+async def test_later_pause_shows_the_effect_of_its_fault_and_offers_the_comparison() -> None:
+    scenario = Scenario(stop_after=at(9), interventions=(do.WriteFile(at=at(4), node=1), HANG))
+    async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_demo(scenario))) as user:
+        await user.wait_until(lambda: user.workspace.has_session and not user.workspace.is_booting)
+        await user.settle()
+        assert "article" not in user.text, "no disk has a fault yet"
+        await user.press("space")
+        await user.wait_until(lambda: not user.workspace.clock.playing)
+        await user.settle()
+        assert "Scenario: hang the disk on C" in user.text and "no response" in user.text
+        assert "Press c to compare with the article model" in user.text
+
+
+@pytest.mark.parametrize(
+    ("fault", "model", "expected"),
+    [(HANG, HostModel.ARTICLE, "measured"), (HANG, HostModel.MEASURED, "article"), (CUT, HostModel.MEASURED, "")],
+)
+async def test_other_model_is_offered_only_for_a_disk_fault(fault: object, model: HostModel, expected: str) -> None:
+    async with drive(TotemvizApp(simulate(5.1, fault, host_model=model)), (80, 24)) as user:
+        assert f"c {expected} model" in user.lines[-1] if expected else "model" not in user.lines[-1]
+        assert "x fault" in user.lines[-1]
+        assert f"{model} model" in user.lines[0]
+
+
+async def test_escape_closes_the_causes_and_the_comparison_and_returns_to_the_previous_view() -> None:
+    async with drive(TotemvizApp(simulate(5.1, HANG))) as user:
+        await user.press("3", "y", "escape")
+        assert user.simulator.page is Page.SEQUENCE
+        await user.press("1", "c")
+        assert "esc close" in user.lines[-1]
+        await user.press("y", "escape")
+        assert "ARTICLE MODEL" in user.text
+        await user.press("escape")
+        assert (user.app.screen, user.simulator.page) == (user.simulator, Page.CLUSTER)
+        await user.press("2")
+        assert "ARTICLE MODEL" not in user.text
