@@ -137,8 +137,16 @@ def test_reading_in_small_steps_gives_the_same_history():
     }
 
 
-def test_the_announced_deadline_is_when_the_node_is_fenced():
-    deadline = run_demo(1, 45).find_deadline()
+def test_no_fencing_is_announced_if_the_watchdog_is_broken():
+    faults = do.BreakWatchdog(at=seconds(5), node=3), do.CutLinks(at=seconds(5), nodes=(3,))
+    history = simulate(18, *faults, ha=HaSpec(nodes=(1, 2, 3)))
+    assert history.data.get_state(3, Component.WATCHDOG).is_problem
+    assert history.find_deadline() is None
+
+
+@pytest.mark.parametrize("until_s", [7, 18, 45, 70])
+def test_the_announced_deadline_is_when_the_node_is_fenced(until_s):
+    deadline = run_demo(1, until_s).find_deadline()
     fenced = next(domino for domino in run_demo(1).dominoes if domino.kind == "fenced")
     assert deadline.nodes == [3]
     assert abs(deadline.time_ns - fenced.time_ns) < SECOND // 10

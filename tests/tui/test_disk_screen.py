@@ -85,6 +85,25 @@ def test_verdict_depends_on_the_backup_even_while_the_idle_disk_is_shown(outcome
     assert judge_selection(comparison)[0].startswith(expected)
 
 
+def test_a_warning_below_a_healthy_idle_disk_says_where_its_figure_is() -> None:
+    comparison = DiskComparison()
+    idle = comparison.get_trial(comparison.selected, HostModel.MEASURED)
+    comparison.results[idle] = TrialResult(TrialOutcome.HEALTHY, MS, 34 * MS, 0, 0)
+    comparison.results[idle._replace(backup=True)] = TrialResult(TrialOutcome.SLOW_WRITES, MS, 47 * SECOND, 0, 0)
+    verdict, _ = judge_selection(comparison)
+    assert verdict.startswith("Healthy while idle, but not good enough")
+    assert verdict.endswith("Press b to see it.")
+    comparison.backup = True
+    assert judge_selection(comparison)[0] == "Not good enough as a system disk: a backup blocks /etc/pve for 47.0 s."
+
+
+def test_rows_say_what_they_measure_and_empty_columns_say_why() -> None:
+    canvas = draw_comparison(DiskComparison(), 79, 16)
+    lines = [canvas.get_text(y) for y in range(16)]
+    assert [line[:9] for line in lines if line.startswith("max")] == ["max fsync", "max write", "max write"]
+    assert lines[-1].count("queued") == 7
+
+
 async def test_user_runs_a_cluster_on_their_own_disk(monkeypatch) -> None:
     def never_finish(_trial):
         while True:

@@ -11,7 +11,7 @@ from totemviz.tui.widgets.footer import KeyHint
 
 _PAGE_KEYS = {
     Page.CLUSTER: (KeyHint("down", "node"), KeyHint("tab.why")),
-    Page.TIMELINE: (KeyHint("compare.next"), KeyHint("down", "domino"), KeyHint("zoom"), KeyHint("tab.why")),
+    Page.TIMELINE: (KeyHint("compare.next"), KeyHint("down", "card"), KeyHint("zoom"), KeyHint("tab.why")),
     Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "back"), KeyHint("page.down")),
     Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom")),
     Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),

@@ -29,10 +29,10 @@ async def test_write_in_the_sandbox_is_visible_at_once_and_ends_with_a_safe_head
 
 async def test_history_strip_appears_with_the_first_fault() -> None:
     async with drive(TotemvizApp(simulate(4.5, HANG, ha=True))) as user:
-        assert "last token" not in user.text
+        assert "token wait" not in user.text
         await user.press("g")
         await user.submit("5.1s")
-        assert "last token" in user.text
+        assert "token wait" in user.text
 
 
 async def test_all_countdowns_to_a_fence_agree() -> None:
@@ -41,7 +41,7 @@ async def test_all_countdowns_to_a_fence_agree() -> None:
         assert re.findall(r" in (\d+) s\b", user.text) == ["30", "30", "30"]
         await user.press("g")
         await user.submit("+25s")
-        assert re.findall(r" in ([\d.]+) s\b", user.text) == ["5", "5"]
+        assert re.findall(r" in ([\d.]+) s\b", user.text) == ["5", "5", "5"]
 
 
 async def test_narration_gives_up_its_margins_so_that_32_nodes_have_a_row_each() -> None:
@@ -63,5 +63,5 @@ async def test_header_does_not_call_five_nodes_three() -> None:
 async def test_history_strip_has_no_good_news_while_the_token_is_stuck() -> None:
     async with drive(TotemvizApp(SITUATIONS["article"]())) as user:
         assert "token timeout in" in user.text
-        assert "last token" in user.text
+        assert "token wait" in user.text
         assert "no timeout" not in user.text

@@ -12,11 +12,13 @@ from itertools import pairwise, product
 import pytest
 from rich.cells import cell_len
 
-from tests.analysis.histories import DEMOS, run_demo, start_demo
+from tests.analysis.histories import DEMOS, run_demo, simulate, start_demo
+from tests.sim.runs import seconds
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.timeline.situations import CASES, SITUATIONS, get_scene, read_files, show
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
+from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Blend, create_palette
@@ -170,8 +172,10 @@ def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
 
 
 def test_no_card_says_that_the_token_is_fine_while_it_is_stuck():
+    faults = do.InjectDiskFault(at=seconds(5), node=3, fault="stuck"), do.WriteFile(at=seconds(5.5), node=3)
     for model, expected in ((HostModel.MEASURED, True), (HostModel.ARTICLE, False)):
-        picture = draw_timeline(show(run_demo(1, 7, model), can_grow=True), *LARGE)
+        history = simulate(7, *faults, host_model=model)  # Without HA, because pending fencing replaces this card.
+        picture = draw_timeline(show(history, can_grow=True), *LARGE)
         assert ("no timeout" in get_text(picture.canvas)) == expected
 
 
@@ -229,3 +233,34 @@ def test_every_log_case_is_drawn_as_logs():
         picture = draw_timeline(show(history, at_s=0), *SMALL)
         assert "REAL LOGS" in picture.canvas.get_text(0), case.name
         assert bool(history.dominoes) == any(target.region.height > 1 for target in picture.targets), case.name
+
+
+@pytest.mark.parametrize("until_s", [70, 90])
+def test_a_comparison_names_a_fencing_that_is_under_way(until_s):
+    article = run_demo(1, until_s, HostModel.ARTICLE)
+    text = get_text(draw_timeline(show(run_demo(1), article, at_s=70, can_grow=True), *SMALL).canvas)
+    assert "C removed at +7.9 s · C will be fenced at +71.0 s" in text
+
+
+def test_a_second_run_that_lags_behind_has_no_verdict():
+    scene = show(run_demo(1), run_demo(1, 7, HostModel.ARTICLE), at_s=90)
+    assert "Still simulating…" in get_text(draw_timeline(scene, *LARGE).canvas)
+
+
+def test_a_small_picture_says_that_cards_are_left_out_and_explains_inferred_times():
+    text = get_text(draw_timeline(get_scene("logs-hung-disk"), 80, 18).canvas)
+    assert re.search(r"[Cc]ards.* don't fit.  ≈ means inferred", text)
+    assert "started on pve1 and pve2" in get_text(draw_timeline(get_scene("logs-hung-disk"), 200, 40).canvas)
+    assert re.search(r"\d cards hidden", get_text(draw_timeline(get_scene("two-models"), *SMALL).canvas))
+
+
+def test_lines_to_different_times_never_merge():
+    for height in range(30, 38):
+        rows = get_text(draw_timeline(get_scene("two-models"), 120, height).canvas).splitlines()
+        for row in (row for row in rows if set(row) <= set(" │─╯╮┤╰╭├┴┬┼")):
+            assert all(len(re.findall("[┬╮╭├┤┼]", line)) <= 1 for line in re.findall("[╰╭├][─┴┬┼]*[╮╯┤]", row)), row
+
+
+@pytest.mark.parametrize("situation", ["hung-disk", "sixteen-nodes", "healthy"])
+def test_a_simulation_fills_a_tall_screen(situation):
+    assert len(get_text(draw_timeline(get_scene(situation), 200, 56).canvas).splitlines()) >= 55

@@ -32,7 +32,7 @@ def get_axis(user: User) -> TimeAxis:
 async def test_selecting_a_domino_moves_the_cursor_and_the_cluster_view_shows_that_moment():
     session = run_demo_session(3, 15)
     async with drive(TotemvizApp(session)) as user:
-        assert user.find("last token")[1] > user.find("logical ring")[1], "the history strip is below the cluster"
+        assert user.find("token wait")[1] > user.find("logical ring")[1], "the history strip is below the cluster"
         await user.press("2")
         await user.click_text("+2.7 s")
         timeout = next(domino for domino in session.history.dominoes if domino.kind == "token_timeout")
@@ -57,7 +57,7 @@ async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
     async with drive(TotemvizApp(session)) as user:
         await user.press("2")
         fitted, left = get_axis(user), user.simulator.views.timeline.picture.left
-        _, y = user.find("last token")
+        _, y = user.find("token wait")
         await user.click(left + 20, y)
         assert fitted.to_column(session.cursor_time_ns) == 20
         assert get_axis(user) == fitted
@@ -80,6 +80,7 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
         await user.press("c")
         await user.wait_until(lambda: "C removed at +7.9 s" in user.text)
         assert user.find("MEASURED MODEL")[1] < user.find("ARTICLE MODEL")[1]
+        assert "The lower panel shows the same run in the article model." in user.text
         await user.press("c")
         assert "Without “C disk hangs”" in user.text
         await user.wait_until(lambda: user.simulator.comparison.run.end_ns == 16 * SECOND)
@@ -128,7 +129,7 @@ async def test_why_shows_only_the_causes_of_the_event_and_keeps_them_while_stepp
     async with drive(TotemvizApp(session)) as user:
         user.simulator.playback.seek_to_event(regained.event_id)
         await user.press("y")
-        cards = "\n".join(user.lines[: user.find("time since")[1]])
+        cards = "\n".join(user.lines[: user.find("token wait")[1]])
         assert "pvecm expected" in cards
         assert "links cut" not in cards
         await user.press("up", "up", "up")
@@ -153,3 +154,22 @@ async def test_a_recording_opens_on_the_timeline_if_something_went_wrong(name, p
                 for history in (session.history, run.history)
             )
             assert abs(real - (simulated - run.origin_ns)) < SECOND
+
+
+async def test_the_timeline_and_why_announce_fencing_as_soon_as_the_narration_does():
+    async with drive(TotemvizApp(run_demo_session(1, 14))) as user:
+        assert "will fence C" in user.text
+        for key in "2y":
+            await user.press(key)
+            assert "will be fenced" in user.text
+            assert "the HA lock can't be renewed" in user.text
+            assert "watchdog ─" in " ".join(user.text.split())
+
+
+async def test_an_example_recording_of_an_outage_pauses_at_key_events():
+    session = find_recording("power-loss").open_session()
+    async with drive(TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))) as user:
+        assert user.workspace.clock.speed > 1
+        session.advance(session.now_ns)
+        assert session.pause_reason is not None
+        assert not session.cursor.at_end

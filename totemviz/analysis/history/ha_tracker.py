@@ -17,7 +17,7 @@ from totemviz.analysis.history.state_lanes import (
 )
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, DEVICE_TIMEOUT_S
 from totemviz.pmxcfs.effects import LockExpired
-from totemviz.state.watchdog_countdown import WATCHDOG_RESET_NS
+from totemviz.state.watchdog_countdown import MISSED_UPDATE_NS, WATCHDOG_RESET_NS
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -25,7 +25,7 @@ UPDATE_INTERVAL_NS = 10 * SECOND
 """The time between two watchdog updates of a healthy LRM."""
 
 OVERDUE_NS = 2 * UPDATE_INTERVAL_NS + 2 * SECOND
-"""A countdown is shown only after two missed updates, because every membership change can delay one."""
+"""Without a known cause, a countdown is shown only after two missed updates, because a new membership can delay one."""
 
 EXPIRY_NS = (CLIENT_TIMEOUT_S + 1) * SECOND
 """The time from the last update to the expiry. The limit must be exceeded, in whole seconds."""
@@ -50,6 +50,7 @@ class HaTracker:
         self._fed_ns: dict[int, int] = {}
         self._expiry_ns: dict[int, int] = {}
         self._clock_offsets_ns: dict[int, int] = {}
+        self._broken_watchdogs: set[int] = set()
         self._guest_nodes: dict[str, int] = {}
         self._awaiting_fencing: set[str] = set()
         self.handlers: Handlers = {
@@ -58,6 +59,7 @@ class HaTracker:
             ev.WatchdogWarned: self._on_watchdog_warned,
             ev.WatchdogExpired: self._on_watchdog_expired,
             ev.ClockSet: self._on_clock_set,
+            ev.Intervened: self._on_intervened,
             ev.LrmStateChanged: self._on_lrm_state_changed,
             ev.NodeFenced: self._on_node_offline,
             ev.NodePoweredOff: self._on_node_offline,
@@ -70,16 +72,27 @@ class HaTracker:
     def find_deadline(self) -> Domino | None:
         """Return a predicted domino (a step of an incident) for the next watchdog reset, or None if none is pending.
 
-        Its `time_ns` is the virtual time of the earliest reset, and its `nodes` are all nodes whose watchdog is
-        counting down. The result is always None for a recording.
+        Its `time_ns` is the virtual time of the earliest reset, and its `nodes` are all nodes that are about to be
+        reset: those whose watchdog is counting down or has expired, and those whose pmxcfs waits for a hung disk. A
+        broken watchdog resets nothing. The result is always None for a recording.
         """
-        nodes = [node for node in self._expiry_ns if self._is_counting_down(node)]
+        nodes = [node for node in self._expiry_ns if self._is_reset_pending(node)]
         if not nodes:
             return None
         expiry_ns = min(self._expiry_ns[node] for node in nodes)
         return Domino("watchdog_due", expiry_ns + WATCHDOG_RESET_NS - EXPIRY_NS, nodes=nodes)
 
     # Watchdogs
+
+    def _is_reset_pending(self, node: int) -> bool:
+        watchdog = self._data.get_state(node, Component.WATCHDOG)
+        is_threatened = watchdog.severity is LaneSeverity.HEALTHY and self._is_waiting_for_hung_disk(node)
+        has_expired = watchdog.severity is LaneSeverity.FAULT
+        return node not in self._broken_watchdogs and (is_threatened or has_expired or self._is_counting_down(node))
+
+    def _is_waiting_for_hung_disk(self, node: int) -> bool:
+        is_blocked = self._data.get_state(node, Component.PMXCFS).mark is SpecialLaneState.BLOCKED
+        return is_blocked and self._data.get_state(node, Component.DISK).mark is SpecialLaneState.BLOCKED
 
     def _is_counting_down(self, node: int) -> bool:
         return self._data.get_state(node, Component.WATCHDOG).mark is SpecialLaneState.COUNTDOWN
@@ -95,18 +108,27 @@ class HaTracker:
             return  # An update can't undo an expiry.
         data.set_state(node, Component.WATCHDOG, time_ns)
 
-        def check_next_update() -> None:
+        def check_next_update(silent_ns: int) -> None:
             is_armed = data.get_state(node, Component.WATCHDOG).severity is LaneSeverity.HEALTHY
-            if is_armed and self._fed_ns.get(node) == time_ns:
+            if not is_armed or self._fed_ns.get(node) != time_ns:
+                return
+            lacks_quorum = data.get_state(node, Component.QUORUM).is_problem
+            if silent_ns >= OVERDUE_NS or lacks_quorum or self._is_waiting_for_hung_disk(node):
                 self._start_countdown(node, time_ns + UPDATE_INTERVAL_NS)
+            else:
+                data.call_at(time_ns + silent_ns + SECOND, lambda: check_next_update(silent_ns + SECOND))
 
         if data.is_simulation:  # A recording doesn't show every update.
             self._fed_ns[node], self._expiry_ns[node] = time_ns, time_ns + EXPIRY_NS
-            data.call_at(time_ns + OVERDUE_NS, check_next_update)
+            data.call_at(time_ns + MISSED_UPDATE_NS, lambda: check_next_update(MISSED_UPDATE_NS))
 
     def _on_watchdog_disarmed(self, event: ev.Event, body: ev.WatchdogDisarmed) -> None:
         if self._data.get_state(event.node, Component.WATCHDOG).severity is not LaneSeverity.FAULT:
             self._data.set_state(event.node, Component.WATCHDOG, event.time_ns, INACTIVE_STATE)
+
+    def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
+        if body.action == "break_watchdog":
+            self._broken_watchdogs.update([event.node] if event.node else self._data.names)
 
     def _on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
         if event.node in self._expiry_ns:  # watchdog-mux uses the wall clock.

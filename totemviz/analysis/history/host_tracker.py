@@ -27,7 +27,7 @@ PLANNED_STOP_FINDING = "node_left_in_order"
 
 _DAEMONS = (Component.PMXCFS, Component.COROSYNC)
 _DISK_FAULTS = {
-    "stuck": make_lane_state(LaneSeverity.FAULT, "hangs"),
+    "stuck": make_lane_state(LaneSeverity.FAULT, "hangs", mark=SpecialLaneState.BLOCKED),
     "full": make_lane_state(LaneSeverity.FAULT, "is full"),
     "io_error": make_lane_state(LaneSeverity.FAULT, "I/O errors"),
     "slow": make_lane_state(LaneSeverity.WARNING, "is slow"),
@@ -290,7 +290,7 @@ class HostTracker:
     def _update_disk(self, node: int, time_ns: int) -> None:
         state = self._disk_faults.get(node)
         if self._stalled_until_ns.get(node, 0) > time_ns:
-            state = make_lane_state(LaneSeverity.FAULT, "stalls")
+            state = make_lane_state(LaneSeverity.FAULT, "stalls", mark=SpecialLaneState.BLOCKED)
         elif state is None and self._loaded_until_ns.get(node, 0) > time_ns:
             state = make_lane_state(LaneSeverity.WARNING, "saturated by other I/O", "saturated")
         self._data.set_state(node, Component.DISK, time_ns, state or self._disk_profiles.get(node))

@@ -17,7 +17,7 @@ from totemviz.analysis.history.membership_quorum_tracker import MembershipQuorum
 from totemviz.analysis.history.network_tracker import NetworkTracker
 from totemviz.analysis.history.pmxcfs_tracker import PmxcfsTracker
 from totemviz.analysis.history.token_tracker import TokenTracker
-from totemviz.narration.formatting import format_guest
+from totemviz.narration.formatting import format_guest, join_with_and
 from totemviz.totem.effects import Log
 from totemviz.trace.events import Event
 from totemviz.trace.incremental_index import IncrementalIndex
@@ -148,8 +148,11 @@ class History(IncrementalIndex):
     def describe(self, domino: Domino) -> tuple[str, str]:
         """Return the subject and the verb that describe a domino (a step of an incident), such as `C disk`, `hangs`."""
         style, guests = domino.type, domino.guests
+        nodes = self.data.format_nodes(domino.nodes, 14 if style.subject == "{nodes}" else 9)
+        if "{nodes}" in style.verb and nodes.split() == [self.data.names.get(node) for node in sorted(domino.nodes)]:
+            nodes = join_with_and(nodes.split())
         values = {
-            "nodes": self.data.format_nodes(domino.nodes, 14 if style.subject == "{nodes}" else 9),
+            "nodes": nodes,
             "guests": format_guest(guests[0]) if len(guests) == 1 else f"{len(guests)} guests",
             "process": domino.process,
             "detail": domino.detail or style.detail,

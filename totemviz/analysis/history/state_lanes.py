@@ -79,7 +79,7 @@ class SpecialLaneState(Enum):
     Attributes:
         NONE: An ordinary state.
         HOST_OFFLINE: The component's node is powered off or fenced.
-        BLOCKED: The process is paused or waits for the disk.
+        BLOCKED: The process is paused or waits for the disk, or the disk doesn't respond.
         COUNTDOWN: The watchdog isn't being updated, and is counting down.
         FENCING: The guest is down until HA has fenced its node.
         FORMING: A new membership is forming.

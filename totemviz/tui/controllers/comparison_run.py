@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from totemviz.session import comparison_runs as compare
 from totemviz.session.session import Session, Simulation
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, load_scenario
 from totemviz.tui.controllers.branches import HOST_MODEL_DESCRIPTIONS
 from totemviz.tui.playback_clock import FRAME_BUDGET_S
@@ -100,7 +101,8 @@ class ComparisonRunController:
         session = self.workspace.session
         if not isinstance(session, Simulation):
             return self._list_example_options(session)
-        options = [_Option("The same run in the other simulation model", partial(compare.compare_host_models, session))]
+        other = HostModel.MEASURED if session.scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
+        options = [_Option(f"The same run in the {other} model", partial(compare.compare_host_models, session))]
         if compare.find_root_cause(session) is not None:
             create = partial(compare.compare_without_root_cause, session)
             options.append(_Option("The same run without its root cause", create))
@@ -176,4 +178,4 @@ class ComparisonRunController:
         remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""
         if workspace.is_demo_unfinished and not workspace.clock.playing:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
-        workspace.show_notice(f"Below: {option.title[0].lower()}{option.title[1:]}. {remark}".strip())
+        workspace.show_notice(f"The lower panel shows {option.title[0].lower()}{option.title[1:]}. {remark}".strip())

@@ -40,13 +40,15 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording, open_sess
 def introduce_recording(workspace: Workspace) -> None:
     """Show a notice that says what to look for in the example recording that the workspace has just opened.
 
-    If the cursor is at the start, it moves to the time of the recording's fault. The session must be a bundled example
-    recording.
+    If the cursor is at the start, it moves to the time of the recording's fault. A recording in which something went
+    wrong plays like a demo, fast and with a pause at each key event. The session must be a bundled example recording.
     """
     session = workspace.session
     recording = find_recording(session.example_name)
     if session.cursor.position <= 0:  # Nothing went wrong, so skip the idle seconds at the start.
         session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
+    if session.history.has_problem:
+        workspace.start_demo(session.now_ns)
     workspace.show_notice(f"{recording.look_for} For caveats, press {workspace.keymap.describe('about')}.")
 
 

@@ -27,9 +27,9 @@ from totemviz.tui.color_palette import Blend, Paint, Tone
 from totemviz.tui.disk_comparison.text import MODEL_HEADINGS, OUTCOME_LABELS, format_rate
 from totemviz.units import MS, SECOND, US
 
-LABEL_WIDTH = 9
+LABEL_WIDTH = 10
 MIN_CARD_WIDTH, MAX_CARD_WIDTH = 9, 28
-SPACIOUS_HEIGHT = 25
+SPACIOUS_HEIGHT = 23
 """The height from which there is room for large digits and for blank rows between the sections."""
 
 _BOTTOM_BUCKET, _TOP_BUCKET = get_latency_bucket(100 * US), get_latency_bucket(30 * SECOND)
@@ -65,7 +65,7 @@ def place_cards(comparison: DiskComparison, width: int, height: int) -> list[Dis
 def draw_comparison(comparison: DiskComparison, width: int, height: int, *, flat: bool = False) -> Canvas:
     """Return a canvas of `width` by `height` cells with the table of the comparison's results so far.
 
-    The height should be at least 17 rows. Set `flat` if the terminal can't show shaded backgrounds.
+    The height should be at least 16 rows. Set `flat` if the terminal can't show shaded backgrounds.
     """
     canvas = Canvas(width, height, flat=flat)
     _TablePainter(canvas, comparison).draw()
@@ -89,7 +89,7 @@ class _TablePainter:
         self._draw_rates()
         rows_below_plot = 1 + len(MODEL_HEADINGS) * (6 if self._is_spacious else 4)
         self._draw_plots(max(2, self._canvas.height - self._y - rows_below_plot))
-        for profile, area in self._start_row("slowest"):
+        for profile, area in self._start_row("max fsync"):
             slowest_ns = self._comparison.get_loop(profile).slowest_ns
             self._draw_duration(area, slowest_ns or None, self._comparison.token_timeout_ns)
         for host_model in MODEL_HEADINGS:
@@ -172,13 +172,15 @@ class _TablePainter:
         x = canvas.put(1, self._y, f"{name}  ", Tone.HEAD, bold=True)
         canvas.put(x, self._y, next((text for text in explanations if x + len(text) < canvas.width), ""), Tone.DIM)
         self._y += 1
-        labels = ("write", "slowest", "failed", "cluster") if self._is_spacious else ("write", "slowest", "cluster")
+        labels = ("write", "max write", "failed", "cluster") if self._is_spacious else ("write", "max write", "cluster")
         for label in labels:
             for profile, area in self._start_row(label):
                 trial = comparison.get_trial(profile, host_model)
                 if (result := comparison.results.get(trial)) is None:
-                    if label == "cluster":
-                        canvas.put_bar(*area.offset, area.width, comparison.progress.get(trial, 0), Tone.DIM, thin=True)
+                    if label == "cluster" and trial in comparison.progress:
+                        canvas.put_bar(*area.offset, area.width, comparison.progress[trial], Tone.DIM, thin=True)
+                    elif label == "cluster":
+                        canvas.put_right(area.right, area.y, "queued", Tone.FAINT)
                 elif label == "cluster":
                     self._draw_outcome(area, result.outcome)
                 elif label == "failed":

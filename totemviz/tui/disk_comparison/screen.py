@@ -6,6 +6,7 @@ import time
 from dataclasses import dataclass
 from typing import ClassVar
 
+from rich.table import Column, Table
 from textual import events, on
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
@@ -26,7 +27,7 @@ from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfil
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.disk_comparison.renderer import draw_comparison, place_cards
-from totemviz.tui.disk_comparison.text import ADVICE, HEADLINE, METHOD, describe_selected_disk, judge_selection
+from totemviz.tui.disk_comparison.text import HEADLINE, NOTES, describe_selected_disk, judge_selection
 from totemviz.tui.key_actions import format_action
 from totemviz.tui.screens.dialogs import KeyButton, PromptDialog, PromptField
 from totemviz.tui.theme import DARK
@@ -110,8 +111,10 @@ class DiskScreen(Screen[Scenario | None]):
             yield self._table
             yield Static(id="verdict")
             yield Static(id="selection")
-            yield Static(ADVICE)
-            yield Static(METHOD, id="method")
+            notes = Table.grid(Column(justify="right", style="bold"), Column(), padding=(0, 2))
+            for label, note in NOTES.items():
+                notes.add_row(label, note)
+            yield Static(notes, id="notes")
         with HorizontalGroup():
             yield KeyButton("left", "").add_class("first-of-pair")
             captions = {"right": "disk", "b": "backup", "f": "my disk", "enter": "run", "escape": "back"}

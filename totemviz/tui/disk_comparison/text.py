@@ -18,30 +18,33 @@ from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_similar_profi
 from totemviz.units import SECOND
 
 HEADLINE = (
-    "On a real node, a slow disk doesn't delay the token. But a saturated disk can block /etc/pve, and a hung disk can "
-    "get the node fenced."
+    "On a real node, a slow disk doesn't delay the token. A saturated disk can block /etc/pve and delay new "
+    "memberships. A hung disk can get a node fenced."
 )
 
-ADVICE = "A saturated disk also delays new memberships. If the disk hangs, a node with active HA is usually fenced."
-
-METHOD = (
-    f"All figures come from a model that ignores flash wear. Each dot is one fsync in a {LOOP_DURATION_NS // SECOND} "
-    f"s loop, as in pveperf. Each cluster is one {TRIAL_DURATION_NS // SECOND} s run of three HA nodes, in which "
-    f"the node with this disk writes {WRITE_BYTES // 1024} KiB {WRITE_COUNT} times. The “write” row is the median. "
-    "An idle run ends early if all writes were fast. Other runs can end differently."
-)
+NOTES = {
+    "PLP": "Power-loss protection, which enterprise SSDs have.",
+    "dots": f"Each dot is one fsync in a {LOOP_DURATION_NS // SECOND} s loop, as in pveperf.",
+    "write": f"The median of {WRITE_COUNT} writes of {WRITE_BYTES // 1024} KiB to /etc/pve on the node with this disk.",
+    "cluster": (
+        f"The worst event in one run of three HA nodes, for up to {TRIAL_DURATION_NS // SECOND} s. "
+        "Other runs can end differently."
+    ),
+    "Simulated": "All figures come from a model, which ignores flash wear.",
+}
+"""The explanations below the table, by the label that they explain."""
 
 MODEL_HEADINGS = {
     HostModel.MEASURED: (
         "Measured model",
         "As on real nodes, a write to /etc/pve rarely waits for an fsync, and the token never does.",
-        "As on real nodes, the token never waits for an fsync.",
+        "As on real nodes, a write rarely waits for an fsync.",
         "This matches real nodes.",
     ),
     HostModel.ARTICLE: (
         "Article model",
         "As popular articles claim, every write to /etc/pve waits for an fsync, and so does the token.",
-        "As popular articles claim, the token waits for every fsync.",
+        "As articles claim, writes and the token wait for every fsync.",
         "The token waits for fsync.",
     ),
 }
@@ -75,19 +78,26 @@ def format_rate(fsyncs_per_second: float) -> str:
 def judge_selection(comparison: DiskComparison) -> tuple[str, bool]:
     """Return a sentence that says whether the selected disk is good enough as a system disk, and True if it isn't.
 
-    Until the simulated backup on that disk has finished, the sentence says that the test is running, with False.
+    The simulated backup on that disk decides. Until it has finished, the sentence says that the test is running, with
+    False. If the table shows the idle disk, a warning also says how to see the backup.
     """
     result = comparison.results.get(comparison.get_verdict_trial(comparison.selected))
     if result is None:
         return "Testing whether this disk is good enough as a system disk…", False
     if result.slowest_write_ns is None or result.failed_writes:
-        return "Not good enough as a system disk: during a backup, writes to /etc/pve fail.", True
-    delay = format_duration(result.slowest_write_ns)
-    if result.outcome > TrialOutcome.SLOW_WRITES or result.slowest_write_ns >= UPDATE_INTERVAL_NS:
-        return f"Not good enough as a system disk: a backup blocks /etc/pve for {delay}.", True
-    if result.outcome is TrialOutcome.SLOW_WRITES:
-        return f"Usable as a system disk, but a backup blocks /etc/pve for {delay}.", False
-    return f"Good enough as a system disk: during a backup, a write takes at most {delay}.", False
+        verdict, is_warning = "not good enough as a system disk: during a backup, writes to /etc/pve fail.", True
+    else:
+        delay = format_duration(result.slowest_write_ns)
+        if result.outcome > TrialOutcome.SLOW_WRITES or result.slowest_write_ns >= UPDATE_INTERVAL_NS:
+            verdict, is_warning = f"not good enough as a system disk: a backup blocks /etc/pve for {delay}.", True
+        elif result.outcome is TrialOutcome.SLOW_WRITES:
+            verdict, is_warning = f"usable as a system disk, but a backup blocks /etc/pve for {delay}.", False
+        else:
+            return f"Good enough as a system disk: during a backup, a write takes at most {delay}.", False
+    shown = comparison.results.get(comparison.get_trial(comparison.selected, HostModel.MEASURED))
+    if is_warning and shown is not None and shown.outcome is TrialOutcome.HEALTHY:
+        verdict = f"healthy while idle, but {verdict}"
+    return f"{verdict[0].upper()}{verdict[1:]}{'' if comparison.backup else ' Press b to see it.'}", is_warning
 
 
 def describe_selected_disk(comparison: DiskComparison) -> tuple[str, str]:

@@ -171,7 +171,7 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> DominoCard:
     if domino.kind == "no_timeout":
         time = "so far" if scene.can_grow else ""
     elif domino.kind == "watchdog_due":  # The narration and the Cluster view show the same countdown.
-        time = f"in {format_seconds(domino.time_ns - surface.cursor_ns)}"
+        time = f"in {format_seconds(max(0, domino.time_ns - surface.cursor_ns))}"
         verb += f" {time}" if height < 3 else ""
     elif surface.data.source is TimelineSource.LOG and not surface.data.start.epoch_ns and not domino.time_ns:
         time = ""  # The log has no timestamps.

@@ -44,6 +44,8 @@ _SIDES = {(0, 1): (_Side.DOWN, _Side.UP), (1, 0): (_Side.RIGHT, _Side.LEFT), (-1
 def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[Connector]) -> None:
     """Draw the lines that connect the card of each step of an incident to the step's number in the rows below.
 
+    A line that would run into the line to another time is left out, because neither could be followed.
+
     Args:
         surface: The drawing area of the run.
         top: The canvas row just below the cards.
@@ -55,11 +57,14 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
     sides: defaultdict[tuple[int, int], int] = defaultdict(int)
     tones: dict[tuple[int, int], Tone] = {}
     levels = _assign_levels(connectors, height)
+    destinations: dict[tuple[int, int], int] = {}
     for connector in connectors:
-        start, end, y = connector.card_x, connector.time_x, top + levels.get(connector, 0)
-        path = [(start, row) for row in range(top - 1, y)]
-        path += [(x, y) for x in range(start, end, 1 if end > start else -1)]
-        path += [(end, row) for row in range(y, top + height + 1)]
+        end = connector.time_x
+        paths = (_make_path(connector, top, height, level) for level in (levels.get(connector, 0), *range(height)))
+        path = next((path for path in paths if all(destinations.get(cell, end) == end for cell in path)), None)
+        if path is None:
+            continue
+        destinations |= dict.fromkeys(path, end)
         for here, there in pairwise(path):
             leaving, entering = _SIDES[there[0] - here[0], there[1] - here[1]]
             sides[here] |= leaving
@@ -71,6 +76,16 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
     for (x, y), connected in sides.items():
         if top <= y < top + height:
             canvas.put(x, y, _BOX_CHARACTERS[connected], tint(tones[x, y], 0.55))
+
+
+def _make_path(connector: Connector, top: int, height: int, level: int) -> list[tuple[int, int]]:
+    """Return the cells of a line that runs sideways `level` rows below `top`."""
+    start, end, y = connector.card_x, connector.time_x, top + level
+    return [
+        *((start, row) for row in range(top - 1, y)),
+        *((x, y) for x in range(start, end, 1 if end > start else -1)),
+        *((end, row) for row in range(y, top + height + 1)),
+    ]
 
 
 def _assign_levels(connectors: list[Connector], height: int) -> dict[Connector, int]:

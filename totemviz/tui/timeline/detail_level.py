@@ -84,11 +84,19 @@ _UPGRADES: tuple[dict[str, Any], ...] = (
     {"token_height": 12},
     {"plot_height": 6},
     {"token_height": 16},
+    {"connector_height": 4},
+    {"plot_height": 8},
+    {"section_gap": 2},
+    *({"token_height": rows} for rows in range(17, 41)),
 )
 """The improvements of the smallest picture, from the most to the least useful."""
 
 _COMPARISON_UPGRADES = (_UPGRADES.index({"card_height": 2}), _UPGRADES.index({"show_context": True}))
 """The indexes of the upgrades that come first in a comparison, because they show where the runs differ."""
+
+_LEGEND_UPGRADE = _UPGRADES.index({"show_legend": True})
+_RECORDING_UPGRADES = (*range(_UPGRADES.index({"card_height": 3}) + 1), _LEGEND_UPGRADE)
+"""The indexes of the upgrades that come first for a single recording, whose legend explains what is inferred."""
 
 COMFORTABLE_UPGRADES = _UPGRADES.index({"token_height": 8}) + 1
 """The number of upgrades after which more rows only add white space."""
@@ -100,7 +108,11 @@ def _apply_upgrade(detail: DetailLevel, index: int) -> DetailLevel:
 
 
 def choose_detail(
-    measure: Callable[[DetailLevel], int], height: int | None, *, is_comparison: bool = False
+    measure: Callable[[DetailLevel], int],
+    height: int | None,
+    *,
+    is_comparison: bool = False,
+    is_recording: bool = False,
 ) -> DetailLevel:
     """Return the richest level of detail at which the Timeline view fits, or a minimal one if even that doesn't fit.
 
@@ -108,13 +120,15 @@ def choose_detail(
         measure: A function that returns the rows that the picture needs at a level of detail.
         height: The available rows, or None for a level that shows everything.
         is_comparison: Whether the picture shows more than one run.
+        is_recording: Whether the first run comes from a real cluster.
     """
     if (
         height is not None and measure(DetailLevel()) > height
     ):  # The lanes scroll anyway, so all of them can be included.
         return DetailLevel(show_membership=True, show_guests=True)
     detail, count = DetailLevel(), COMFORTABLE_UPGRADES if height is None else len(_UPGRADES)
-    for index in (*(_COMPARISON_UPGRADES if is_comparison else ()), *range(count)):
+    first = _COMPARISON_UPGRADES if is_comparison else _RECORDING_UPGRADES if is_recording else ()
+    for index in (*first, *(index for index in range(count) if index not in first)):
         candidate = _apply_upgrade(detail, index)
         if height is None or measure(candidate) <= height:
             detail = candidate

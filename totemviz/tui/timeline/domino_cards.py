@@ -98,5 +98,13 @@ def _draw_gap(surface: RunCanvas, top: int, height: int, previous: DominoCard, c
         if room > len(delay) + 5:
             canvas.put_centered(start + room // 2, y, delay, color)
     elif room > 4 and not card.causes and (card.domino.kind == "watchdog_due" or not surface.data.is_simulation):
-        labels = (" without a watchdog update ",) if card.domino.kind == "watchdog_due" else (" later ",)
+        labels: tuple[str, ...] = (" later ",)
+        if card.domino.kind == "watchdog_due" and previous.domino.kind != "watchdog_expired":
+            labels = (" without a watchdog update ",)
+            if previous.domino.kind == "pmxcfs_blocked":
+                labels = (
+                    " the HA lock can't be renewed, so the watchdog gets no update ",
+                    " the HA lock can't be renewed ",
+                    *labels,
+                )
         canvas.put(start + 1, y, choose_label(labels, room - 6).center(room - 2, "·"), Tone.FAINT)

@@ -123,13 +123,15 @@ class LaneRows:
         data: The history of the run.
         edges_ns: The run's virtual time at the left edge of each column, followed by the end of the last column.
         owner_width: The number of columns for the names of the nodes.
+        threatened_nodes: The nodes that are about to be fenced.
 
     Attributes:
         membership: The row of the membership lane, or None if the membership is unknown in these columns.
         components: The components that have a known state in these columns.
     """
 
-    def __init__(self, data: HistoryData, edges_ns: list[int], owner_width: int) -> None:
+    def __init__(self, data: HistoryData, edges_ns: list[int], owner_width: int, threatened_nodes: set[int]) -> None:
+        self._threatened_nodes = threatened_nodes
         self._data, self._owner_width, self._edges_ns = data, owner_width, edges_ns
         rows: dict[LaneKey, LaneRow] = {}
         for key, lane in data.lanes.items():
@@ -146,8 +148,8 @@ class LaneRows:
         """Return a row for each component of a node that has a problem, with the earliest affected nodes first.
 
         Args:
-            show_context: If the disk, pmxcfs, or corosync has a problem, show all three. If no node has a problem, show
-                all components.
+            show_context: If the disk, pmxcfs, or corosync has a problem, show all three, and the watchdog if the node
+                is about to be fenced. If no node has a problem, show all components.
             show_healthy: Add one row for all healthy nodes. If no node has a problem and `show_context` is false, this
                 row is always added.
         """
@@ -163,7 +165,7 @@ class LaneRows:
             if is_calm:
                 wanted = set(NODE_COMPONENTS)
             elif show_context and wanted & _STORAGE_STACK:
-                wanted |= _STORAGE_STACK
+                wanted |= _STORAGE_STACK | ({Component.WATCHDOG} if self._threatened_nodes & set(nodes) else set())
             rows = [replace(row, is_last=False) for component, row in group.rows.items() if component in wanted]
             if len(rows) > 1 and rows[-1].name == Component.HOST:  # The other rows show that the node is offline.
                 host = rows.pop()

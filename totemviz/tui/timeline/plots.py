@@ -29,8 +29,7 @@ class Plot(NamedTuple):
 
     Attributes:
         place: The name by which `DominoType.place` refers to the plot, such as `write_latency`.
-        name: The two lines of the label to the left of the plot.
-        short_name: The label if the plot has only one row.
+        name: The label to the left of the plot.
         term: The glossary entry that explains the plot.
         tone: The color of the bars.
         get_series: Returns the data to plot from a run's history.
@@ -38,8 +37,7 @@ class Plot(NamedTuple):
     """
 
     place: str
-    name: tuple[str, str]
-    short_name: str
+    name: str
     term: str
     tone: Tone
     get_series: Callable[[HistoryData], PeakSeries | CountSeries]
@@ -54,26 +52,19 @@ def _format_rate(per_second: float) -> str:
     return f"{per_second:.0f}/s" if per_second >= 1 else f"{per_second:.1g}/s"
 
 
-FSYNC = Plot("fsync", ("fsync", "latency"), "fsync time", "fsync", Tone.DATA, lambda c: c.fsync_waits, _format_latency)
-WRITES = Plot(
-    "write_latency", ("write", "latency"), "write time", "client", Tone.DATA, lambda c: c.write_latency, _format_latency
-)
-QUEUE = Plot("queue", ("queued", "messages"), "send queue", "send queue", Tone.DATA, lambda c: c.queue_depth, str)
-TOKENS_RESENT = Plot(
-    "tokens_resent", ("tokens", "resent"), "token resent", "token", Tone.TOKEN, lambda c: c.tokens_resent, _format_rate
-)
+FSYNC = Plot("fsync", "fsync time", "fsync", Tone.DATA, lambda c: c.fsync_waits, _format_latency)
+WRITES = Plot("write_latency", "write time", "client", Tone.DATA, lambda c: c.write_latency, _format_latency)
+QUEUE = Plot("queue", "send queue", "send queue", Tone.DATA, lambda c: c.queue_depth, str)
+TOKENS_RESENT = Plot("tokens_resent", "token retry", "token", Tone.TOKEN, lambda c: c.tokens_resent, _format_rate)
 MESSAGES_RESENT = Plot(
     "messages_resent",
-    ("messages", "resent"),
     "retransmits",
     "rtr",
     Tone.DATA,
     lambda c: c.messages_resent,
     _format_rate,
 )
-MESSAGES = Plot(
-    "messages", ("messages", "sent"), "messages", "multicast", Tone.DATA, lambda c: c.messages_sent, _format_rate
-)
+MESSAGES = Plot("messages", "messages", "multicast", Tone.DATA, lambda c: c.messages_sent, _format_rate)
 
 
 def _summarize(series: PeakSeries | CountSeries, start_ns: int, end_ns: int) -> float:
@@ -119,10 +110,8 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
     peak = max(values, default=0) or 1
     colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
     _draw_bars(surface, top, height, [value / peak * height for value in values], colors)
-    names = plot.name if height > 1 else (choose_label((plot.short_name, plot.name[0]), surface.left - 2),)
-    for y, name in enumerate(names, top + height - len(names)):
-        surface.put_name(y, name)
-        surface.canvas.explain(0, y, surface.left, plot.term)
+    surface.put_name(top + height - 1, plot.name)
+    surface.canvas.explain(0, top + height - 1, surface.left, plot.term)
     return f"max {plot.format_value(peak)}"
 
 
@@ -211,10 +200,9 @@ class TokenPlot:
         surface.put(0, self._timeout_y, "╌" * surface.axis.width, tint(self._tone, 0.55))
         colors = [surface.shade(*_WAIT_COLORS[verdict], column) for column, verdict in enumerate(verdicts)]
         _draw_bars(surface, self._top, self._height, [wait_ns / self._row_ns for wait_ns in self._waits_ns], colors)
-        names = ("time since", "last token") if self._height > 1 else ("token wait",)
-        for y, name in enumerate(names, min(self._timeout_y, self._top + self._height - len(names))):
-            surface.put_name(y, name)
-            surface.canvas.explain(0, y, surface.left, "token timeout")
+        bottom = self._top + self._height - 1
+        surface.put_name(bottom, "token wait")
+        surface.canvas.explain(0, bottom, surface.left, "token timeout")
 
     def draw_labels(self) -> None:
         """Write the timeout, the longest wait, and notes about calm periods in the empty parts of the plot.

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from totemviz.analysis.history import History
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.index import INCIDENT_GAP_NS
+from totemviz.analysis.history.state_lanes import Component
 from totemviz.narration.formatting import format_time_of_day
 from totemviz.units import SECOND
 
@@ -37,11 +38,12 @@ class DisplayedRun:
         """The time up to which the run is known, on the shared axis (the run's own time minus `origin_ns`)."""
         return self.history.end_ns - self.origin_ns
 
-    def find_dominoes(self, axis_ns: int) -> list[Domino]:
+    def find_dominoes(self, axis_ns: int, *, predict_early: bool = True) -> list[Domino]:
         """Return the steps (dominoes) of the incident at `axis_ns`, a time on the shared axis, in time order.
 
         This is the result of `History.find_incident` without any clean shutdowns at its end that are still to come. A
-        step for `note` and one for a pending watchdog reset are added if they apply.
+        step for `note` and one for a pending watchdog reset are added if they apply. Unless `predict_early` is true,
+        the reset is added only once the watchdog has missed an update.
         """
         history = self.history
         dominoes = history.find_incident(axis_ns + self.origin_ns)
@@ -52,6 +54,9 @@ class DisplayedRun:
             dominoes.append(Domino("note", self.note_ns, process=subject, detail=verb))
             dominoes.sort(key=lambda domino: domino.order)
         deadline = history.find_deadline()
+        if deadline is not None and not predict_early:
+            watchdogs = (history.data.get_state(node, Component.WATCHDOG) for node in deadline.nodes)
+            deadline = deadline if any(state.is_problem for state in watchdogs) else None
         if deadline is not None and (not dominoes or history.end_ns - dominoes[-1].last_ns < INCIDENT_GAP_NS):
             dominoes.append(deadline)
         return dominoes
@@ -100,6 +105,7 @@ class TimelineScene:
         is_compact: Whether to omit titles and text, as in the small timeline below the Cluster view.
         explanation: If set, the first run shows the causes of one event instead of the whole incident.
         scroll: The number of rows by which the content is scrolled down if it doesn't fit.
+        in_lesson: Whether a lesson is running, which introduces the watchdog only after it has missed an update.
     """
 
     runs: tuple[DisplayedRun, ...]
@@ -110,15 +116,22 @@ class TimelineScene:
     is_compact: bool = False
     explanation: EventExplanation | None = None
     scroll: int = 0
+    in_lesson: bool = False
 
     @cached_property
     def dominoes(self) -> tuple[list[Domino], ...]:
         """For each run in `runs`, the steps (dominoes) of the incident at the cursor, in time order.
 
-        If `explanation` is set, the first run has the steps of the explanation instead.
+        If `explanation` is set, the first run has the steps of the explanation instead. If the explained event is a
+        step on a node that is about to be fenced, that prediction follows them.
         """
-        found = [run.find_dominoes(self.cursor_ns) for run in self.runs]
-        return tuple(found) if self.explanation is None else (self.explanation.dominoes, *found[1:])
+        found = [run.find_dominoes(self.cursor_ns, predict_early=not self.in_lesson) for run in self.runs]
+        if self.explanation is not None:
+            explained = self.explanation.dominoes[-1]
+            nodes = set() if explained.kind == "explained_event" else set(explained.nodes)
+            deadlines = [domino for domino in found[0] if domino.kind == "watchdog_due" and nodes & set(domino.nodes)]
+            found[0] = [*self.explanation.dominoes, *deadlines]
+        return tuple(found)
 
     @cached_property
     def selected_domino(self) -> Domino | None:

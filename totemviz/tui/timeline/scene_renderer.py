@@ -27,7 +27,7 @@ TALL_ROWS = 26
 """From this height on, the ruler has two rows and stacked runs have a gap."""
 
 LOG_ROWS = 5
-"""The rows that a tall picture of one recording reserves for its log lines."""
+"""The rows that a tall picture of one recording reserves for its log lines. A very tall one reserves a quarter."""
 
 
 class RenderedTimeline(NamedTuple):
@@ -90,7 +90,12 @@ def draw_timeline(
     text_height = _reserve_text_rows(
         scene, len(steps), height, measure(DetailLevel(card_height=3, token_height=2, show_membership=True))
     )
-    detail = choose_detail(measure, None if height is None else height - text_height, is_comparison=len(panels) > 1)
+    detail = choose_detail(
+        measure,
+        None if height is None else height - text_height,
+        is_comparison=len(panels) > 1,
+        is_recording=not surfaces[0].data.is_simulation,
+    )
     height = measure(detail) + text_height if height is None else height
     canvas = Canvas(width, height, flat=flat)
     y, excess = 0, max(0, measure(detail) + text_height - height)
@@ -115,7 +120,8 @@ def _reserve_text_rows(scene: TimelineScene, step_count: int, height: int | None
     if step_count:
         return min(step_count, max(height // 3, height - essential_height - 4))
     has_log = len(scene.runs) == 1 and scene.runs[0].history.data.log_event_ids
-    return LOG_ROWS if has_log and height - LOG_ROWS >= max(TALL_ROWS, essential_height) else 0
+    rows = max(LOG_ROWS, height // 4) if height >= 2 * TALL_ROWS else LOG_ROWS
+    return rows if has_log and height - rows >= max(TALL_ROWS, essential_height) else 0
 
 
 def _draw_text(surface: RunCanvas, steps: list[TimedTextLine], top: int, bottom: int) -> range:

@@ -10,6 +10,7 @@ from textual.geometry import Region
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.state_lanes import NODE_COMPONENTS, Component, LaneKey
+from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.card_layout import DominoCard, arrange_cards, has_nonadjacent_causes
 from totemviz.tui.timeline.card_to_lane_connectors import Connector, draw_connectors
@@ -24,6 +25,9 @@ from totemviz.units import SECOND
 _RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
 _EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.PMXCFS, Component.QUORUM, Component.WATCHDOG)
 """The components that the legend of a recording lists if nothing is known about them."""
+
+MAX_LISTED_CARDS = 6
+"""If more cards than this are left out, the legend counts them instead of listing their numbers."""
 
 FIRST_DATED_S = 366 * 86_400
 """Earlier Unix times come from logs whose timestamps have no date."""
@@ -46,7 +50,8 @@ class SingleRunRenderer:
     def __init__(self, surface: RunCanvas, dominoes: list[Domino], owner_width: int) -> None:
         self.surface, self._dominoes = surface, dominoes
         self.hidden_row_count = 0
-        self._rows = LaneRows(surface.data, surface.edges_ns, owner_width)
+        threatened = {node for domino in dominoes if domino.kind == "watchdog_due" for node in domino.nodes}
+        self._rows = LaneRows(surface.data, surface.edges_ns, owner_width, threatened)
         self._row_cache: dict[tuple[bool, ...], tuple[list[LaneRow], list[LaneRow]]] = {}
         self._plots = choose_plots(surface, dominoes)
         is_log, edges_ns = surface.data.source is TimelineSource.LOG, surface.edges_ns
@@ -102,8 +107,6 @@ class SingleRunRenderer:
         """
         surface, bottom = self.surface, top + height
         surface.canvas.fill(Region(0, top, surface.canvas.width, height), Tone.CARD)
-        if not surface.scene.is_compact:
-            self._draw_title(top)
         padding, cards = self._measure_padding(detail), []
         cards_top = top + (not surface.scene.is_compact) + padding
         if self._dominoes:
@@ -113,8 +116,14 @@ class SingleRunRenderer:
         y = self._draw_rows(lanes_top, above, detail)
         y = self._draw_plots(y + (detail.section_gap if above else 0), detail)
         self._draw_rows(y, below, detail)
+        shown = {card.domino for card in cards}
+        hidden = [
+            number for one in self._dominoes if one not in shown and (number := surface.run.history.find_number(one))
+        ]
+        if not surface.scene.is_compact:
+            self._draw_title(top, 0 if self._has_legend(detail) else len(hidden))
         if self._has_legend(detail):
-            self._draw_legend(bottom - 1, cards)
+            self._draw_legend(bottom - 1, cards, hidden)
         draw_cards(surface, cards_top, detail.card_height, cards)
         connectors = self._draw_badges(cards)
         self._draw_labels(detail)
@@ -152,7 +161,8 @@ class SingleRunRenderer:
             y += detail.plot_height + detail.section_gap
         return y
 
-    def _draw_title(self, y: int) -> None:
+    def _draw_title(self, y: int, hidden_count: int) -> None:
+        """Draw the title row. If `hidden_count` isn't 0, it says that so many cards don't fit."""
         surface, canvas, start = self.surface, self.surface.canvas, self.surface.data.start
         canvas.fill(Region(0, y, canvas.width, 1), Tone.BLOCK)
         chip = _RECORDING_CHIPS.get(surface.data.source, f"{start.host_model.upper()} MODEL")
@@ -164,36 +174,61 @@ class SingleRunRenderer:
             shown_s = (start.epoch_ns + surface.run.origin_ns + surface.scene.cursor_ns) // SECOND
             day = f"{datetime.fromtimestamp(shown_s, UTC):%Y-%m-%d}" if shown_s > FIRST_DATED_S else ""
             titles = [" · ".join(filter(None, (day, start.title))), day]
+        if hidden_count:
+            note = f"{format_count(hidden_count, 'card')} hidden"
+            titles = [f"{titles[0]} · {note}", *(titles if surface.run.label else [note])]
         reserved = cell_len(surface.run.label) + 2  # The label says what is being compared, so it comes first.
         summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
         canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)
         canvas.put(x, y, choose_label(titles, canvas.width - x - cell_len(summary) - 2), Tone.DIM)
 
     def _summarize(self) -> list[str]:
-        """Return summaries of the first and the last outcome up to the cursor, from the longest to the shortest."""
-        surface = self.surface
+        """Return summaries of the first and the last outcome up to the cursor, from the longest to the shortest.
+
+        A comparison also names a fencing that is under way, so that a run that is slower by a moment doesn't seem to
+        end differently.
+        """
+        surface, is_comparison = self.surface, len(self.surface.scene.runs) > 1
+        if is_comparison and surface.data.is_simulation and surface.run.history.end_ns < surface.cursor_ns - SECOND:
+            return ["Still simulating…"]
         if surface.scene.explanation is not None and surface.run is surface.scene.runs[0]:
             return ["Only the causes of one event are shown", "Causes only"]
         outcomes = [
-            f"{' '.join(surface.run.history.describe(domino))} at "
-            f"{surface.scene.format_domino_time(domino.time_ns - surface.run.origin_ns).removeprefix('at ')}"
+            f"{' '.join(surface.run.history.describe(domino))} at {self._format_time(domino)}"
             for domino in self._dominoes
             if domino.type.is_outcome and domino.time_ns <= surface.cursor_ns
         ]
-        if not self._dominoes and len(surface.scene.runs) > 1:
+        if is_comparison and (fencing := next(filter(self._is_pending_fencing, self._dominoes), None)):
+            subject, _ = surface.run.history.describe(fencing)
+            outcomes.append(f"{subject} will be fenced at {self._format_time(fencing)}")
+        if is_comparison and not self._dominoes:
             return ["Nothing has gone wrong"]
         return [" · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
 
-    def _draw_legend(self, y: int, cards: list[DominoCard]) -> None:
+    def _format_time(self, domino: Domino) -> str:
+        return self.surface.scene.format_domino_time(domino.time_ns - self.surface.run.origin_ns).removeprefix("at ")
+
+    def _is_pending_fencing(self, domino: Domino) -> bool:
+        """Return whether a domino is a reset after the cursor, and its watchdog already has a problem at the cursor."""
+        cursor_ns = self.surface.cursor_ns
+        if domino.kind != "watchdog_due" and (domino.kind != "fenced" or domino.time_ns <= cursor_ns):
+            return False
+        lanes = (self.surface.data.lanes.get(LaneKey(node, Component.WATCHDOG)) for node in domino.nodes)
+        return any(lane and lane.get_state(cursor_ns).is_problem for lane in lanes)
+
+    def _draw_legend(self, y: int, cards: list[DominoCard], hidden_numbers: list[int]) -> None:
         data, parts = self.surface.data, []
-        hidden_count = len(set(self._dominoes) - {card.domino for card in cards})
-        if hidden_count:
-            parts.append("1 more card doesn't fit." if hidden_count == 1 else f"{hidden_count} more cards don't fit.")
+        if len(hidden_numbers) > MAX_LISTED_CARDS:
+            parts.append(f"{len(hidden_numbers)} more cards don't fit.")
+        elif len(hidden_numbers) > 1:
+            parts.append(f"Cards {join_with_and(map(str, hidden_numbers))} don't fit.")
+        elif hidden_numbers:
+            parts.append(f"Card {hidden_numbers[0]} doesn't fit.")
+        if not data.is_simulation:
+            parts.append("≈ means inferred, not recorded.")
         unknown = [component for component in _EXPECTED_COMPONENTS if component not in self._rows.components]
         if unknown and not data.is_simulation:
             parts.append(f"Not recorded: {', '.join(unknown)}.")
-        if data.source is TimelineSource.LOG:
-            parts.append("≈ means inferred.")
         if any(card.causes for card in cards) and self.surface.run is self.surface.scene.runs[-1]:
             parts.append("Each arrow leads from a cause to its effect.")
         texts = ("  ".join(parts[:count]) for count in range(len(parts), 0, -1))

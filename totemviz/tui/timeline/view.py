@@ -154,6 +154,7 @@ class TimelineView(FastRenderWidget, Navigable):
             is_compact=self._is_compact,
             explanation=self._explain(context, history) if can_explain else None,
             scroll=self._scrolled_rows,
+            in_lesson=context.in_lesson,
         )
 
     def _continue_indexing(self) -> None:
