@@ -247,6 +247,9 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
 def _infer_peer_states(state: ClusterData, event: ev.Event, body: totem.MembershipInstalled) -> None:
     """Infer from a new membership the state of the nodes that a recording doesn't show directly.
 
+    A minority reports that all other nodes have failed, which doesn't mean that they were removed. Their state becomes
+    unknown, unless they are already known to be in another membership.
+
     Also clear the old ring's token if it was at a node that left. A single-node ring gets no token deadline,
     because its token never leaves the node.
     """
@@ -254,6 +257,7 @@ def _infer_peer_states(state: ClusterData, event: ev.Event, body: totem.Membersh
         state.move_token(TokenPosition("none", 0, 0, event.time_ns))
     if len(body.members) == 1:
         state.get_or_add_node(event).token_deadline_ns = -1
+    is_minority = len(body.unannounced) > len(body.members)
     for nodeid in (*body.members, *body.left):
         peer = state.nodes.get(nodeid)
         if peer is None or peer.ring_id == body.ring_id:
@@ -265,6 +269,10 @@ def _infer_peer_states(state: ClusterData, event: ev.Event, body: totem.Membersh
             state.multicasts.install_ring(nodeid, body.ring_id, ev.UNKNOWN)
         elif nodeid in body.left and peer.state in ("OPERATIONAL", "SILENT"):
             reason = REMOVED if nodeid in body.unannounced else LEFT_CLEANLY
+            if is_minority and reason == REMOVED and peer.state == "OPERATIONAL":
+                if event.node not in peer.members:
+                    continue
+                reason = ""
             peer.state, peer.state_text, peer.state_since_ns = "", reason, event.time_ns
             peer.token_deadline_ns = -1
             state.multicasts.remove_node(nodeid)
