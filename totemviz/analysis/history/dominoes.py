@@ -258,6 +258,8 @@ def _is_near(domino: Domino, new: Domino) -> bool:
     """Return whether two dominoes of the same kind are so close in time that they are the same step."""
     if domino.type.role is DominoRole.ACTION:
         return new.time_ns == domino.time_ns
+    if domino.kind == "corosync_exited" and set(new.nodes) <= set(domino.nodes):
+        return new.time_ns - domino.last_ns < SECOND  # A later exit is that of a new process.
     window_ns = REPEAT_WINDOW_NS if set(new.nodes) <= set(domino.nodes) else SPREAD_WINDOW_NS
     return new.time_ns - domino.last_ns < window_ns
 

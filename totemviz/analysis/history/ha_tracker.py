@@ -53,6 +53,8 @@ class HaTracker:
         self._broken_watchdogs: set[int] = set()
         self._guest_nodes: dict[str, int] = {}
         self._awaiting_fencing: set[str] = set()
+        self._crashes: dict[str, Domino] = {}
+        """The crash of each guest in a recording that hasn't run since."""
         self.handlers: Handlers = {
             ev.WatchdogFed: self._on_watchdog_fed,
             ev.WatchdogDisarmed: self._on_watchdog_disarmed,
@@ -180,11 +182,12 @@ class HaTracker:
     def _find_guests(self, node: int) -> list[str]:
         return [guest for guest, location in self._guest_nodes.items() if location == node]
 
-    def _add_guest_domino(self, kind: str, event: ev.Event, guest: str, nodes: list[int]) -> None:
+    def _add_guest_domino(self, kind: str, event: ev.Event, guest: str, nodes: list[int]) -> Domino:
         domino = self._data.chain.add(kind, event, nodes)
         if guest not in domino.guests:
             domino.guests.append(guest)
             domino.repeats_ns.clear()
+        return domino
 
     def _on_node_offline(self, event: ev.Event, body: ev.NodeFenced | ev.NodePoweredOff) -> None:
         for guest in self._find_guests(event.node):
@@ -216,12 +219,16 @@ class HaTracker:
 
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
         data, name = self._data, self._data.format_nodes([event.node])
+        crash = self._crashes.pop(body.guest, None)
         if body.twice:
             self._add_guest_domino("guest_duplicated", event, body.guest, [])
             state = make_lane_state(LaneSeverity.FAULT, "runs on two nodes", "runs twice")
         else:
             if data.get_state(body.guest, Component.GUEST).severity > LaneSeverity.OFFLINE:
-                self._add_guest_domino("guest_restarted", event, body.guest, [event.node])
+                domino = self._add_guest_domino("guest_restarted", event, body.guest, [event.node])
+                # Failed starts and a relocation can lie between a crash and the start that ends the outage.
+                if crash is not None and not domino.causes and crash.order < domino.order:
+                    domino.causes.append(crash)
             state = make_lane_state(
                 LaneSeverity.HEALTHY, f"runs on {name}", f"on {name}", mark=SpecialLaneState.RUNNING
             )
@@ -241,7 +248,7 @@ class HaTracker:
         elif body.reason in ("host", "crashed"):
             state = make_lane_state(LaneSeverity.FAULT, "down")
             if body.reason == "crashed" and not self._data.is_simulation:  # A simulation shows the intervention.
-                self._add_guest_domino("guest_crashed", event, body.guest, [])
+                self._crashes[body.guest] = self._add_guest_domino("guest_crashed", event, body.guest, [])
         else:
             state = make_lane_state(LaneSeverity.OFFLINE, "stopped")
         self._data.set_state(body.guest, Component.GUEST, event.time_ns, state)

@@ -32,6 +32,12 @@ _STOP_KINDS = ("corosync_exited", "stop_services", "shutdown", "finding:node_lef
 STOP_DELAY_NS = 30 * SECOND
 """The longest time from such a domino to the new membership."""
 
+_EXIT_KINDS = (*_STOP_KINDS, "process_crashed", "fenced", "powered_off")
+"""The dominoes that already tell the user that a node's corosync is gone."""
+
+SETTLED_MEMBERSHIP_NS = 30 * SECOND
+"""A node that joins a younger membership is only part of the startup of the cluster."""
+
 _FORMING = make_lane_state(LaneSeverity.WARNING, "forming a new membership", "forming", mark=SpecialLaneState.FORMING)
 _NO_QUORUM = make_lane_state(LaneSeverity.FAULT, "no quorum: /etc/pve is read-only", "no quorum")
 
@@ -47,6 +53,8 @@ class MembershipQuorumTracker:
         self._data = data
         self._memberships: dict[int, tuple[int, ...]] = {}
         self._departed: set[int] = set()
+        self._first_joined_ns: dict[int, int] = {}
+        """For each node, when it was first seen in a membership with other nodes."""
         self._rejoin: tuple[totem.RingId, Domino] | None = None
         self._started_ns: dict[int, int] = {}
         self._is_quorate: dict[int, bool] = {}
@@ -86,6 +94,7 @@ class MembershipQuorumTracker:
         state = self._describe_memberships(set(self._memberships.values()))
         if not data.is_starting(event.time_ns):  # Memberships come and go while a cluster starts.
             self._add_membership_dominoes(event, body)
+            self._add_newcomers(event, body)
         elif state.is_problem:
             state = make_lane_state(LaneSeverity.HEALTHY, "starting")
             self._check_startup_at(STARTUP_NS)
@@ -117,7 +126,7 @@ class MembershipQuorumTracker:
         if removed:
             # A node that gives up after FAILED TO RECEIVE is removed immediately, without a token timeout.
             isolation = chain.find_recent(["node_isolated"], event.time_ns - SECOND, removed)
-            causes = chain.find_causes(event) or self._find_timeout() or isolation
+            causes = chain.find_causes(event) or self._find_timeout() or isolation or self._find_stop(event, removed)
             domino = chain.add("removed", event, removed, causes=causes)
             if set(domino.nodes) == set(data.names):
                 domino.kind = "split"
@@ -134,6 +143,24 @@ class MembershipQuorumTracker:
             self._rejoin = body.ring_id, domino
         elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
             chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
+
+    def _add_newcomers(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Add a domino for the nodes that join a running cluster for the first time in a recording."""
+        if self._data.is_simulation or len(body.members) == 1:
+            return
+        seen_ns = self._first_joined_ns
+        is_settled = event.time_ns - seen_ns.get(event.node, event.time_ns) >= SETTLED_MEMBERSHIP_NS
+        newcomers = [node for node in body.joined if node not in seen_ns]
+        if is_settled and newcomers:
+            self._data.chain.add("joined", event, newcomers, causes=[])
+        for node in (*body.members, *body.left):
+            seen_ns.setdefault(node, event.time_ns)
+
+    def _find_stop(self, event: ev.Event, removed: list[int]) -> list[Domino]:
+        """Return the stop of some nodes whose leave messages never arrived, as a list of causes."""
+        since_ns = max(event.time_ns - STOP_DELAY_NS, *(self._started_ns.get(node, 0) for node in removed))
+        stops = self._data.chain.find_recent(_STOP_KINDS, since_ns)
+        return [stop for stop in stops if set(removed) <= set(stop.nodes)]
 
     def _find_end_of_loss(self, returned: set[int]) -> list[Domino]:
         """Return the end of the packet loss that had removed some nodes, as a list of causes.
@@ -190,9 +217,15 @@ class MembershipQuorumTracker:
         return make_lane_state(severity, f"{size} of {total} nodes, {without}", without, f"{size}/{total}")
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
-        if body.process == Component.COROSYNC:
-            self._started_ns[event.node] = event.time_ns
-            self._is_quorate.pop(event.node, None)
+        if body.process != Component.COROSYNC:
+            return
+        data, node = self._data, event.node
+        # A capture doesn't show an exit. If the node is back before it is removed, the new process is the only sign.
+        is_member = data.source is TimelineSource.CAPTURE and len(self._memberships.get(node, ())) > 1
+        if is_member and not data.chain.find_recent(_EXIT_KINDS, self._started_ns.get(node, 0), [node]):
+            data.chain.add("corosync_restarted", event, [node], causes=[])
+        self._started_ns[node] = event.time_ns
+        self._is_quorate.pop(node, None)
 
     def _on_process_ended(self, event: ev.Event, body: ev.ProcessKilled | DaemonExited) -> None:
         if isinstance(body, ev.ProcessKilled) and body.process != Component.COROSYNC:

@@ -95,7 +95,10 @@ class NetworkTracker:
         data = self._data
         cause = data.chain.by_event.get(event.cause)  # The walk through earlier token visits would prove nothing.
         causes = [] if cause is None else [cause]
-        if body.silence_kind in ("kept", "one of them", "lost"):  # No single node is to blame.
+        if body.silence_kind == "kept":  # The capture shows where the token was, but not why it stayed there.
+            data.chain.add("token_held", event, body.nodes, causes=causes)
+            return
+        if body.silence_kind in ("one of them", "lost"):  # No single node is to blame.
             data.chain.add("token_lost" if body.silence_kind == "lost" else "token_late", event, causes=causes)
             return
         if body.silence_kind == "cut off":

@@ -17,6 +17,9 @@ from totemviz.units import SECOND
 
 _RETRANSMIT_CAUSES = ("finding:packet_loss", "finding:message_never_arrived")
 
+JOIN_SETTLING_NS = 2 * SECOND
+"""For this long after a node joins, retransmits are normal, because some of its links are still coming up."""
+
 
 class TokenTracker:
     """Records token waits, token timeouts, retransmits, and the length of the send queues, for the Timeline view.
@@ -29,6 +32,7 @@ class TokenTracker:
         self._data = data
         self._submitted: dict[int, int] = {}
         self._queued: dict[int, int] = {}
+        self._settled_ns = 0
         self.handlers: Handlers = {
             totem.TokenReceived: self._on_token_received,
             totem.TokenReleased: self._on_token_released,
@@ -66,7 +70,8 @@ class TokenTracker:
         if not data.is_simulation:
             # A recording doesn't show which packet was lost, so only a finding about the same period can be the cause.
             causes = chain.find_recent(_RETRANSMIT_CAUSES, event.time_ns - RECURRENCE_WINDOW_NS)
-            chain.add("messages_resent", event, causes=causes)
+            if causes or event.time_ns >= self._settled_ns:
+                chain.add("messages_resent", event, causes=causes)
         elif not data.is_starting(event.time_ns):
             chain.add("messages_resent", event)
 
@@ -105,6 +110,8 @@ class TokenTracker:
             data.token_waits.open_waits[event.node] = since_ns
 
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        if body.joined:
+            self._settled_ns = event.time_ns + JOIN_SETTLING_NS
         waits = self._data.token_waits
         if self._data.source is TimelineSource.LOG:
             waits.stop(event.node, event.time_ns)

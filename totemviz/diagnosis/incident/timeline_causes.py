@@ -47,6 +47,7 @@ class FindingEpisodeSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True
         lane: The component of the node in whose lane the card is marked, such as `disk`, or "".
         affects_peers: Whether the finding can be the cause of an event on another node.
         max_delay_s: The longest time by which the finding can follow its cause.
+        origins: For each case of the finding whose lines state its cause, the two lines of a card for that cause.
     """
 
     subject: str = "{node}"
@@ -54,6 +55,7 @@ class FindingEpisodeSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True
     lane: str = ""
     affects_peers: bool = False
     max_delay_s: int = 150
+    origins: dict[str, tuple[str, str]] = {}
 
 
 EPISODE_TYPES = defaultdict(
@@ -77,6 +79,7 @@ class FindingEpisodeLinker:
         self.by_kind: defaultdict[str, list[DraftEvent]] = defaultdict(list)
         """The events that can be a cause, in time order, by the kind of their finding."""
         self._first_events: list[tuple[str, DraftEvent]] = []
+        self._periods: list[tuple[str, DraftEvent, int]] = []
         self.onsets: defaultdict[int, list[DraftEvent]] = defaultdict(list)
         """For each node, the events with which it stopped taking part in the cluster, in time order."""
         stated = sorted((draft for draft in self.events.drafts if not isinstance(draft.body, Log)), key=BY_ORDER)
@@ -101,13 +104,31 @@ class FindingEpisodeLinker:
             if draft not in select_draft_events_between(self.by_kind[kind], draft.time_ns, draft.time_ns):
                 insort(self.by_kind[kind], draft, key=BY_ORDER)
 
+    def add_period(self, kind: str, first: DraftEvent, until_ns: int) -> None:
+        """Record a condition that lasts, such as packet loss, as a possible cause of the events during it.
+
+        Args:
+            kind: The kind of the finding, which is a key of `FINDING_TYPES`.
+            first: The event with which the condition begins. It must already be in `events`.
+            until_ns: The end of the condition, as a local time like `LogEntry.time_ns`.
+        """
+        self.add_episode(kind, [first])
+        self._periods.append((kind, first, until_ns))
+
     def link_causes(self) -> None:
         """Set the cause of each chain's first event to an event in an earlier chain that explains it, if there is one.
 
         Call this once, after the last call to `add_episode`.
         """
         for kind, first in self._first_events:
-            first.cause = first.cause or self._find_cause(kind, first)
+            first.cause = first.cause or self._find_cause(kind, first) or self._find_period(kind, first)
+
+    def _find_period(self, kind: str, effect: DraftEvent) -> DraftEvent | None:
+        """Return the beginning of a lasting condition that can explain an event during it."""
+        for cause_kind, first, until_ns in self._periods:
+            if cause_kind in FINDING_TYPES[kind].caused_by and first.time_ns < effect.time_ns <= until_ns:
+                return first
+        return None
 
     def _find_cause(self, kind: str, effect: DraftEvent) -> DraftEvent | None:
         """Return the latest event that can explain the first event of an episode, preferring one on the same node."""
@@ -155,12 +176,13 @@ class FindingEpisodeLinker:
             until_ns: The end of the period, inclusive.
 
         Returns:
-            The event, or None if there is none or the node rejoined before the end of the period.
+            The event, or None if there is none or the node rejoined before the last second of the period. The nodes log
+            the same membership at slightly different times, so one in that second isn't an earlier recovery.
         """
         onsets = select_draft_events_between(self.onsets[node], since_ns, until_ns)
         if not onsets:
             return None
-        later = select_draft_events_between(self._memberships, onsets[-1].time_ns + 1, until_ns - 1)
+        later = select_draft_events_between(self._memberships, onsets[-1].time_ns + 1, until_ns - SECOND)
         return None if any(node in get_membership_event_body(draft).joined for draft in later) else onsets[-1]
 
     def add_silence(self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind) -> DraftEvent:
@@ -251,11 +273,18 @@ class FindingEpisodeLinker:
         """Show a finding in the timeline as one `ProblemReported` event for each of its nodes.
 
         The events can be linked to causes and effects. Nothing is added if a more detailed finding supersedes this one,
-        or if `timeline_causes.toml` has no text for its kind.
+        or if `timeline_causes.toml` has no text for its kind. If that file lists the finding's case in `origins`, each
+        event is preceded by another one for its cause.
         """
-        if self.diagnosis.find_superseding(finding) is None:
-            for card in self.create_cards(finding):
-                self.add_episode(finding.kind, [card])
+        if self.diagnosis.find_superseding(finding) is not None:
+            return
+        spec = EPISODE_TYPES[finding.kind]
+        for card in self.create_cards(finding):
+            origin = None
+            if finding.case in spec.origins:
+                body = ev.ProblemReported(finding.case, *spec.origins[finding.case], spec.lane, False)
+                origin = self.events.add_at(card.time_ns, card.position - 0.25, card.node, body, inferred=card.inferred)
+            self.add_episode(finding.kind, [origin, card])
 
 
 def select_draft_events_between(drafts: list[DraftEvent], since_ns: int, until_ns: int) -> list[DraftEvent]:

@@ -26,8 +26,13 @@ from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.guest_outage_types import OutageCause
-from totemviz.replay.logs.guest_outages import find_guest_outages, find_last_contact_ns
+from totemviz.replay.logs.guest_outages import (
+    find_guest_outages,
+    find_last_contact_ns,
+    measure_uptime_after_last_line_ms,
+)
 from totemviz.replay.logs.node_history import HostLog
+from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
 from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
 from totemviz.trace import events as ev
@@ -35,6 +40,9 @@ from totemviz.units import MS, SECOND
 
 WATCHDOG_EPISODE_NS = 90 * SECOND
 """The longest time from a lost HA lock to the reset."""
+
+SHUTDOWN_NS = 120 * SECOND
+"""The longest time from the start of a shutdown to the removal of the node."""
 
 _INTERFACE_NAME = re.compile(
     r"port \d+\((\S+)\)|WATCHDOG: (\S+) |\(slave (\S+)\)"
@@ -76,6 +84,8 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
     findings = findings or [*diagnosis.events]  # If only status output shows a problem, that is all there is to draw.
     for finding in sorted(findings, key=lambda finding: (ranks.get(finding.kind, len(ranks)), finding.began_ns)):
         handlers.get(finding.kind, FindingEpisodeLinker.add_card)(episodes, finding)
+    for host in diagnosis.history.hosts:
+        _link_stops_without_leave_message(episodes, host)
     episodes.link_causes()
     _add_guest_outages(episodes)
     _add_missing_recoveries(episodes)
@@ -116,7 +126,7 @@ def _add_packet_loss(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     """Add a period of packet loss as the cause of the lost tokens and retransmissions in it."""
     (card,) = episodes.create_cards(finding)
     card.time_ns -= 1  # It must precede its first sign, even if a capture shows that.
-    episodes.add_episode(finding.kind, [card])
+    episodes.add_period(finding.kind, card, episodes.events.locate(finding.evidence[-1])[0])
     signs = episodes.events.find_stated(finding.evidence, RetransmitChecked)
     for entry in finding.evidence:
         if entry.template == TOKEN_DELAYED:  # In the timeline, the capture's own event takes the place of this one.
@@ -159,11 +169,30 @@ def _add_shutdown(episodes: FindingEpisodeLinker, finding: Finding) -> None:
 
 
 def _add_corosync_exit(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add the exit of corosync. A finding about new processes can stand for several exits."""
+    logged_ns, position = episodes.events.locate(finding.first_entry)
+    exits = [(logged_ns - round(finding.earlier_ms * MS) - bool(finding.earlier_ms), position)]
+    if finding.case in ("new_process", "all_new_processes"):  # The evidence has two lines for each restart.
+        restarts = zip(finding.evidence[2::2], finding.evidence[3::2], strict=True)
+        exits += [
+            (_estimate_exit_ns(episodes, last, start), episodes.events.locate(last)[1]) for last, start in restarts
+        ]
     for node in episodes.find_node_ids(finding):
-        logged_ns, position = episodes.events.locate(finding.first_entry)
-        time_ns = logged_ns - round(finding.earlier_ms * MS) - bool(finding.earlier_ms)  # It precedes its effects.
-        exited = episodes.events.add_at(time_ns, position + 0.25, node, DaemonExited("unexpectedly"))
-        episodes.add_episode(finding.kind, [episodes.note_onset(exited)])
+        for time_ns, position in exits:
+            exited = episodes.events.add_at(time_ns, position + 0.25, node, DaemonExited("unexpectedly"))
+            episodes.add_episode(finding.kind, [episodes.note_onset(exited)])
+
+
+def _estimate_exit_ns(episodes: FindingEpisodeLinker, last: LogEntry, start: LogEntry) -> int:
+    """Return when corosync exited, given the last line of the old process and the first line of the new one."""
+    last_ns, start_ns = episodes.events.locate(last)[0], episodes.events.locate(start)[0]
+    if uptime_ms := measure_uptime_after_last_line_ms(episodes.history, last, start):
+        return last_ns + round(uptime_ms * MS) - 1  # It precedes its effects.
+    timeout = episodes.find_token_timeout(start_ns)
+    if timeout is not None and timeout.time_ns > last_ns:  # The node was back before the other nodes removed it.
+        token_ms = infer_timeouts_ms(episodes.history, len(episodes.events.node_ids))["token"]
+        return max(last_ns, timeout.time_ns - token_ms * MS - 1)
+    return max(last_ns, start_ns - 1)
 
 
 def _add_power_off(episodes: FindingEpisodeLinker, last: LogEntry, boot: LogEntry | None) -> DraftEvent:
@@ -200,6 +229,24 @@ def _mark_unclean_leavers(episodes: FindingEpisodeLinker, host: HostLog) -> None
             for draft in episodes.events.find_stated(ring.entries, MembershipInstalled):
                 unannounced = tuple(sorted(map(episodes.events.find_node_id, gone)))
                 draft.body = replace(get_membership_event_body(draft), unannounced=unannounced)
+
+
+def _link_stops_without_leave_message(episodes: FindingEpisodeLinker, host: HostLog) -> None:
+    """Link a planned stop to the token timeout and the removal that follow if no leave message arrives.
+
+    This applies only to the memberships in which the diagnosis attributes every departure to a planned stop.
+    """
+    for ring in host.rings:
+        missing = (ring.unannounced or frozenset()) - ring.joined
+        if not missing or find_unclean_leavers(episodes.history, host, ring):
+            continue
+        for membership in episodes.events.find_stated(ring.entries, MembershipInstalled):
+            since_ns = membership.time_ns - SHUTDOWN_NS
+            for node in sorted(map(episodes.events.find_node_id, missing)):
+                stop = episodes.find_onset(node, since_ns, membership.time_ns)
+                if stop is not None and isinstance(stop.body, ev.ProblemReported):
+                    timeout = episodes.find_token_timeout(membership.time_ns)
+                    episodes.add_episode("node_left_in_order", [stop, timeout, membership])
 
 
 def _add_pause(episodes: FindingEpisodeLinker, finding: Finding) -> None:

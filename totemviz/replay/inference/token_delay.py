@@ -30,6 +30,8 @@ from totemviz.units import MS, SECOND
 
 LATE_TOKEN_DIVISOR = 10
 """A token is late if its delay, beyond any hold time, exceeds the token timeout divided by this."""
+MIN_TOKEN_TIMEOUT_NS = SECOND
+"""The shortest usual token timeout. A reload during a capture can lower the timeout below that in corosync.conf."""
 TIMING_TOLERANCE_NS = 10 * MS
 MAX_PONG_DELAY_NS = 250 * MS
 """Longest time that a running node takes to answer a ping."""
@@ -265,7 +267,7 @@ class TokenDelayDetector:
                 self._expect_reply(time_ns, route)
             for ring in [ring for ring in self._last_hops if wire.decode_ring_id(ring).seq == message.ring_seq]:
                 last = self._last_hops.pop(ring)
-                if not message.is_leave and time_ns - last.time_ns > self._token_ns // 2:
+                if not message.is_leave and time_ns - last.time_ns > min(self._token_ns // 2, MIN_TOKEN_TIMEOUT_NS):
                     self._waits.append(_TokenWait(last, time_ns))
 
     def _record_own_ring(self, time_ns: int, node: int, ring_id: RingId) -> None:

@@ -138,8 +138,8 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
             failure = failures.pop(event.node, None)
             is_recent = failure is not None and begin_ns + event.time_ns - failure.time_ns < _SAME_EVENT_NS
             reason = failure if is_recent else next((draft.cause for draft in drafts), None)
-            cause = writer.event_ids.get(reason, cause)
-        elif isinstance(body, ev.ProcessBlocked):
+            cause, body = writer.event_ids.get(reason, cause), _add_logged_stall(body, drafts)
+        elif isinstance(body, ev.ProcessBlocked) or _is_timeout_from_packet_loss(merged, body, cause, drafts):
             cause = next((writer.event_ids[draft.cause] for draft in drafts if draft.cause in writer.event_ids), cause)
         new_ids.append(merged.append(event.time_ns + lead_ns, event.node, cause, body, event.inferred))
         for draft in drafts:
@@ -149,6 +149,21 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
     for draft in reversed(pending):
         writer.write(draft)
     return merged
+
+
+def _add_logged_stall(silence: ev.NodeSilent, drafts: list[DraftEvent]) -> ev.NodeSilent:
+    """Return a captured silence as a stall if the capture doesn't show its reason and the logs report a stall."""
+    is_stall = any(isinstance(draft.body, ev.NodeSilent) and draft.body.silence_kind == ev.STALLED for draft in drafts)
+    return replace(silence, silence_kind=ev.STALLED) if is_stall and silence.silence_kind == "silent" else silence
+
+
+def _is_timeout_from_packet_loss(timeline: Timeline, body: ev.Body, cause: int, drafts: list[DraftEvent]) -> bool:
+    """Return whether the logs attribute a captured token timeout to packet loss, and the capture blames no node."""
+    if not isinstance(body, StateEntered) or not drafts:
+        return False
+    reasons = (draft.cause.body for draft in drafts if draft.cause is not None)
+    is_loss = any(isinstance(reason, ev.ProblemReported) and reason.finding == "packet_loss" for reason in reasons)
+    return is_loss and not (cause >= 0 and isinstance(timeline[cause].body, ev.NodeSilent))
 
 
 def _select_uncaptured_drafts(

@@ -30,6 +30,10 @@ QDEVICE_TIMEOUT_MS = 20_000
 QDEVICE_SLOW_MS = 3000
 """The delay at which the QDevice's vote counts as late. It normally arrives within a second."""
 QDEVICE_LOST_MESSAGES = (*catalog.QDEVICE_VOTE_LOST, *catalog.NO_QNETD, *catalog.QDEVICE_EXITED)
+_QDEVICE_ALIVE, _QDEVICE_CAST_VOTE = 32, 64
+"""Bits in the flags that a node reports with its votes (`votequorum.c: NODE_FLAGS_QDEVICE_*`)."""
+_QDEVICE_DECISION_S = 5
+"""Within this time of a membership change, the QDevice can take its vote away because it chose another partition."""
 _NO_QDEVICE_VOTE_FLAGS = re.compile(r"\bN?A,NV,|\bNA,")
 _VOTE_FIELDS = "Quorate", "Total votes", "Quorum"
 
@@ -360,6 +364,8 @@ def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
         lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not host.is_stopping(entry.time_ns))
         if lines := sorted(lost, key=lambda entry: entry.time_ns):
             yield _make_qdevice_lost_finding(host, lines)
+        else:
+            yield from (make_finding([host.name], [entry], "vote_stopped") for entry in _iter_stopped_votes(host))
         if lines := list(host.iter_entries(*catalog.QNETD_LOST_CLIENT)):
             clients = sorted({entry.values[0].rpartition(":")[0].removeprefix("::ffff:") for entry in lines})
             yield make_finding([], lines, "client_silent", qnetd_host=[host.name], clients=", ".join(clients))
@@ -383,6 +389,21 @@ def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
             and not any(status.has_device for status in history.get_outputs(QuorumStatus))
         ):
             yield make_finding([], device.to_entries("State"), "no_vote")
+
+
+def _iter_stopped_votes(host: HostLog) -> Iterator[LogEntry]:
+    """Yield the debug lines in which a node's running QDevice stops voting, although no other node was lost."""
+    had_vote = False
+    for entry in host.iter_entries(*catalog.NODE_VOTES):
+        if entry.values[0] != host.local_id:
+            continue
+        flags = round(parse_number(entry.values[3]))
+        if had_vote and flags & _QDEVICE_ALIVE and not flags & _QDEVICE_CAST_VOTE:
+            ring = host.rings.find_last_before(entry.time_ns)
+            is_changing = host.rings.has_any_within(entry.time_ns, _QDEVICE_DECISION_S, _QDEVICE_DECISION_S)
+            if ring is not None and not (ring.gone or is_changing or host.is_stopping(entry.time_ns)):
+                yield entry
+        had_vote = bool(flags & _QDEVICE_CAST_VOTE)
 
 
 def _is_qdevice_connected(history: LogHistory) -> bool:
