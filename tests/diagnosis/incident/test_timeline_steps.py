@@ -9,6 +9,8 @@ import pytest
 from tests.diagnosis.incident.test_timeline_events import list_arrows, open_files, open_log, open_story
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from totemviz.analysis.history import History
+from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
+from totemviz.replay.logs.to_timeline import merge_capture_with_logs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import REMOVED
 from totemviz.totem.effects import MembershipInstalled, RingId
@@ -129,3 +131,14 @@ def test_packet_loss_causes_a_token_timeout_long_after_it_began() -> None:
 def test_a_stall_is_one_step_after_the_token_timeout_was_lowered() -> None:
     arrows = list_lab_arrows("n-token-reload")
     assert arrows[:3] == ["token_held pve3", "node_stalled pve3", "node_stalled pve3 > token_timeout"]
+
+
+def test_an_exit_does_not_explain_a_late_token_after_the_restart(tmp_path: Path) -> None:
+    logs = open_log(tmp_path, format_line("00:00", STARTS, "pve2", 50), format_line("00:04", STARTS, "pve2", 51))
+    capture, started = Timeline(), logs.timeline[0].body
+    node = started.nodes[0].nodeid
+    capture.append(0, ev.WORLD, ev.NO_CAUSE, started)
+    capture.append(4 * SECOND, node, ev.NO_CAUSE, ev.ProcessStarted("corosync", -1))
+    capture.append(6 * SECOND, node, ev.NO_CAUSE, ev.NodeSilent((node,), "kept", 6 * SECOND, 6 * SECOND, 7 * SECOND))
+    merged = merge_capture_with_logs(capture, list(capture), derive_timeline_events(logs.diagnosis))
+    assert [event.cause for event in merged if isinstance(event.body, ev.NodeSilent)] == [ev.NO_CAUSE]

@@ -16,6 +16,7 @@ from statistics import median
 from msgspec.structs import replace
 
 from totemviz.corosync.effects import DaemonExited
+from totemviz.logcatalog.matcher import COROSYNC
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents, to_ring_id
@@ -134,6 +135,8 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
         if isinstance(body, ev.DatagramReceived):
             body = replace(body, sent=cause)
             capturing_nodes.add(event.node)
+        elif isinstance(body, ev.ProcessStarted) and body.process == COROSYNC:
+            failures.pop(event.node, None)  # The failure is over, so it can't explain a later silence.
         elif isinstance(body, ev.NodeSilent):  # Only the logs can show why a node fell silent.
             failure = failures.pop(event.node, None)
             is_recent = failure is not None and begin_ns + event.time_ns - failure.time_ns < _SAME_EVENT_NS
