@@ -31,7 +31,7 @@ try {
     python.setStdin({ stdin: () => null, isatty: true });
     python.setStdout({ write, isatty: true });
     const bundler = python.pyimport("totemviz.web.bundler");
-    const analyzerModules = bundler.record_analyzer_modules();
+    const analyzerModules = bundler.list_modules_loaded_by_analyzer();
     let failure;
     python
         .pyimport("totemviz.cli")

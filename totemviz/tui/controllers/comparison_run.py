@@ -157,7 +157,7 @@ class ComparisonRunController:
         session = self.workspace.session
         items = [MenuItem(option, option.title) for option in self._list_options()]
         if not isinstance(session, Simulation):
-            items.append(MenuItem(None, "A demo, aligned so that its first fault is at the cursor"))
+            items.append(MenuItem(None, "A demo whose first fault starts at the current time"))
             for scenario, conf in map(load_scenario, list_demo_paths()):
                 create = partial(compare.compare_with_scenario, scenario, conf, session.cursor_time_ns)
                 items.append(MenuItem(_Option(f"The demo “{scenario.title}”", create), scenario.title))

@@ -14,7 +14,7 @@ from totemviz.units import TIME_OF_DAY_PATTERN, Duration, parse_time_of_day
 
 GO_TO_HELP = """\
 Enter a time (12.3s or 00:51:38), an offset (+2s or -500ms), an event number (#1204), or words to search for. To \
-search backward, start the words with a minus sign."""
+search backward, prefix the text with a minus sign."""
 
 BREAKPOINT_HELP = """\
 Pause when this condition becomes true. Examples:

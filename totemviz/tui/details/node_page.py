@@ -71,7 +71,7 @@ class NodePage(TextPanel):
         nodeid = choose_displayed_node(context.selected_node, context.state)
         node = context.state.nodes.get(nodeid)
         if node is None:
-            return Drawing([[(" No node is known yet.", DIM)]])
+            return Drawing([[(" No nodes have been detected yet.", DIM)]])
         if context.hides_cause:
             while not self._trees.sync(context.timeline):
                 pass
