@@ -116,6 +116,12 @@ def test_an_omitted_cause_is_replaced_by_its_own_cause():
     assert find_nearest_causes([disk, fenced, removed]) == {disk: [], fenced: [disk], removed: [fenced]}
 
 
+def test_in_the_article_model_corosync_waits_for_pmxcfs_and_not_for_fsync():
+    lanes = run_demo(1, 90, HostModel.ARTICLE).data.lanes
+    assert "fsync" in lanes[LaneKey(3, Component.PMXCFS)].get_state(30 * SECOND).labels[0]
+    assert "waiting for pmxcfs" in lanes[LaneKey(3, Component.COROSYNC)].get_state(30 * SECOND).labels[0]
+
+
 def test_explaining_an_event_omits_unrelated_dominoes():
     history = run_demo(1, 90, HostModel.ARTICLE)
     (stopped, _), *_ = find_events(history.timeline, ev.GuestStopped)

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
+from textual.widgets import OptionList
 
 from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.tui.harness import User, drive
@@ -145,6 +146,45 @@ async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name
                     assert_view_uses_only_defined_terms(user)
             checked = run.progress_key
             await (follow_instruction(user) if run.phase is Phase.TASK else finish_phase(user))
+
+
+def test_every_step_of_the_first_track_ends_with_an_explanation() -> None:
+    assert [step.title for name in FIRST_TRACK for step in find_lesson(name).steps if not step.why] == []
+
+
+async def test_menu_of_the_first_track_fits_on_a_small_screen() -> None:
+    async with drive(open_lesson("token"), (80, 24)) as user:
+        await user.command("track.protocol")
+        assert user.app.screen.query_one(OptionList).max_scroll_y == 0, user.text
+
+
+async def test_request_to_test_a_prediction_is_next_to_the_task() -> None:
+    async with drive(open_lesson("system-disk"), (80, 24)) as user:
+        await user.press("a")
+        assert user.find("test your prediction")[1] == user.find("▸ Press")[1] - 1
+
+
+async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> None:
+    async with drive(open_lesson(FIRST_TRACK[-1])) as user:
+        await follow_instruction(user)
+        assert "46 ▸" in read_view(user)
+        while not user.workspace.lesson.finished:
+            assert user.simulator.lessons.text.position in user.text
+            assert "Cause: unknown" not in user.text
+            assert not re.search("Node +Node", user.text)
+            await finish_phase(user)
+        prompt = " ".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
+        assert f"end of the track “{TRACKS['protocol'].title}" in prompt
+        assert TRACKS["failures"].title in prompt
+
+
+async def test_memdb_version_is_visible_at_the_moment_that_it_changes() -> None:
+    async with drive(open_lesson("write-path"), (80, 24)) as user:
+        while user.workspace.lesson.index < 3:
+            await finish_phase(user)
+        await user.press("right", "right")
+        assert "applies message" in user.text
+        assert "memdb v29" in user.text
 
 
 async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> None:

@@ -37,3 +37,8 @@ COURSE_ORDER = [name for track in TRACKS.values() for name in track.lessons]
 
 RENAMED_LESSONS: dict[str, str] = _COURSE["renamed"]
 """The current name of a lesson, by the name that it had in an earlier version."""
+
+
+def find_track(lesson_name: str) -> Track | None:
+    """Return the track that contains a lesson, or None if the lesson isn't part of the course."""
+    return next((track for track in TRACKS.values() if lesson_name in track.lessons), None)

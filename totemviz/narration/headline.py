@@ -41,6 +41,7 @@ class NarrationTopics(NamedTuple):
         hosts: Quorum, guests, watchdogs, and disks.
         countdown: The prediction that a watchdog will fence a node.
         single_steps: Whatever is over too quickly to read during playback, such as the position of the token.
+        advice: How to see a write reach the disks. A lesson turns this off, because it gives its own instructions.
     """
 
     stages: bool = True
@@ -48,6 +49,7 @@ class NarrationTopics(NamedTuple):
     hosts: bool = True
     countdown: bool = True
     single_steps: bool = True
+    advice: bool = True
 
 
 ALL_TOPICS = NarrationTopics()
@@ -90,7 +92,7 @@ def select_statements(
     if not step and not ring_problems:
         routine = _describe_routine(state, now_ns, topics, is_brief=bool(problems))
     if topics.writes and not state.write_step and not ring_problems:
-        routine[1:1] = writes.report_pending_write(state)
+        routine[1:1] = writes.report_pending_write(state, has_advice=topics.advice)
     return list(dict.fromkeys([*step[:1], *problems, *step[1:], *routine]))
 
 

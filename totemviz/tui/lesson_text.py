@@ -11,6 +11,7 @@ from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED, GLYPH_S
 from totemviz.lessons.quiz import CHOICE_KEYS, Question
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
+from totemviz.lessons.tracks import find_track
 from totemviz.tui.commands import Keymap
 from totemviz.tui.lesson_placeholders import fill_ui_placeholders
 
@@ -112,26 +113,39 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
         yield from (Paragraph(f"**Hint:** {hint}", kind="hint") for hint in run.hints if run.phase is Phase.TASK)
 
 
-def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragraph]:
-    def offer_enter(purpose: str) -> Paragraph:
-        return Paragraph(f"Press {{key:lesson.next}} {purpose}.", GLYPH_STARTED, "task", command_id="lesson.next")
+def _offer_enter(purpose: str) -> Paragraph:
+    return Paragraph(f"Press {{key:lesson.next}} {purpose}.", GLYPH_STARTED, "task", command_id="lesson.next")
 
+
+def _iter_final_prompt(lesson: Lesson, next_lesson: Lesson | None) -> Iterator[Paragraph]:
+    """Yield what the user can do after a lesson, and say so if the lesson is the last one of its track."""
+    track = find_track(lesson.name)
+    if track is not None and lesson.name == track.lessons[-1]:
+        yield Paragraph(f"You have reached the end of the track “{track.title}.”", GLYPH_FINISHED, "right")
+    if is_challenge(lesson):
+        yield _offer_enter("to replay the outage in the simulator")
+    elif next_lesson is None:
+        yield _offer_enter("for a summary of the course")
+    elif track is not None and (next_track := find_track(next_lesson.name)) and next_track != track:
+        yield _offer_enter(f"to continue with the “{next_track.title}” track")
+    else:
+        yield _offer_enter(f"for the next lesson, “{next_lesson.title}” ({next_lesson.minutes} minutes)")
+    text = "To experiment with this cluster, press {key:lesson.free}."
+    yield Paragraph(text, GLYPH_NOT_STARTED, "later", command_id="lesson.free")
+
+
+def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragraph]:
     if run.step is None:
-        if is_challenge(run.lesson):
-            yield offer_enter("to replay the outage in the simulator")
-        elif next_lesson is not None:
-            yield offer_enter(f"for the next lesson, “{next_lesson.title}” ({next_lesson.minutes} minutes)")
-        else:
-            yield offer_enter("for a summary of the course")
-        text = "To experiment with this cluster, press {key:lesson.free}."
-        yield Paragraph(text, GLYPH_NOT_STARTED, "later", command_id="lesson.free")
+        yield from _iter_final_prompt(run.lesson, next_lesson)
     elif run.needs_new_session or run.phase is Phase.EXPLAIN:
-        yield offer_enter("to continue")
+        yield _offer_enter("to continue")
     elif run.question is not None:
         yield from _iter_question(run.question, run.partial_order)
     else:
         if run.near_miss_text:
             yield Paragraph(run.near_miss_text, GLYPH_WRONG, "wrong")
+        elif run.index in run.predictions:
+            yield Paragraph("Now test your prediction.", " ")
         current = next(index for index, (_, is_done) in enumerate(run.tasks) if not is_done)
         for index, (text, is_done) in enumerate(run.tasks):
             if is_done:

@@ -215,8 +215,12 @@ class HostTracker:
         else:
             labels = ("blocked: waiting for the disk", "blocked")
         causes, first = None, None
+        is_in_database_fsync = self._synced_files.get(node, "").startswith("config.db")
         for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
-            state = make_lane_state(LaneSeverity.FAULT, *labels, mark=SpecialLaneState.BLOCKED, inferred=event.inferred)
+            # In the article model, the daemons share a thread, but only pmxcfs uses the database.
+            is_indirect = daemon is Component.COROSYNC and first is not None and is_in_database_fsync
+            texts = ("blocked: waiting for pmxcfs", "blocked by pmxcfs", "blocked") if is_indirect else labels
+            state = make_lane_state(LaneSeverity.FAULT, *texts, mark=SpecialLaneState.BLOCKED, inferred=event.inferred)
             data.set_state(node, daemon, event.time_ns, state)
             if body.disk or not data.is_simulation:  # A pause already has the domino of its intervention.
                 domino = data.chain.add(f"{daemon}_blocked", event, [node], causes=causes)

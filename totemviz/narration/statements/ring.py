@@ -264,10 +264,12 @@ class AruExplained(RoutineActivityStatement, frozen=True):
         aru: The value on the token.
         lowered_by: The ID of the node that lacks a message and so keeps the aru low, or 0 if the sender of new messages
             has just raised the aru.
+        is_just_lowered: Whether that node has lowered the aru during the current token visit.
     """
 
     aru: int
     lowered_by: int
+    is_just_lowered: bool = False
 
 
 class TokenHoldRemaining(RoutineActivityStatement, frozen=True):
@@ -308,7 +310,7 @@ class TokenStageCompleted(RoutineActivityStatement, frozen=True):
 def report_token_stage(state: ClusterState) -> Iterator[Statement]:
     """Yield a statement about the stage of the token visit that a node has just completed.
 
-    A second statement follows if a node keeps the token's aru low or has just raised it. Nothing is yielded unless a
+    A second statement follows if a node lowers the token's aru, keeps it low, or raises it. Nothing is yielded unless a
     node is processing the token.
     """
     visit = state.visit
@@ -318,7 +320,7 @@ def report_token_stage(state: ClusterState) -> Iterator[Statement]:
     token = visit.passed or visit.received
     if token.aru_addr and token.aru < token.seq and token.aru_addr in state.nodes:
         if state.multicasts.get_aru(token.aru_addr, visit.received.ring_id) == token.aru:
-            yield AruExplained(token.aru, token.aru_addr)
+            yield AruExplained(token.aru, token.aru_addr, is_just_lowered=token.aru < visit.received.aru)
     elif visit.passed and visit.multicast and visit.multicast.count and token.aru == token.seq != NO_ARU:
         yield AruExplained(token.aru, 0)
 

@@ -128,11 +128,13 @@ class WritePending(RoutineActivityStatement, frozen=True):
         queued_on: The ID of the node in whose send queue the write waits, or 0 if the write is complete but not on
             disk.
         version: The version of /etc/pve after the write, or -1 if it hasn't been applied yet.
+        has_advice: Whether to tell the user how to see the write reach the disks.
     """
 
     file: str
     queued_on: int
     version: int
+    has_advice: bool = False
 
 
 def report_write_step(state: ClusterState) -> Iterator[Statement]:
@@ -179,8 +181,11 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         yield SendWindowFull(step.node, node.queue)
 
 
-def report_pending_write(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement if the latest write is waiting for pmxcfs or for the token, or isn't on any disk yet."""
+def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Iterator[Statement]:
+    """Yield a statement if the latest write is waiting for pmxcfs or for the token, or isn't on any disk yet.
+
+    With `has_advice`, the statement also tells the user how to see a completed write reach the disks.
+    """
     write = next(reversed(state.writes.values()), None)
     if write is None or write.failed or not write.changes:
         return
@@ -190,7 +195,7 @@ def report_pending_write(state: ClusterState) -> Iterator[Statement]:
     elif write.finished_ns < 0 and change.queued_ns < 0 and "pmxcfs" in state.nodes[write.node].waits:
         yield WriteBlocked(write.node, _get_file_name(write))
     elif write.finished_ns >= 0 and change.applied and not change.durable:
-        yield WritePending(_get_file_name(write), 0, change.version)
+        yield WritePending(_get_file_name(write), 0, change.version, has_advice)
 
 
 def _get_file_name(write: WriteProgress) -> str:

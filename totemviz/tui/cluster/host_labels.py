@@ -310,13 +310,13 @@ class HostLabels:
             tone = Tone.PROBLEM if is_cause else Tone.DATA
             return create_label("disk_syncs", tone, *wordings, solid=is_cause or self._stage is WriteStage.SYNCING)
         if self._stage is WriteStage.CACHED:
-            return create_label("disk_caches", Tone.DATA, "cached", solid=True)
+            return create_label("disk_caches", Tone.DATA, "in page cache", "in cache", solid=True)
         if self._stage is WriteStage.DURABLE:
             return create_label("disk_flushed", Tone.SUCCESS, "flushed", solid=True)
         if node.loaded_until_ns > self._now_ns:
             load = "backup" if node.loaded_by == "backup" else "guest I/O"
             tone = Tone.PROBLEM if is_cause else Tone.TEXT
-            return create_label("disk_busy", tone, f"busy: {load}", load, "busy", solid=is_cause)
+            return create_label("disk_busy", tone, f"busy: {load}", "busy", solid=is_cause)
         return create_label("disk_type", Tone.FAINT, node.disk, node.disk.partition("-")[0], value=node.disk)
 
     def _label_durability(self) -> Label:
@@ -328,11 +328,11 @@ class HostLabels:
         if change is not None and self._nodeid in change.durable:
             wordings = [f"✓ {change.seq} is durable", f"✓ {change.seq} durable", "✓ durable"]
             return create_label("durable", Tone.SUCCESS, *wordings, value=change.version)
-        if change is not None and self._stage is not WriteStage.APPLIED and node.fsync_since_ns < 0:
-            wordings = [f"○ {change.seq} only in page cache", "○ in page cache", "○ cached"]
+        if change is not None and self._stage is not WriteStage.APPLIED and not node.only_wal_header_written:
+            wordings = [f"○ {change.seq} only in page cache", "○ in page cache", "○ in cache"]
             return create_label("not_durable", Tone.DIM, *wordings, value=change.version)
         if change is not None:
-            return create_label("not_durable", Tone.DIM, "○ not durable yet", "○ not durable", value=change.version)
+            return create_label("not_durable", Tone.DIM, "○ not written yet", "○ not written", value=change.version)
         if count := node.cached_changes:
             changes = format_count(count, "change")
             wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed"]

@@ -33,6 +33,7 @@ def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> li
         hosts=bool(layers & {Layer.QUORUM, Layer.DISK, *HA_LAYERS}),
         countdown=Layer.WATCHDOG in layers,
         single_steps=not is_too_fast_to_follow(context),
+        advice=layers == ALL_LAYERS,
     )
     state = context.state
     statements = select_statements(state, context.now_ns, topics)

@@ -326,6 +326,8 @@ class _CardPainter:
         (state, memdb, detail), disk = self._node.pmxcfs, self._node.disk
         if detail == state:
             detail = NO_LABEL
+        if state.kind == "pmxcfs_applies":  # The version changes at this moment, so it has to stay visible.
+            state = state._replace(wordings=memdb.wordings)
         if self._node.storage.tone is Tone.PROBLEM:
             detail = detail._replace(wordings=tuple(f"▼ {wording}" for wording in detail.wordings))
         shows_memdb = detail or LayoutRow.PMXCFS_DETAIL not in self._rows

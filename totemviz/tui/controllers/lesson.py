@@ -201,17 +201,13 @@ class LessonController:
         run = self.run
         if run.question is None:
             return
-        is_prediction, index = run.phase is Phase.PREDICT, run.index
         try:
             run.answer(number)
         except ValueError:
             self.workspace.show_notice(self.get_freeze_reason())
             return
         self.workspace.save_progress()
-        if is_prediction and run.phase is Phase.TASK and run.index == index:
-            self.workspace.show_notice("To test your prediction, follow the instruction marked ▸.")
-        else:
-            self.workspace.show_notice("")
+        self.workspace.show_notice("")
 
     def advance(self) -> None:
         """Continue to the next step or the next lesson. If a task or a question is open, show a reminder instead."""

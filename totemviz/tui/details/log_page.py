@@ -116,8 +116,8 @@ class LogPage(EventListPanel):
 def draw_log_explanation(event: Event, context: RenderContext, width: int) -> list[Line]:
     """Return `EXPLANATION_ROWS` + 2 lines with the upstream source, the meaning, and the cause of a log message.
 
-    `event` must have a `Log` body, and `width` is in cells. While the user has to diagnose an outage
-    (`context.hides_cause`), the line with the cause is empty.
+    `event` must have a `Log` body, and `width` is in cells. The line with the cause is empty if the cause isn't
+    known, or while the user has to diagnose an outage (`context.hides_cause`).
     """
     body = event.body
     assert isinstance(body, totem.Log)
@@ -130,9 +130,8 @@ def draw_log_explanation(event: Event, context: RenderContext, width: int) -> li
     texts = wrap_text(explanation, width - 2, EXPLANATION_ROWS)
     lines = [clip_line(heading, width), *([(f" {text}", PLAIN)] for text in texts)]
     lines += [[] for _ in range(EXPLANATION_ROWS - len(texts))]
-    if context.hides_cause:
+    if context.hides_cause or event.cause < 0:
         return [*lines, []]
-    cause = context.timeline[event.cause] if event.cause >= 0 else None
-    cause_text = describe_event(cause, context.state) if cause is not None else "unknown"
+    cause_text = describe_event(context.timeline[event.cause], context.state)
     lines.append(clip_line([(" Cause: ", DIM), (cause_text, PLAIN)], width))
     return lines

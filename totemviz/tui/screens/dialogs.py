@@ -25,7 +25,7 @@ from totemviz.tui.key_actions import format_action
 T = TypeVar("T")
 
 MAX_FIELD_CHARS = 65_536
-MIN_DETAIL_WIDTH = 40
+MIN_DETAIL_WIDTH = 38
 PROGRESS_DELAY_S = 1.0
 """Jobs that finish within this time don't show a progress dialog."""
 

@@ -40,6 +40,8 @@ RETURN_COMMAND = Command("back", "Continue", "", description="Return to where yo
 MIN_WIDTH_FOR_DESCRIPTIONS = 72
 FRAME_INTERVAL_S, BOOT_SLICE_S = 0.7, 0.03
 MAX_FRAMES = 40
+FIRST_WRITE_NS = 50 * MS
+"""The simulated time that is allowed for the write that precedes the animation."""
 
 LAYERS_BY_SIZE = (
     ((115, 13), resolve_layers(["stages", "client", "disk"])),
@@ -60,12 +62,16 @@ def _get_write_recorder() -> JobRunner:
 
 
 def _record_write() -> Job[tuple[Simulation, list[int]]]:
-    """Return a job that simulates one write, and returns the session and the IDs of the events to show in a loop."""
+    """Return a job that simulates an ordinary write, and returns the session and the IDs of the events to show."""
     from totemviz.sim.interventions import WriteFile  # noqa: PLC0415 - not needed for the first frame
     from totemviz.sim.scenario import Scenario, build_cluster_conf  # noqa: PLC0415
 
     session = Simulation(Scenario(), build_cluster_conf(Scenario()))
     for _ in session.iter_warm_up():
+        yield 0.0
+    # The first write after pmxcfs starts calls fsync, which an ordinary write doesn't, so that write isn't shown.
+    session.intervene(WriteFile(node=1, path="qemu-server/101.conf"))
+    for _ in session.iter_run_until(session.cursor_time_ns + FIRST_WRITE_NS):
         yield 0.0
     session.intervene(WriteFile(node=1))
     frames: list[int] = []

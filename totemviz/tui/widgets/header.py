@@ -127,7 +127,7 @@ class PageTabs(Panel):
             line.append((text, SELECTED if page is self.page else DIM))
         if self.page in NODE_PAGES:
             buttons = [(node.info.nodeid, f" {get_node_letter(node)} ") for node in context.nodes]
-            right: Line = [("Node ", DIM)]
+            right: Line = [("Show ", DIM)]
             start = width - 1 - measure_line_width(right) - sum(len(text) for _, text in buttons)
             if start > measure_line_width(line):
                 for nodeid, text in buttons:
