@@ -140,8 +140,6 @@ def check_example_recording(user: BrowserUser) -> None:
     # The service worker repeats each request of the page.
     downloads = {url.rpartition("/")[2] for url in user.requested_urls if "recording-" in url}
     assert downloads == {"recording-one-write.bundle"}
-    user.press("Escape")
-    user.page.wait_for_selector("#dialog", state="hidden")
     user.press("4")
     user.wait_for_text("Packet  Source")
 
