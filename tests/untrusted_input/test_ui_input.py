@@ -21,7 +21,7 @@ def app(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     scenario = Scenario(seed=3, title="[/b] [@click=app.quit]x[/]")
     tui = TotemvizApp(Simulation(scenario, build_cluster_conf(scenario)), settings=Settings())
-    tui.workspace_state.simulation.warm_up()
+    tui.workspace.simulation.warm_up()
     return tui
 
 

@@ -196,8 +196,6 @@ class NodeObserver:
 
         `event` is the message's `DatagramReceived`, next to which the new events are placed.
         """
-        if isinstance(message, wire.Join) and not message.is_leave and message.system_from in message.failed:
-            self._failed_receivers.add(message.system_from)  # After FAILED TO RECEIVE, a node lists itself as failed.
         match message:
             case wire.Token():
                 self._handle_token_received(message, event)
@@ -205,8 +203,11 @@ class NodeObserver:
                 self._commit_received = event
             case wire.Join() if message.is_leave:
                 self._announced_leaves.add(message.system_from)
-            case wire.Join() if self._state in JOIN_GATHER_REASONS:
-                self._handle_join_received(message, event)
+            case wire.Join():
+                if message.system_from in message.failed:  # After FAILED TO RECEIVE, a node lists itself as failed.
+                    self._failed_receivers.add(message.system_from)
+                if self._state in JOIN_GATHER_REASONS:
+                    self._handle_join_received(message, event)
             case wire.MergeDetect() if self._state == OPERATIONAL and message.ring_id != self._ring:
                 self._note_gather_trigger(GatherReason.MERGE_OPERATIONAL, event)
             case wire.HoldCancel():
