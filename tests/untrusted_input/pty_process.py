@@ -40,6 +40,9 @@ HANG_TIMEOUT_S = 120.0
 
 POLL_INTERVAL_S = 0.05
 
+MAX_DRAIN_S = 1.0
+"""How long a wait reads continuous output before it checks its condition again."""
+
 
 class PtyProcess:
     """A totemviz process on a pseudoterminal. Use it in a `with` statement, which kills the process.
@@ -112,7 +115,9 @@ class PtyProcess:
             assert time.monotonic() < deadline_s, f"Timed out. Screen:\n{self.screen}\nOutput: {self.output[-500:]!r}"
             if not read or self.read_once(POLL_INTERVAL_S) == b"":
                 time.sleep(POLL_INTERVAL_S)
-            while read and self.read_once(0):
+            # A process that writes faster than we read would otherwise keep us here forever.
+            drain_deadline_s = time.monotonic() + MAX_DRAIN_S
+            while read and time.monotonic() < drain_deadline_s and self.read_once(0):
                 pass
 
     def wait_for_output(self, text: str) -> None:
