@@ -125,7 +125,9 @@ def test_in_the_article_model_corosync_waits_for_pmxcfs_and_not_for_fsync():
 def test_explaining_an_event_omits_unrelated_dominoes():
     history = run_demo(1, 90, HostModel.ARTICLE)
     (stopped, _), *_ = find_events(history.timeline, ev.GuestStopped)
-    kinds = [domino.kind for domino in history.explain(stopped.id)]
+    dominoes = history.explain(stopped.id, "VM 130 on C stops with its host")
+    assert history.describe(dominoes[-1]) == ("VM 130 on C stops", "with its host")
+    kinds = [domino.kind for domino in dominoes]
     assert kinds == ["disk_fault", "pmxcfs_blocked", "watchdog_warned", "watchdog_expired", "fenced", "explained_event"]
 
 
@@ -181,9 +183,55 @@ def test_a_clean_stop_of_the_lrm_starts_no_countdown():
     assert not any(state.is_problem for state in history.data.lanes[LaneKey(3, Component.WATCHDOG)].states)
 
 
-def test_a_temporary_fault_is_not_the_cause_of_the_recovery():
-    arrows = list_arrows(simulate(25, do.FailSwitch(at=seconds(8), duration=seconds(9))))
-    assert "A B C rejoined" in arrows
+HA = {"ha": HaSpec(nodes=(1, 2, 3))}
+START = seconds(5)
+WRITES = do.WriteFile(at=seconds(6), node=3, count=3)
+
+
+@pytest.mark.parametrize(
+    ("until_s", "faults", "scenario", "arrow"),
+    [
+        (25, [do.FailSwitch(at=seconds(8), duration=seconds(9))], {}, "network works again > A B C rejoined"),
+        (19, [do.PauseProcess(at=START, node=3, duration=seconds(9))], {}, "C corosync resumes > C rejoined"),
+        (12, [do.KillProcess(at=START, node=3, process="corosync")], HA, "C corosync crashes > C HA lock lost"),
+        (12, [do.StopClusterServices(at=START, node=3)], HA, "C services stopped > C HA lock lost"),
+        (69, [do.ShutDownNode(at=START, node=3)], HA, "C shuts down > VM 130 recovery"),
+        (78, [do.ShutDownNode(at=START, node=3, reboot=True)], HA, "C shuts down > C boots"),
+        (12, [do.CutLinks(at=START, nodes=(3,)), WRITES], {}, "C no quorum > write on C fails"),
+        (
+            11,
+            [do.StallDisk(at=START, node=3, duration=seconds(5)), WRITES],
+            {},
+            "C pmxcfs blocked > write on C takes 4 s",
+        ),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_a_consequence_has_an_arrow_from_its_cause(until_s, faults, scenario, arrow):
+    assert arrow in list_arrows(simulate(until_s, *faults, **scenario))
+
+
+def test_a_broken_watchdog_explains_the_duplicate_guest_but_not_its_own_expiry():
+    faults = do.BreakWatchdog(at=START, node=3), do.CutLinks(at=START, nodes=(3,))
+    arrows = list_arrows(simulate(160, *faults, **HA))
+    assert "C watchdog breaks > C watchdog expires" not in arrows
+    assert {"C watchdog breaks > VM 130 started twice", "VM 130 recovery > VM 130 started twice"} <= set(arrows)
+
+
+def test_rejected_writes_share_one_domino_that_counts_them():
+    history = simulate(20, do.CutLinks(at=START, nodes=(3,)), do.WriteFile(at=seconds(12), node=3, count=8))
+    assert [len(domino.repeats_ns) + 1 for domino in history.dominoes if domino.kind == "write_failed"] == [8]
+
+
+def test_a_wait_for_a_hung_disk_is_a_domino_immediately():
+    history = simulate(6.01, do.InjectDiskFault(at=START, node=3, fault="stuck"), WRITES)
+    assert "C disk hangs > C pmxcfs blocked" in list_arrows(history)
+
+
+def test_explaining_the_immediate_effect_of_a_fault_adds_no_domino():
+    history = run_demo(1)
+    (faulted, _), *_ = find_events(history.timeline, ev.DiskFaulted)
+    assert history.explain(faulted.id, "C's disk hangs") == history.dominoes[:1]
 
 
 def test_every_intervention_has_a_card():

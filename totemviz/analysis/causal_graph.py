@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 from totemviz.corosync import effects as corosync
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.totem.wire import Mcast, WireError, decode
@@ -262,13 +263,39 @@ class CausalGraph(IncrementalIndex):
         edit = self._find_previous(ev.Intervened, "edit_conf", event) if body.old_conf else -1
         return Cause(edit, "the node missed this change")
 
+    def _why_node_booted(self, event: Event, body: ev.NodeBooted) -> Cause | None:
+        """Attribute a boot that follows a clean exit of corosync to the request to reboot the node."""
+        if event.cause < 0 or not isinstance(self.timeline[event.cause].body, corosync.DaemonExited):
+            return None
+        return Cause(self._find_previous(ev.Intervened, ("shutdown", event.node), event))
+
+    def _why_write_finished(self, event: Event, body: ev.WriteFinished) -> Cause | None:
+        """Attribute a user's rejected write to the lack of quorum, and a slow write to a block of its own node."""
+        if body.write <= 0 or body.result is None:
+            return None
+        if -body.result in (Errno.EACCES, Errno.EPERM):
+            quorum = self._find_previous(corosync.QuorumChanged, event.node, event)
+            lacks_quorum = quorum >= 0 and not self.timeline[quorum].body.quorate
+            return Cause(quorum, "/etc/pve is read-only without quorum") if lacks_quorum else None
+        started_ns, resume = event.time_ns - body.took_ns, event
+        while (resumed := self._find_previous(ev.ProcessResumed, event.node, resume)) >= 0:
+            resume = self.timeline[resumed]
+            if resume.time_ns < started_ns:
+                break
+            if 2 * min(resume.body.blocked_ns, resume.time_ns - started_ns) > body.took_ns:
+                blocked = self._find_previous(ev.ProcessBlocked, (event.node, resume.body.processes), resume)
+                return Cause(blocked, "the write has to wait")
+        return None
+
     def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
-        """Attribute a lost HA lock to the crash of pmxcfs, if pmxcfs hasn't been started again."""
-        killed, started = (
-            self._find_previous(kind, ("pmxcfs", event.node), event) for kind in (ev.ProcessKilled, ev.ProcessStarted)
-        )
-        is_missing = body.new == "lost_agent_lock" and killed > started
-        return Cause(killed, "the lock can't be renewed without pmxcfs") if is_missing else None
+        """Attribute a lost HA lock to the end of pmxcfs or corosync, if that daemon hasn't been started again."""
+        if body.new != "lost_agent_lock":
+            return None
+        for daemon, exited in (("pmxcfs", pmxcfs.PmxcfsExited), ("corosync", corosync.DaemonExited)):
+            ended = self._find_previous((ev.ProcessKilled, exited), (daemon, event.node), event)
+            if ended > self._find_previous(ev.ProcessStarted, (daemon, event.node), event):
+                return Cause(ended, f"the lock can't be renewed without {daemon}")
+        return None
 
     def _why_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Cause | None:
         """Connect a watchdog warning to a blocked process through the HA lock that wasn't renewed."""
@@ -315,8 +342,11 @@ class CausalGraph(IncrementalIndex):
     def _why_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
         """Find why the HA master changed the state of a node or guest."""
         if body.subject == "node" and body.old == "fence":
-            lock = f"priv/lock/ha_agent_{body.name}_lock"
-            return Cause(self._find_previous(pmxcfs.LockExpired, lock, event), "so it can be taken")
+            expired = self._find_previous(pmxcfs.LockExpired, f"priv/lock/ha_agent_{body.name}_lock", event)
+            shutdown = self._find_previous(ev.Intervened, ("shutdown", self._map_names_to_ids().get(body.name)), event)
+            if shutdown > expired:
+                return Cause(shutdown, "the node has released its HA lock")
+            return Cause(expired, "so it can be taken")
         if body.subject == "service" and body.old == "fence":
             return Cause(self._find_previous(ev.HaStateChanged, FENCED_NODE_KEY, event), "so")
         if body.subject == "service" and body.old == "recovery":
@@ -382,6 +412,9 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     ev.HostLinkChanged: lambda event, body, _: ((event.node, body.host, body.change),),
     ev.LinkChanged: lambda event, body, _: ((body.source, body.target),),
     **dict.fromkeys((ev.ProcessKilled, ev.ProcessStarted), lambda event, body, _: ((body.process, event.node),)),
+    ev.ProcessBlocked: lambda event, body, _: ((event.node, body.processes),),
+    corosync.DaemonExited: lambda event, body, _: (("corosync", event.node),),
+    pmxcfs.PmxcfsExited: lambda event, body, _: (("pmxcfs", event.node),),
     ev.DatagramQueued: lambda event, body, _: ((body.sent, event.node),),
     ev.DatagramDropped: _get_dropped_keys,
     ev.HaStateChanged: lambda event, body, _: (

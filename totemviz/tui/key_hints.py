@@ -10,9 +10,9 @@ from totemviz.tui.view_names import Page
 from totemviz.tui.widgets.footer import KeyHint
 
 _PAGE_KEYS = {
-    Page.CLUSTER: (KeyHint("down", "node"), KeyHint("tab.why")),
-    Page.TIMELINE: (KeyHint("compare.next"), KeyHint("down", "card"), KeyHint("zoom"), KeyHint("tab.why")),
-    Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "back"), KeyHint("page.down")),
+    Page.CLUSTER: (KeyHint("tab.why"), KeyHint("down", "node")),
+    Page.TIMELINE: (KeyHint("compare.next"), KeyHint("tab.why"), KeyHint("down", "card"), KeyHint("zoom")),
+    Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "back", priority=1), KeyHint("page.down")),
     Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom")),
     Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),
     Page.LOG: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
@@ -62,16 +62,19 @@ def choose_footer_hints(
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
     if session.is_live and not session.is_following:
         hints.append(KeyHint("end", priority=1))
+    # A single step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
+    size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if page is Page.TIMELINE else 0)
     hints += [
         KeyHint("step.next", priority=2),
-        KeyHint("faster") if context.playing else KeyHint("step.size", f"by {step_size}"),
+        KeyHint("faster") if context.playing else size_hint,
         KeyHint("play", _describe_play_key(context), priority=2),
     ]
     if suggested_model:
         hints.append(KeyHint("compare.next", f"{suggested_model} model", priority=2))
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     elif is_comparing and page is Page.TIMELINE:
-        hints.append(KeyHint("back", "close", priority=1))
+        hints += [KeyHint("back", "close", priority=1), KeyHint("compare.next", "switch")]
+        page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     if not session.can_intervene:
         return *hints, *page_keys, KeyHint("problem.next")
     if page is Page.CLUSTER:

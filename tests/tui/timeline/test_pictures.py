@@ -264,3 +264,16 @@ def test_lines_to_different_times_never_merge():
 @pytest.mark.parametrize("situation", ["hung-disk", "sixteen-nodes", "healthy"])
 def test_a_simulation_fills_a_tall_screen(situation):
     assert len(get_text(draw_timeline(get_scene(situation), 200, 56).canvas).splitlines()) >= 55
+
+
+def test_a_token_plot_with_one_row_still_says_what_happened():
+    rows = get_text(draw_timeline(get_scene("two-models"), 80, 19).canvas).splitlines()
+    article, measured = (row for row in rows if "token wait" in row)
+    assert "no token for 6.9 s" in article
+    assert "the token keeps circulating" in measured
+
+
+def test_a_lesson_gives_the_steps_so_far_most_of_the_axis():
+    scene = replace(show(run_demo(1, 13, HostModel.ARTICLE), can_grow=True), in_lesson=True)
+    axis, (first, *_, last) = fit_axis_to_incident(scene, 100), scene.dominoes[0]
+    assert axis.to_column(last.time_ns) - axis.to_column(first.time_ns) > 40

@@ -30,7 +30,7 @@ RECURRENCE_WINDOW_NS = 30 * SECOND
 """Within this time, lost tokens or retransmits that have no cause of their own belong to the same period of loss."""
 
 _RECURRING_KINDS = frozenset({"token_lost", "messages_resent"})
-_PACKET_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent"})
+_COUNTED_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent", "write_failed"})
 """The kinds for which every occurrence counts as a repetition, even within the same second."""
 
 
@@ -185,7 +185,7 @@ class DominoChain:
         domino = self._latest.get(kind)
         is_near = domino is not None and _is_near(domino, new)
         if causes is None:
-            is_repeat = is_near and kind in _PACKET_KINDS
+            is_repeat = is_near and kind in _COUNTED_KINDS
             causes = [] if is_repeat else self.find_causes(event)
         if kind in _RECURRING_KINDS:
             causes = [cause for cause in causes if cause.kind != kind]  # One retransmit doesn't cause the next.
@@ -272,6 +272,6 @@ def _merge(domino: Domino, new: Domino) -> None:
     added = [node for node in new.nodes if node not in domino.nodes]
     pause_ns = new.time_ns - domino.last_ns
     # Every node reports a timeout or a new membership, so reports that are close together aren't repetitions.
-    if not added and pause_ns >= (0 if domino.kind in _PACKET_KINDS else REPEAT_WINDOW_NS):
+    if not added and pause_ns >= (0 if domino.kind in _COUNTED_KINDS else REPEAT_WINDOW_NS):
         domino.repeats_ns.append(new.time_ns)
     domino.nodes += added

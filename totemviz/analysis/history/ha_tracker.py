@@ -34,7 +34,7 @@ RESET_DELAY_NS = (DEVICE_TIMEOUT_S + 2) * SECOND
 """The time after an expiry by which the node has been reset."""
 
 _AWAITING_FENCING = make_lane_state(
-    LaneSeverity.FAULT, "down: HA waits for the lock", "HA waits", mark=SpecialLaneState.FENCING
+    LaneSeverity.FAULT, "down: HA waits for the lock", "down: HA waits", "down", mark=SpecialLaneState.FENCING
 )
 
 
@@ -156,7 +156,9 @@ class HaTracker:
 
     def _on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
         data = self._data
-        data.chain.add("watchdog_expired", event, [event.node])
+        # A broken watchdog explains why no reset follows, but not why the updates stopped.
+        causes = [cause for cause in data.chain.find_causes(event) if cause.kind != "break_watchdog"]
+        data.chain.add("watchdog_expired", event, [event.node], causes=causes)
         expired = make_lane_state(LaneSeverity.FAULT, "expired: a reset follows", "expired")
         data.set_state(event.node, Component.WATCHDOG, event.time_ns, expired)
         if data.source is TimelineSource.LOG:
@@ -182,8 +184,10 @@ class HaTracker:
     def _find_guests(self, node: int) -> list[str]:
         return [guest for guest, location in self._guest_nodes.items() if location == node]
 
-    def _add_guest_domino(self, kind: str, event: ev.Event, guest: str, nodes: list[int]) -> Domino:
-        domino = self._data.chain.add(kind, event, nodes)
+    def _add_guest_domino(
+        self, kind: str, event: ev.Event, guest: str, nodes: list[int], causes: list[Domino] | None = None
+    ) -> Domino:
+        domino = self._data.chain.add(kind, event, nodes, causes=causes)
         if guest not in domino.guests:
             domino.guests.append(guest)
             domino.repeats_ns.clear()
@@ -221,7 +225,8 @@ class HaTracker:
         data, name = self._data, self._data.format_nodes([event.node])
         crash = self._crashes.pop(body.guest, None)
         if body.twice:
-            self._add_guest_domino("guest_duplicated", event, body.guest, [])
+            causes = self._find_duplication_causes(event, body.guest)
+            self._add_guest_domino("guest_duplicated", event, body.guest, [], causes)
             state = make_lane_state(LaneSeverity.FAULT, "runs on two nodes", "runs twice")
         else:
             if data.get_state(body.guest, Component.GUEST).severity > LaneSeverity.OFFLINE:
@@ -234,6 +239,15 @@ class HaTracker:
             )
         self._guest_nodes[body.guest] = event.node
         data.set_state(body.guest, Component.GUEST, event.time_ns, state)
+
+    def _find_duplication_causes(self, event: ev.Event, guest: str) -> list[Domino]:
+        """Return why a guest runs twice. If a watchdog expired without a reset, the broken watchdog is a cause."""
+        chain = self._data.chain
+        causes = chain.find_causes(event)
+        if not any(cause.kind == "watchdog_expired" for cause in causes):
+            return causes
+        recoveries = [domino for domino in chain.find_recent(["guest_recovered"], 0) if guest in domino.guests]
+        return [*chain.find_recent(["break_watchdog"], 0), *recoveries]
 
     def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
         if self._guest_nodes.get(body.guest, event.node) != event.node:  # Only the old copy stopped.

@@ -199,7 +199,10 @@ class HostTracker:
         if (action := find_causing_intervention(self._data, event)) and action.kind == "pause":
             action.process = body.processes[0] if len(body.processes) == 1 and not action.process else ""
         self._blocks[event.node, body.processes] = event
-        self._data.call_at(event.time_ns + BRIEF_NS, lambda: self._report_block(event, body))
+        if body.disk and self._disk_faults.get(event.node) is _DISK_FAULTS["stuck"]:
+            self._report_block(event, body)  # A wait for a hung disk can't turn out to be routine.
+        else:
+            self._data.call_at(event.time_ns + BRIEF_NS, lambda: self._report_block(event, body))
 
     def _report_block(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         """Record a block from its beginning, if it has turned out to be more than routine."""
@@ -244,7 +247,7 @@ class HostTracker:
                 resumed.append(daemon)
         if resumed and block is not None:
             # The block isn't the cause of its own end, but a repair is.
-            origin = data.chain.by_event.get(block.id)
+            origin = data.chain.by_event.get(block.id) or find_causing_intervention(data, block)
             repairs = [cause for cause in data.chain.find_causes(event, max_steps=2) if cause.kind == "repair_disk"]
             domino = data.chain.add("resumed", event, [node], causes=repairs, ends=origin)
             domino.process = resumed[0] if len(resumed) == 1 else ""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+import textwrap
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from typing import Any
@@ -12,7 +12,7 @@ from totemviz.analysis.history.domino_graph import trace_ancestors
 from totemviz.analysis.history.dominoes import Domino, DominoRole
 from totemviz.analysis.history.ha_tracker import HaTracker
 from totemviz.analysis.history.history_data import HistoryData
-from totemviz.analysis.history.host_tracker import HostTracker
+from totemviz.analysis.history.host_tracker import HostTracker, find_causing_intervention
 from totemviz.analysis.history.membership_quorum_tracker import MembershipQuorumTracker
 from totemviz.analysis.history.network_tracker import NetworkTracker
 from totemviz.analysis.history.pmxcfs_tracker import PmxcfsTracker
@@ -28,6 +28,7 @@ INCIDENT_GAP_NS = 180 * SECOND
 """A pause of this length between two dominoes separates two incidents."""
 
 MAX_INCIDENT_DOMINOES = 60
+MAX_CARD_TEXT_WIDTH = 28
 
 
 class History(IncrementalIndex):
@@ -131,18 +132,21 @@ class History(IncrementalIndex):
             last += 1
         return dominoes[first : last + 1]
 
-    def explain(self, event_id: int) -> list[Domino]:
+    def explain(self, event_id: int, description: str) -> list[Domino]:
         """Return the dominoes (steps of an incident) that led to an event, with every cause before its effects.
 
-        The last entry is the event's own domino. If the event has none, a temporary one is created for it.
+        The last entry is the domino that stands for the event. The immediate effect of an intervention is represented
+        by the intervention's domino. For any other event without a domino, a temporary one is created, whose text is
+        the beginning of `description`.
         """
         event, chain = self.timeline[event_id], self.data.chain
-        domino = chain.by_event.get(event_id)
+        domino, action = chain.by_event.get(event_id), find_causing_intervention(self.data, event)
+        if domino is None and action is not None and action.time_ns == event.time_ns:
+            domino = action
         if domino is None:
-            name = re.sub(r"(?<=.)(?=[A-Z])", " ", type(event.body).__name__).lower()
             causes = [cause for cause in chain.find_causes(event, can_add=False) if cause.time_ns <= event.time_ns]
-            nodes = [event.node] if event.node else []
-            domino = Domino("explained_event", event.time_ns, event_id, nodes, detail=name, causes=causes)
+            subject, verb = _split_description(description)
+            domino = Domino("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(domino)
 
     def describe(self, domino: Domino) -> tuple[str, str]:
@@ -159,6 +163,13 @@ class History(IncrementalIndex):
         }
         subject, verb = style.subject.format_map(values).strip(), len(domino.nodes) > 1 and style.plural_verb
         return subject or "cluster", (verb or style.verb).format_map(values).strip()
+
+
+def _split_description(text: str) -> tuple[str, str]:
+    """Return the two lines of a card for a text. They have similar lengths, and a long text is shortened."""
+    width = min(MAX_CARD_TEXT_WIDTH, len(text) // 2 + 6)
+    first, second, *_ = *textwrap.wrap(text, width, max_lines=2, placeholder="…"), "", ""
+    return first, second
 
 
 def _are_close(earlier: Domino, later: Domino) -> bool:

@@ -137,7 +137,7 @@ class MembershipQuorumTracker:
             latest.causes += [cause for cause in found if cause.order < latest.order]
         self._departed.update(removed, left)
         if is_majority and (returned := self._departed.intersection(body.members)):
-            causes = self._find_recovery_causes(event) or self._find_end_of_loss(returned)
+            causes = self._find_recovery_causes(event) or self._find_end_of_fault(returned)
             domino = chain.add("rejoined", event, sorted(returned), causes=causes)
             self._departed -= returned
             self._rejoin = body.ring_id, domino
@@ -162,16 +162,19 @@ class MembershipQuorumTracker:
         stops = self._data.chain.find_recent(_STOP_KINDS, since_ns)
         return [stop for stop in stops if set(removed) <= set(stop.nodes)]
 
-    def _find_end_of_loss(self, returned: set[int]) -> list[Domino]:
-        """Return the end of the packet loss that had removed some nodes, as a list of causes.
+    def _find_end_of_fault(self, returned: set[int]) -> list[Domino]:
+        """Return the end of the packet loss, block, or outage that had removed some nodes, as a list of causes.
 
         The causal graph lacks this link, because no single packet gets through as a result of the change.
         """
         chain = self._data.chain
         for removal in chain.find_recent(["removed", "split"], 0, returned):
-            ends = [domino for domino in chain.find_recent(["loss"], removal.time_ns) if not domino.detail]
-            if ends and any(domino.kind == "loss" for domino in trace_ancestors(removal)):
-                return ends
+            losses = [domino for domino in chain.find_recent(["loss"], removal.time_ns) if not domino.detail]
+            ends = chain.find_recent(["resumed", "links_restored"], 0)
+            faults = trace_ancestors(removal) if losses or ends else []
+            if losses and any(fault.kind == "loss" for fault in faults):
+                return losses
+            return [end for end in ends if end.ends in faults]
         return []
 
     def _find_timeout(self) -> list[Domino]:

@@ -55,9 +55,12 @@ class NetworkTracker:
         if not self._data.is_simulation:
             self._note_report(event, body.source, body.target, ALL_LINKS, is_down=body.cut)
             return
+        previous = self._links[body.source].get(body.target)
         self._links[body.source][body.target] = body
         if action := find_causing_intervention(self._data, event):
-            if action.kind == "loss" and body.loss_percent:
+            if action.kind in ("fail_switch", "flap_link") and previous is not None and previous.cut and not body.cut:
+                self._data.chain.add("links_restored", event, action.nodes, causes=[], ends=action)
+            elif action.kind == "loss" and body.loss_percent:
                 action.detail = f"{body.loss_percent:g}% loss"
             elif action.kind == "delay":
                 action.detail = f"{format_duration(body.delay_ns)} delay"

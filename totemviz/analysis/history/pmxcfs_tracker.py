@@ -48,7 +48,9 @@ class PmxcfsTracker:
                 domino = chain.add("write_slow", event, [event.node])
                 domino.detail = domino.detail or format_duration(body.took_ns)
         elif is_requested:
-            chain.add("write_failed", event, [event.node])
+            # A failure that surfaces when a block ends is due to the block.
+            causes = [cause.ends or cause for cause in chain.find_causes(event)]
+            chain.add("write_failed", event, [event.node], causes=causes)
 
     def _on_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         if body.machine != "dcdb":

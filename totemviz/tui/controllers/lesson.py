@@ -13,7 +13,6 @@ from totemviz.errors import UserError
 from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.challenges import is_challenge
 from totemviz.lessons.learner_actions import WhatIfAction
-from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import solve_task_job
@@ -188,7 +187,7 @@ class LessonController:
             return f"Press {self.workspace.keymap.describe('lesson.next')} to continue the lesson."
         if not run.question.choices:
             return "Answer the question first. Type a time, and then press Enter."
-        return f"Answer the question first. Press a key from a to {CHOICE_KEYS[len(run.question.choices) - 1]}."
+        return "Answer the question first. Press the letter of your answer."
 
     # Commands
 

@@ -18,6 +18,7 @@ from totemviz.analysis.history.state_lanes import Component, LaneSeverity
 from totemviz.narration.formatting import format_seconds
 from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.run_canvas import ROLE_TONES, RunCanvas
+from totemviz.units import SECOND
 
 WIDE_GAP, NARROW_GAP = 3, 1
 """The columns between two cards. The narrow gap is used if it makes room for more cards."""
@@ -171,7 +172,8 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> DominoCard:
     if domino.kind == "no_timeout":
         time = "so far" if scene.can_grow else ""
     elif domino.kind == "watchdog_due":  # The narration and the Cluster view show the same countdown.
-        time = f"in {format_seconds(max(0, domino.time_ns - surface.cursor_ns))}"
+        remaining_ns = domino.time_ns - surface.cursor_ns
+        time = f"in {format_seconds(remaining_ns)}" if remaining_ns >= SECOND else "now"
         verb += f" {time}" if height < 3 else ""
     elif surface.data.source is TimelineSource.LOG and not surface.data.start.epoch_ns and not domino.time_ns:
         time = ""  # The log has no timestamps.

@@ -91,7 +91,24 @@ _UPGRADES: tuple[dict[str, Any], ...] = (
 )
 """The improvements of the smallest picture, from the most to the least useful."""
 
-_COMPARISON_UPGRADES = (_UPGRADES.index({"card_height": 2}), _UPGRADES.index({"show_context": True}))
+_COMPARISON_UPGRADES = tuple(
+    map(
+        _UPGRADES.index,
+        (
+            {"card_height": 2},
+            {"show_context": True},
+            {"token_height": 1},
+            {"show_membership": True},
+            {"token_height": 2},
+            {"token_height": 3},
+            {"show_arrow_row": True},
+            {"card_height": 3},
+            {"connector_height": 1},
+            {"token_height": 4},
+            {"plot_count": 1},
+        ),
+    )
+)
 """The indexes of the upgrades that come first in a comparison, because they show where the runs differ."""
 
 _LEGEND_UPGRADE = _UPGRADES.index({"show_legend": True})

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from enum import StrEnum
-from itertools import groupby, pairwise
+from itertools import groupby, pairwise, takewhile
 from typing import NamedTuple
 
 from totemviz.analysis.history.dominoes import Domino
@@ -110,18 +110,19 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
     peak = max(values, default=0) or 1
     colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
     _draw_bars(surface, top, height, [value / peak * height for value in values], colors)
-    surface.put_name(top + height - 1, plot.name)
-    surface.canvas.explain(0, top + height - 1, surface.left, plot.term)
+    name_y = top + max(0, height - 2)
+    surface.put_name(name_y, plot.name)
+    surface.canvas.explain(0, name_y, surface.left, plot.term)
     return f"max {plot.format_value(peak)}"
 
 
 def draw_plot_scale_label(surface: RunCanvas, top: int, height: int, label: str) -> None:
     """Draw a plot's scale label, as returned by `draw_plot` for the same `top` (a canvas row) and `height`.
 
-    The label goes above the plot's name if `height` is more than 2, and otherwise in an empty part of the top row.
+    The label goes below the plot's name. If `height` is 1, the label goes in an empty part of the plot instead.
     """
-    if height > 2:
-        surface.put_name(top, label, Tone.FAINT)
+    if height > 1:
+        surface.put_name(top + height - 1, label, Tone.FAINT)
     else:
         _annotate(surface, top, [True] * surface.axis.width, [label], Tone.FAINT)
 
@@ -143,7 +144,7 @@ def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], 
 def _annotate(surface: RunCanvas, y: int, allowed: list[bool], labels: Sequence[str], color: Paint) -> None:
     """Write the first label that fits in the middle of the longest empty stretch of the allowed columns."""
     cells = (surface.canvas.get_cell(surface.left + x, y)[0] for x in range(len(allowed)))
-    room = find_longest_true_streak(ok and cell in (" ", "╌") for ok, cell in zip(allowed, cells, strict=True))
+    room = find_longest_true_streak(ok and cell in " ╌─" for ok, cell in zip(allowed, cells, strict=True))
     text = choose_label((f" {label} " for label in labels), len(room))
     surface.put(room.start + (len(room) - len(text)) // 2, y, text, color)
 
@@ -162,8 +163,9 @@ _WAIT_COLORS = {_Wait.NORMAL: (Tone.SUCCESS, 0.3), _Wait.LATE: (Tone.TOKEN, 0.75
 class TokenPlot:
     """A bar chart of the longest time that any running node has waited for the token, with the timeout as a line.
 
-    The timeout is always at the same height, so that the scale doesn't change when it first expires. Call `draw`, then
-    draw anything that goes on top of the plot, and call `draw_labels` last.
+    The timeout is always at the same height, so that the scale doesn't change when it first expires. A plot with only
+    one row looks like a lane instead, with a thin line while the token circulates normally. Call `draw`, then draw
+    anything that goes on top of the plot, and call `draw_labels` last.
 
     Args:
         surface: The drawing area of the run, which supplies the data.
@@ -196,11 +198,17 @@ class TokenPlot:
 
     def draw(self) -> None:
         """Draw the bars, the line of the timeout, and the name of the plot."""
-        surface, verdicts = self._surface, self._verdicts
-        surface.put(0, self._timeout_y, "╌" * surface.axis.width, tint(self._tone, 0.55))
+        surface, verdicts, bottom = self._surface, self._verdicts, self._top + self._height - 1
         colors = [surface.shade(*_WAIT_COLORS[verdict], column) for column, verdict in enumerate(verdicts)]
-        _draw_bars(surface, self._top, self._height, [wait_ns / self._row_ns for wait_ns in self._waits_ns], colors)
-        bottom = self._top + self._height - 1
+        heights = [wait_ns / self._row_ns for wait_ns in self._waits_ns]
+        if self._height > 1:
+            surface.put(0, self._timeout_y, "╌" * surface.axis.width, tint(self._tone, 0.55))
+        else:
+            for column, verdict in enumerate(verdicts):
+                if verdict is _Wait.NORMAL and heights[column]:
+                    surface.put(column, bottom, "─", surface.shade(Tone.SUCCESS, 0.4, column))
+                    heights[column] = 0
+        _draw_bars(surface, self._top, self._height, heights, colors)
         surface.put_name(bottom, "token wait")
         surface.canvas.explain(0, bottom, surface.left, "token timeout")
 
@@ -213,7 +221,8 @@ class TokenPlot:
         limit = f"{self._timeout_ns / SECOND:g} s"
         labels = (f"token timeout {limit}", f"timeout {limit}", "timeout")
         self._label_peak(verdicts)
-        _annotate(surface, self._timeout_y, [True] * surface.axis.width, labels, tone)
+        if self._height > 1:
+            _annotate(surface, self._timeout_y, [True] * surface.axis.width, labels, tone)
         self._describe_calm_periods(verdicts)
 
     def _judge_waits(self) -> list[_Wait]:
@@ -234,11 +243,12 @@ class TokenPlot:
         surface, peak_ns = self._surface, max(self._waits_ns)
         column = self._waits_ns.index(peak_ns)
         y = max(self._top, self._top + self._height - math.ceil(peak_ns / self._row_ns))
-        text = format_duration(round(peak_ns, -8))
-        cells = range(column + 1, column + len(text) + 3)
-        is_free = all(surface.canvas.get_cell(surface.left + x, y)[0] in " ╌" for x in cells)
-        if verdicts[column] is not _Wait.NORMAL and is_free and cells.stop <= surface.axis.width:
-            surface.put(column + 1, y, f" {text} ", surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
+        cells = range(surface.left + column + 1, surface.left + surface.axis.width)
+        room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
+        duration = format_duration(round(peak_ns, -8))
+        text = choose_label((f" no token for {duration} ", f" {duration} "), room)
+        if verdicts[column] is not _Wait.NORMAL:
+            surface.put(column + 1, y, text, surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
 
     def _describe_calm_periods(self, verdicts: list[_Wait]) -> None:
         surface, bottom = self._surface, self._top + self._height - 1
@@ -258,9 +268,11 @@ class TokenPlot:
         whole = [severity in (LaneSeverity.HEALTHY, LaneSeverity.UNKNOWN) for severity in severities]
         longest_ns = max((wait_ns for wait_ns, ok in zip(self._waits_ns, whole, strict=True) if ok), default=0)
         text = "the token keeps circulating"
-        labels = [f"{text}: no node waits longer than {format_duration(longest_ns)}", text]
+        labels = [f"{text}: no node waits longer than {format_duration(longest_ns)}", text, "circulating"]
         _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
         reduced = [severity is LaneSeverity.WARNING for severity in severities]
-        _annotate(surface, y, reduced, ["the new membership has its own token"], Tone.DIM)
+        _annotate(surface, y, reduced, ["the new membership has its own token", "a new token circulates"], Tone.DIM)
         split = [severity is LaneSeverity.FAULT for severity in severities]
-        _annotate(surface, y, split, ["only a minority still passes a token"], Tone.DIM)
+        _annotate(
+            surface, y, split, ["a token circulates, but without a majority of the nodes", "no majority"], Tone.DIM
+        )

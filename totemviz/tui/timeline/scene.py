@@ -127,8 +127,7 @@ class TimelineScene:
         """
         found = [run.find_dominoes(self.cursor_ns, predict_early=not self.in_lesson) for run in self.runs]
         if self.explanation is not None:
-            explained = self.explanation.dominoes[-1]
-            nodes = set() if explained.kind == "explained_event" else set(explained.nodes)
+            nodes = set(self.explanation.dominoes[-1].nodes)
             deadlines = [domino for domino in found[0] if domino.kind == "watchdog_due" and nodes & set(domino.nodes)]
             found[0] = [*self.explanation.dominoes, *deadlines]
         return tuple(found)

@@ -27,6 +27,7 @@ MAX_LANE_CHANGES = 40
 OUTLOOK_NS, HA_OUTLOOK_NS = 40 * SECOND, 96 * SECOND
 """The time after a fault that a growing run needs for its consequences. With HA, they include fencing."""
 
+LESSON_OUTLOOK_NS = 16 * SECOND
 MAX_COLUMN_NS = 86_400 * SECOND
 CURSOR_MARGIN = 6
 """The number of columns that scrolling keeps between the cursor and the edge."""
@@ -182,6 +183,8 @@ def _list_domino_moments(scene: TimelineScene) -> list[int]:
 def _choose_period(scene: TimelineScene, moments_ns: list[int]) -> tuple[int, int]:
     earliest_ns, latest_ns = min(-run.origin_ns for run in scene.runs), max(run.end_ns for run in scene.runs)
     outlook_ns = HA_OUTLOOK_NS if any(map(_has_watchdogs, scene.runs)) else OUTLOOK_NS
+    if scene.in_lesson and moments_ns:  # A lesson's step is about what has already happened, or is about to.
+        outlook_ns = LESSON_OUTLOOK_NS
     if is_scripted := max(1, latest_ns) <= scene.planned_end_ns <= 2 * HA_OUTLOOK_NS:  # 0 means that no end is planned.
         outlook_ns = round(scene.planned_end_ns * 1.08)
     if not moments_ns:

@@ -11,6 +11,7 @@ from textual.strip import Strip
 from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
+from totemviz.narration.event_text import describe_event
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.sanitize import escape_controls
 from totemviz.tui.color_palette import Palette, create_palette
@@ -176,7 +177,8 @@ class TimelineView(FastRenderWidget, Navigable):
             TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
             for event, text in narrate_chain(chain, context.state)
         ]
-        self._explanation, self._scrolled_rows = EventExplanation(history.explain(event_id), steps), 0
+        dominoes = history.explain(event_id, describe_event(context.timeline[event_id], context.state))
+        self._explanation, self._scrolled_rows = EventExplanation(dominoes, steps), 0
         self._viewport.reset()
         return self._explanation
 
