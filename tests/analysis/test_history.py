@@ -17,6 +17,7 @@ from totemviz.analysis.history.time_series import RESOLUTION_NS, LevelSeries, Lo
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec
+from totemviz.totem.effects import HOLD_TIME_OVER, TokenReceived, TokenReleased
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -263,3 +264,16 @@ def test_a_level_lasts_until_the_next_sample():
     for time_ns, value in ((0, 9), (1, 4), (3 * SECOND, 0)):
         levels.add(time_ns, value)
     assert [levels.get_peak(start * SECOND, (start + 1) * SECOND) for start in (0, 1, 4)] == [9, 4, 0]
+
+
+def test_an_idle_token_lap_after_an_incident_is_not_its_consequence():
+    history = run_demo(1, 45, HostModel.ARTICLE)
+    timeline = history.timeline
+    (removed,) = (domino for domino in history.dominoes if domino.kind == "removed")
+    release = next(
+        event
+        for event in timeline.iter_range(removed.event_id, len(timeline))
+        if isinstance(event.body, TokenReleased) and event.body.reason == HOLD_TIME_OVER
+    )
+    visit = next(e for e in timeline.iter_range(release.id, len(timeline)) if isinstance(e.body, TokenReceived))
+    assert [domino.kind for domino in history.explain(visit.id, "B receives the token")] == ["explained_event"]

@@ -294,6 +294,10 @@ class TokenIgnored(Observation, frozen=True, gc=False, tag="token_ignored"):
     freed: int = 0
 
 
+HOLD_TIME_OVER = "hold time over"
+"""The `reason` of a `TokenReleased` that starts the next lap of an idle ring."""
+
+
 class TokenReleased(Observation, frozen=True, gc=False, tag="token_released"):
     """A node sent its saved copy of the token.
 

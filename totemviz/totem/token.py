@@ -169,7 +169,7 @@ def handle_hold_timeout(node: TotemInstance) -> None:
     """
     node.hold_running = False
     if node.state in (OPERATIONAL, RECOVERY):
-        node.resend_token("hold time over")
+        node.resend_token(totem.HOLD_TIME_OVER)
 
 
 def handle_token_warning_timeout(node: TotemInstance) -> None:

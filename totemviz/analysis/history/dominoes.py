@@ -14,7 +14,7 @@ import msgspec
 
 from totemviz.analysis.causal_chain import is_random_loss
 from totemviz.analysis.causal_graph import CausalGraph
-from totemviz.totem.effects import TokenReceived
+from totemviz.totem.effects import HOLD_TIME_OVER, TokenReceived, TokenReleased
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -239,6 +239,8 @@ class DominoChain:
                 return list(dict.fromkeys((found, *direct)))
             if isinstance(earlier.body, ev.WatchdogFed):
                 break  # The LRM was still healthy, so nothing earlier is to blame.
+            if isinstance(earlier.body, TokenReleased) and earlier.body.reason == HOLD_TIME_OVER:
+                break  # The ring was idle, so what follows is routine.
             visits += isinstance(earlier.body, TokenReceived)
             causes = self._graph.find_causes(earlier)
         return direct

@@ -24,6 +24,7 @@ from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.totem import wire
 from totemviz.totem.config import RING_SEQ_STEP
 from totemviz.totem.effects import (
+    HOLD_TIME_OVER,
     MembershipInstalled,
     Observation,
     RingId,
@@ -295,7 +296,7 @@ class NodeObserver:
             mcast.set_cause(checked if seq_lte(seq, token.seq) else multicast)
         if held:
             self._passed = self._add_after(visit.start, body, multicast)
-            reason = "hold time over" if visit.canceled is None else "hold canceled"
+            reason = HOLD_TIME_OVER if visit.canceled is None else "hold canceled"
             cause = visit.canceled or self._passed
             event.set_cause(self._add_before(event, TokenReleased(reason, outgoing.token_seq), cause))
         else:
