@@ -83,7 +83,7 @@ class CausalGraph(IncrementalIndex):
             causes.append(reason)
         others = [Cause(event.cause), Cause(getattr(event.body, "sent", -1), "sent")]
         if isinstance(event.body, corosync.QuorumChanged) and not event.body.quorate:
-            voted = self._find_previous(ev.QdeviceVoted, event.node, event)
+            voted = self._find_vote(event, event.body)
             others += [Cause(voted)] if voted >= 0 and not self.timeline[voted].body.votes else []
         for cause in others:
             if 0 <= cause.event_id < event.id and all(cause.event_id != other.event_id for other in causes):
@@ -124,6 +124,15 @@ class CausalGraph(IncrementalIndex):
         kinds = kind if isinstance(kind, tuple) else (kind,)
         id_lists = (self._event_ids.get((body_type, key), ()) for body_type in kinds)
         return max((ids[index - 1] for ids in id_lists if (index := bisect_left(ids, before.id))), default=-1)
+
+    def _find_vote(self, event: Event, body: corosync.QuorumChanged) -> int:
+        """Return the ID of the QDevice's vote that applied at a change of quorum, or -1.
+
+        A log doesn't show every vote, so there only a vote at the time of the change applies.
+        """
+        voted = self._find_previous(ev.QdeviceVoted, event.node, event)
+        is_logged = body.votes == ev.UNKNOWN
+        return -1 if is_logged and voted >= 0 and self.timeline[voted].time_ns < event.time_ns else voted
 
     def _resolve_to_reset(self, event_id: int) -> int:
         """Return the ID of the watchdog reset that caused an event, or `event_id` if no reset did."""
@@ -207,7 +216,7 @@ class CausalGraph(IncrementalIndex):
     def _why_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Cause | None:
         """Attribute a change of quorum to the latest change of the membership, the votes, or the expected votes."""
         membership = self._why_sync_completed(event, body)
-        voted = self._find_previous(ev.QdeviceVoted, event.node, event)
+        voted = self._find_vote(event, body)
         changes = [Cause(voted, "with its vote")] if body.quorate else []
         # Votes can also change within a membership. Only changes since the previous report can be the cause.
         reported = self._find_previous(corosync.QuorumChanged, event.node, event)
@@ -360,6 +369,8 @@ class CausalGraph(IncrementalIndex):
 
         If the guest still runs on its old node, the cause is the watchdog that didn't reset that node.
         """
+        if event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ProblemReported | ev.NodeBooted):
+            return None  # The diagnosis of the logs has already found the cause.
         old = self._find_previous(ev.GuestStarted, body.guest, event)
         if not body.source and old > self._find_previous(ev.GuestStopped, body.guest, event):
             expired = self._find_previous(ev.WatchdogExpired, self.timeline[old].node, event)

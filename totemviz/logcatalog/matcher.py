@@ -26,7 +26,7 @@ PACEMAKER_PROGRAMS = frozenset(
         *("pacemaker-execd", "pacemaker-attrd", "crmd", "pengine", "stonith-ng", "cib", "lrmd", "attrd", "sbd"),
     )
 )
-"""Programs that use corosync in place of pmxcfs and the HA manager. Their lines aren't parsed."""
+"""Programs that use corosync in place of pmxcfs and the HA manager. Only a few of their messages are known."""
 
 TEMPLATES_BY_PROGRAM, catalog = load_catalog()
 """The templates of each known program.
@@ -34,7 +34,7 @@ TEMPLATES_BY_PROGRAM, catalog = load_catalog()
 Lines from other programs are skipped, unless they match one of `_GENERIC_TEMPLATES`.
 """
 _GENERIC_TEMPLATES = TEMPLATES_BY_PROGRAM.pop("any_program")
-TEMPLATES_BY_PROGRAM |= dict.fromkeys(sorted(PACEMAKER_PROGRAMS), ())
+TEMPLATES_BY_PROGRAM |= dict.fromkeys(sorted(PACEMAKER_PROGRAMS - TEMPLATES_BY_PROGRAM.keys()), ())
 HARMLESS_TEMPLATES = frozenset(line for table in TEMPLATES_BY_PROGRAM.values() for line in table if line.harmless)
 """Messages that indicate no problem by themselves, even though some look like errors."""
 

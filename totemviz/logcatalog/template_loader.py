@@ -35,6 +35,7 @@ CATALOG_FILES = (
     "ha_daemons",
     "ha_resources",
     "system",
+    "pacemaker",
 )
 
 

@@ -69,6 +69,7 @@ class HaTracker:
             ev.HaStateChanged: self._on_ha_state_changed,
             ev.GuestStarted: self._on_guest_started,
             ev.GuestStopped: self._on_guest_stopped,
+            ev.ProblemReported: self._on_problem_reported,
         }
 
     def find_deadline(self) -> Domino | None:
@@ -221,6 +222,15 @@ class HaTracker:
                 recovering = make_lane_state(LaneSeverity.WARNING, "HA recovers it", "recovery")
                 data.set_state(guest, Component.GUEST, event.time_ns, recovering)
 
+    def _on_problem_reported(self, event: ev.Event, body: ev.ProblemReported) -> None:
+        if body.lane != Component.GUEST or not body.guest or body.guest in self._guest_nodes:
+            return
+        self._crashes.pop(body.guest, None)  # The crash no longer explains the next start.
+        label = "down: " + body.summary.replace("{node}", self._data.format_nodes([event.node]))
+        self._data.set_state(
+            body.guest, Component.GUEST, event.time_ns, make_lane_state(LaneSeverity.FAULT, label, "down")
+        )
+
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
         data, name = self._data, self._data.format_nodes([event.node])
         crash = self._crashes.pop(body.guest, None)
@@ -231,7 +241,7 @@ class HaTracker:
         else:
             if data.get_state(body.guest, Component.GUEST).severity > LaneSeverity.OFFLINE:
                 domino = self._add_guest_domino("guest_restarted", event, body.guest, [event.node])
-                # Failed starts and a relocation can lie between a crash and the start that ends the outage.
+                # A relocation can lie between a crash and the start that ends the outage.
                 if crash is not None and not domino.causes and crash.order < domino.order:
                     domino.causes.append(crash)
             state = make_lane_state(

@@ -18,12 +18,17 @@ from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import format_round_duration
 from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.trace import events as ev
+from totemviz.units import SECOND
 
 ROUTINE_ACTIONS = frozenset({"write", "mkdir", "rename", "delete", "create_guest"})
 """The interventions that are ordinary use of the cluster, and therefore aren't dominoes."""
 
 CLEAN_EXIT_REASONS = ("signal", "stopped")
 PLANNED_STOP_FINDING = "node_left_in_order"
+
+MAX_REBOOT_NS = 600 * SECOND
+_ABSENCE_KINDS = ("node_silent", f"finding:{PLANNED_STOP_FINDING}")
+"""The dominoes that a boot within `MAX_REBOOT_NS` ends, although a recording doesn't show the node as offline."""
 
 _DAEMONS = (Component.PMXCFS, Component.COROSYNC)
 _DISK_FAULTS = {
@@ -42,6 +47,12 @@ def find_causing_intervention(data: HistoryData, event: ev.Event) -> Domino | No
     """
     domino = data.chain.by_event.get(event.cause)
     return domino if domino is not None and domino.type.role is DominoRole.ACTION else None
+
+
+def _to_template(text: str) -> str:
+    """Convert a text from a `ProblemReported` event to a line of a `DominoType`, in which other braces are escaped."""
+    escaped = text.replace("{", "{{").replace("}", "}}")
+    return escaped.replace("{{node}}", "{nodes}").replace("{{guest}}", "{guests}")
 
 
 class HostTracker:
@@ -112,10 +123,12 @@ class HostTracker:
 
     def _on_problem_reported(self, event: ev.Event, body: ev.ProblemReported) -> None:
         domino = self._data.chain.add(f"finding:{body.finding}", event, [event.node] if event.node else [])
-        subject = body.subject.replace("{", "{{").replace("}", "}}").replace("{{node}}", "{nodes}")
+        if body.guest and body.guest not in domino.guests:
+            domino.guests.append(body.guest)
+            domino.repeats_ns.clear()
         role, weight = (DominoRole.WARNING, 4) if body.is_harmless else (DominoRole.PROBLEM, 7)
         role = DominoRole.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
-        domino.custom_type = DominoType(subject, "{detail}", role, weight, body.lane, body.summary)
+        domino.custom_type = DominoType(_to_template(body.subject), _to_template(body.summary), role, weight, body.lane)
 
     # Power
 
@@ -151,7 +164,9 @@ class HostTracker:
     def _on_booted(self, event: ev.Event, body: object) -> None:
         data, node = self._data, event.node
         # A log also has routine boots, which are no step of an incident.
-        if node in data.offline and find_causing_intervention(data, event) is None:
+        absences = data.chain.find_recent(_ABSENCE_KINDS, event.time_ns - MAX_REBOOT_NS, [node])
+        was_down = node in data.offline or (not data.is_simulation and (event.inferred or bool(absences)))
+        if was_down and find_causing_intervention(data, event) is None:
             data.chain.add("booted", event, [node])
         data.offline.discard(node)
         for component in NODE_COMPONENTS:

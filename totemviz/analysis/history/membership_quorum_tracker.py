@@ -266,6 +266,13 @@ class MembershipQuorumTracker:
     # QDevice
 
     def _on_qdevice_voted(self, event: ev.Event, body: ev.QdeviceVoted) -> None:
+        chain = self._data.chain
+        if (outage := chain.by_event.get(event.cause)) is not None and outage.kind == "finding:qdevice_unreachable":
+            chain.by_event[event.id] = outage
+            return
+        if self._data.source is TimelineSource.LOG:  # A log shows too few votes to fill a lane.
+            chain.add("vote_withheld", event, [event.node])
+            return
         if self._qdevice_votes.get(event.node) == "granted" and body.vote != "granted":
             kind = "vote_withheld" if body.vote == "withheld" else "qdevice_lost"
             self._data.chain.add(kind, event, [event.node])

@@ -37,7 +37,8 @@ from totemviz.units import MS, SECOND
 CLEARLY_LATER_NS = 10 * SECOND
 SIMULTANEOUS_NS = 5 * SECOND
 OTHER_STACK_NOTICE = (
-    "This looks like a Pacemaker cluster rather than Proxmox VE, so only the corosync messages were analyzed."
+    "This looks like a Pacemaker cluster rather than Proxmox VE, so only the messages about corosync, quorum, and "
+    "self-fencing were analyzed."
 )
 
 
@@ -126,7 +127,7 @@ def finish_sentence(history: LogHistory, text: str) -> str:
     names = (
         {host.name for host in history.hosts}
         | set(history.names.values())
-        | {"pmxcfs", "corosync", "systemd", "totemviz"}
+        | {"pmxcfs", "corosync", "sbd", "systemd", "totemviz"}
     )
     names |= {entry.values[0] for entry in history.iter_entries(*catalog.HA_NODE_STATE)}
     names |= {node for output in history.outputs for node in [output.host]}

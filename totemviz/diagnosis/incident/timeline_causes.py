@@ -42,11 +42,13 @@ class FindingEpisodeSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True
     In the Timeline view, a card is a box that shows one event, and a lane is the row of one component of a node.
 
     Attributes:
-        subject: The first line of the finding's card. `{node}` stands for the name of the node.
+        subject: The first line of the finding's card. `{node}` stands for the name of the node. With `{guest}`, each of
+            the finding's guests gets a card.
         summary: The second line of the card, or "" if the finding gets no card.
         lane: The component of the node in whose lane the card is marked, such as `disk`, or "".
         affects_peers: Whether the finding can be the cause of an event on another node.
         max_delay_s: The longest time by which the finding can follow its cause.
+        summaries: The second line of the card for each case of the finding to which `summary` doesn't apply.
         origins: For each case of the finding whose lines state its cause, the two lines of a card for that cause.
     """
 
@@ -55,6 +57,7 @@ class FindingEpisodeSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True
     lane: str = ""
     affects_peers: bool = False
     max_delay_s: int = 150
+    summaries: dict[str, str] = {}
     origins: dict[str, tuple[str, str]] = {}
 
 
@@ -264,10 +267,16 @@ class FindingEpisodeLinker:
         if not card.summary:
             return []
         is_harmless = finding_type.category is FindingCategory.HARMLESS or finding_type.is_planned_absence
-        body = ev.ProblemReported(finding.kind, card.subject, card.summary, card.lane, is_harmless)
-        entry = entry or finding.first_entry
-        nodes = self.find_node_ids(finding) or (ev.WORLD,)
-        return [self.events.add(entry, node, body, inferred=entry is None) for node in nodes]
+        summary = card.summaries.get(finding.case, card.summary)
+        nodes, cards = self.find_node_ids(finding) or (ev.WORLD,), []
+        guests = _get_guests(finding) if "{guest}" in card.subject else []
+        subject = card.subject if guests else card.subject.replace("{guest}", "a guest")
+        for guest in guests or [""]:
+            body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, guest)
+            own_lines = (line for line in finding.evidence if guest and guest in line.values)
+            line = entry or next(own_lines, finding.first_entry)
+            cards += [self.events.add(line, node, body, inferred=line is None) for node in nodes]
+        return cards
 
     def add_card(self, finding: Finding) -> None:
         """Show a finding in the timeline as one `ProblemReported` event for each of its nodes.
@@ -294,6 +303,12 @@ def select_draft_events_between(drafts: list[DraftEvent], since_ns: int, until_n
     """
     get_time = attrgetter("time_ns")
     return drafts[bisect_left(drafts, since_ns, key=get_time) : bisect_left(drafts, until_ns + 1, key=get_time)]
+
+
+def _get_guests(finding: Finding) -> list[str]:
+    """Return the HA service IDs of the guests that a finding is about."""
+    guests = finding.values.get("guests")
+    return list(guests) if isinstance(guests, list | set | frozenset) else []
 
 
 def _get_nodes(draft: DraftEvent) -> set[int]:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 
 from msgspec.structs import replace
@@ -14,27 +12,35 @@ from totemviz.diagnosis.incident.diagnosis import SAME_INCIDENT_S, Diagnosis
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence, was_shutdown_planned
 from totemviz.diagnosis.incident.rules.membership import find_unclean_leavers
+from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_corosync_uptime_ms
 from totemviz.diagnosis.incident.timeline_causes import (
     BY_ORDER,
+    EPISODE_TYPES,
     SAME_ONSET_NS,
     FindingEpisodeLinker,
     get_membership_event_body,
     select_draft_events_between,
 )
-from totemviz.logcatalog.matcher import PMXCFS, catalog
+from totemviz.diagnosis.incident.timeline_guests import add_guest_events, add_guest_failure
+from totemviz.diagnosis.incident.timeline_network import (
+    add_link_failure,
+    add_link_flapping,
+    add_nic_failures,
+    add_packet_loss,
+    add_unreachable_node,
+)
+from totemviz.diagnosis.incident.timeline_recoveries import add_recoveries
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
-from totemviz.replay.logs.guest_outage_types import OutageCause
 from totemviz.replay.logs.guest_outages import (
-    find_guest_outages,
     find_last_contact_ns,
-    measure_uptime_after_last_line_ms,
 )
 from totemviz.replay.logs.node_history import HostLog
 from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
-from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
+from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
@@ -44,11 +50,7 @@ WATCHDOG_EPISODE_NS = 90 * SECOND
 SHUTDOWN_NS = 120 * SECOND
 """The longest time from the start of a shutdown to the removal of the node."""
 
-_INTERFACE_NAME = re.compile(
-    r"port \d+\((\S+)\)|WATCHDOG: (\S+) |\(slave (\S+)\)"
-    r"|([a-z][\w.-]*):? (?:NIC |Link |Det|TX|now|car)"
-)
-"""The name of the interface in a kernel message from a bridge, the network core, a bond, or a driver."""
+_HA_DAEMON_DIED = ev.ProblemReported("ha_daemon_died", "{node} HA daemon", "dies", "watchdog")
 
 
 def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
@@ -63,11 +65,16 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
         _mark_unclean_leavers(episodes, host)
     # A finding comes before those that it can explain or supersede, because those reuse its first event.
     handlers: dict[str, Callable[[FindingEpisodeLinker, Finding], None]] = {
-        "nic_down": _add_nic_failures,
+        "nic_down": add_nic_failures,
         "disk_fault": _add_disk_fault,
-        "packet_loss": _add_packet_loss,
+        "packet_loss": add_packet_loss,
+        "link_down": add_link_failure,
         "node_left_in_order": _add_shutdown,
         "corosync_gave_up": _add_corosync_exit,
+        "out_of_memory": _add_out_of_memory,
+        "config_version_mismatch": _add_outdated_config,
+        "sbd_warning": _add_sbd_warning,
+        "self_fenced": _add_self_fencing,
         "power_lost": _add_power_failure,
         "node_crashed": _add_crash,
         "process_not_scheduled": _add_pause,
@@ -75,9 +82,12 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
         "node_vanished": _add_removal,
         "node_fenced": _add_lock_takeover,
         "pmxcfs_blocked": _add_blocked_pmxcfs,
-        "node_unreachable": _add_unreachable_node,
+        "node_unreachable": add_unreachable_node,
+        "link_flapping": add_link_flapping,
         "token_lost": partial(_add_stated, body_type=StateEntered),
-        "quorum_lost": partial(_add_stated, body_type=QuorumChanged),
+        "qdevice_unreachable": FindingEpisodeLinker.add_card,
+        "quorum_lost": _add_quorum_loss,
+        "guest_failed": add_guest_failure,
     }
     ranks = {kind: rank for rank, kind in enumerate(handlers)}
     findings = [finding for finding in diagnosis.events if not finding.is_current]
@@ -87,8 +97,8 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
     for host in diagnosis.history.hosts:
         _link_stops_without_leave_message(episodes, host)
     episodes.link_causes()
-    _add_guest_outages(episodes)
-    _add_missing_recoveries(episodes)
+    add_recoveries(episodes)
+    add_guest_events(episodes)
     return episodes.events
 
 
@@ -101,39 +111,6 @@ def _add_stated(episodes: FindingEpisodeLinker, finding: Finding, body_type: typ
 
 
 # Hosts
-
-
-def _add_nic_failures(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    host = episodes.history.find_host(finding.evidence[0].node)
-    assert host is not None
-    node, failed = episodes.events.node_ids[host.name], set[str]()
-    ups = host.iter_entries(*catalog.NIC_UP, *catalog.NIC_SLOW)
-    for entry in sorted((*finding.evidence, *ups), key=episodes.events.locate):
-        match = _INTERFACE_NAME.search(entry.text)
-        interface = match[match.lastindex or 0] if match is not None else "?"
-        if entry.template in (*catalog.NIC_UP, *catalog.NIC_SLOW):
-            # A bond works again as soon as one of its NICs does.
-            for name in sorted(name for name in failed if name in (interface, "?") or name.startswith("bond")):
-                episodes.events.add(entry, node, ev.NicChanged(name, "up"), inferred=name != interface)
-                failed.remove(name)
-        else:
-            failed.add(interface)
-            body = ev.NicChanged(interface, "hung" if entry.template in catalog.NIC_HANGS else "down")
-            episodes.add_episode(finding.kind, [episodes.events.add(entry, node, body)])
-
-
-def _add_packet_loss(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    """Add a period of packet loss as the cause of the lost tokens and retransmissions in it."""
-    (card,) = episodes.create_cards(finding)
-    card.time_ns -= 1  # It must precede its first sign, even if a capture shows that.
-    episodes.add_period(finding.kind, card, episodes.events.locate(finding.evidence[-1])[0])
-    signs = episodes.events.find_stated(finding.evidence, RetransmitChecked)
-    for entry in finding.evidence:
-        if entry.template == TOKEN_DELAYED:  # In the timeline, the capture's own event takes the place of this one.
-            lost = ev.NodeSilent((), "lost", ev.UNKNOWN, entry.time_ns, entry.time_ns)
-            signs.append(episodes.events.add(entry, ev.WORLD, lost, inferred=True))
-    for sign in signs:
-        sign.cause = card
 
 
 def _add_disk_fault(episodes: FindingEpisodeLinker, finding: Finding) -> None:
@@ -170,6 +147,8 @@ def _add_shutdown(episodes: FindingEpisodeLinker, finding: Finding) -> None:
 
 def _add_corosync_exit(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     """Add the exit of corosync. A finding about new processes can stand for several exits."""
+    if finding.case == "all_new_processes" and _add_unlogged_reboots(episodes, finding):
+        return
     logged_ns, position = episodes.events.locate(finding.first_entry)
     exits = [(logged_ns - round(finding.earlier_ms * MS) - bool(finding.earlier_ms), position)]
     if finding.case in ("new_process", "all_new_processes"):  # The evidence has two lines for each restart.
@@ -183,10 +162,55 @@ def _add_corosync_exit(episodes: FindingEpisodeLinker, finding: Finding) -> None
             episodes.add_episode(finding.kind, [episodes.note_onset(exited)])
 
 
+def _add_unlogged_reboots(episodes: FindingEpisodeLinker, finding: Finding) -> bool:
+    """Show new processes as reboots of their host if watchdog-mux started too, and return whether it did."""
+    host = episodes.history.find_host(finding.evidence[0].node)
+    assert host is not None
+    last_lines = []
+    for last, restart in zip(finding.evidence[::2], finding.evidence[1::2], strict=True):
+        watchdog = host.select(*catalog.WATCHDOG_STARTS).find_last_before(restart.time_ns + SAME_ONSET_NS)
+        if watchdog is None or watchdog.time_ns <= max(last.time_ns, restart.time_ns - SAME_ONSET_NS):
+            return False
+        starts = (restart, watchdog, host.find_pmxcfs_start(last.time_ns, restart) or restart)
+        last_lines.append(host.entries.find_last_before(min(start.time_ns for start in starts)) or last)
+    for last in last_lines:
+        episodes.add_episode(finding.kind, [_add_power_off(episodes, last, None)])
+    return True
+
+
+def _add_out_of_memory(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add that a node ran out of memory, and the end of the daemon that the kernel killed."""
+    episodes.add_card(finding)
+    for process in (COROSYNC, PMXCFS):
+        if entry := next((entry for entry in finding.evidence if f"({process})" in entry.text), None):
+            _add_end_of_daemon(episodes, finding, entry, ev.ProcessKilled(process))
+
+
+def _add_outdated_config(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    episodes.add_card(finding)
+    _add_end_of_daemon(episodes, finding, finding.evidence[0], DaemonExited("outdated corosync.conf", old_conf=True))
+
+
+def _add_end_of_daemon(
+    episodes: FindingEpisodeLinker, finding: Finding, entry: LogEntry, body: ev.ProcessKilled | DaemonExited
+) -> None:
+    """Add the end of a daemon as the effect of a finding's card, unless another finding already shows that end."""
+    node, (time_ns, position) = episodes.events.node_ids[entry.node], episodes.events.locate(entry)
+    is_corosync = isinstance(body, DaemonExited) or body.process == COROSYNC
+    cards = [card for card in episodes.by_kind[finding.kind] if card.node == node][-1:]
+    exits = select_draft_events_between(episodes.by_kind["corosync_gave_up"], time_ns, time_ns + SAME_ONSET_NS)
+    if is_corosync and any(exited.node == node for exited in exits):
+        return
+    ended = episodes.events.add_at(time_ns, position + 0.25, node, body, inferred=False)
+    ended.cause = cards[0] if cards else None
+    if is_corosync:
+        episodes.note_onset(ended)
+
+
 def _estimate_exit_ns(episodes: FindingEpisodeLinker, last: LogEntry, start: LogEntry) -> int:
     """Return when corosync exited, given the last line of the old process and the first line of the new one."""
     last_ns, start_ns = episodes.events.locate(last)[0], episodes.events.locate(start)[0]
-    if uptime_ms := measure_uptime_after_last_line_ms(episodes.history, last, start):
+    if uptime_ms := measure_corosync_uptime_ms(episodes.history, last, start):
         return last_ns + round(uptime_ms * MS) - 1  # It precedes its effects.
     timeout = episodes.find_token_timeout(start_ns)
     if timeout is not None and timeout.time_ns > last_ns:  # The node was back before the other nodes removed it.
@@ -285,12 +309,25 @@ def _is_superseded_by_split(episodes: FindingEpisodeLinker, finding: Finding) ->
     return superseding is not None and superseding.kind == "split"
 
 
-def _add_unreachable_node(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    time_ns = episodes.events.locate(finding.first_entry)[0]
-    since_ns, until_ns = time_ns - SAME_ONSET_NS, time_ns + SAME_ONSET_NS
-    nodes = episodes.find_node_ids(finding)
-    if not any(select_draft_events_between(episodes.onsets[node], since_ns, until_ns) for node in nodes):
-        episodes.add_card(finding)
+# Quorum
+
+
+def _add_quorum_loss(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add a loss of quorum, and the missing vote of the QDevice if the finding gives it as a reason."""
+    events = episodes.events
+    _add_stated(episodes, finding, QuorumChanged)
+    outage = finding.values.get("qdevice_lost_at")
+    for loss in events.find_stated(finding.evidence, QuorumChanged):
+        if isinstance(outage, LogEntry):
+            since_ns = events.locate(outage)[0]
+            cards = select_draft_events_between(episodes.by_kind["qdevice_unreachable"], since_ns, loss.time_ns)
+            card = next((card for card in cards if card.node == loss.node), None)
+            if card is None:  # The finding about the QDevice has a card only for the first outage in the log.
+                card = episodes.create_cards(replace(finding, kind="qdevice_unreachable"), outage)[0]
+                episodes.add_episode("qdevice_unreachable", [card])
+            events.add_at(loss.time_ns, loss.position - 0.25, loss.node, ev.QdeviceVoted("silent", 0)).cause = card
+        elif finding.values.get("qdevice_voted_for_other_side"):
+            events.add_at(loss.time_ns, loss.position - 0.25, loss.node, ev.QdeviceVoted("withheld", 0))
 
 
 # pmxcfs
@@ -334,6 +371,9 @@ def _add_watchdog_episodes(episodes: FindingEpisodeLinker, host: HostLog) -> Non
             countdowns.append([])
         countdowns[-1].append(step)
     for countdown in countdowns:
+        first = countdown[0]
+        if isinstance(first.body, ev.WatchdogExpired) and not first.body.silent_s:
+            first.cause = episodes.events.add_at(first.time_ns, first.position - 0.25, node, _HA_DAEMON_DIED)
         episodes.add_episode("fenced_by_watchdog", countdown)
 
 
@@ -352,65 +392,36 @@ def _add_lock_takeover(episodes: FindingEpisodeLinker, finding: Finding) -> None
             episodes.add_episode(finding.kind, [onset, expired])
 
 
-def _add_guest_outages(episodes: FindingEpisodeLinker) -> None:
-    """Add the ends of each guest outage that no line states, which are the times that the report uses."""
-    events = episodes.events
-    for outage in find_guest_outages(episodes.history):
-        node = events.find_node_id(outage.original_node)
-        stops = events.find_stated(outage.evidence, ev.GuestStopped)
-        onset = episodes.find_onset(node, outage.since_ns - SAME_ONSET_NS, outage.since_ns + SAME_ONSET_NS)
-        if not stops and node != ev.UNKNOWN and outage.since_ns != NO_TIME:
-            reason = {OutageCause.CRASHED: "crashed", OutageCause.MOVED: "moved"}.get(outage.cause, "host")
-            time_ns, position = (outage.since_ns, 0) if onset is None else onset.order
-            events.add_at(time_ns, position + 0.1, node, ev.GuestStopped(outage.guest, reason)).cause = onset
-        for change in events.find_stated(outage.evidence, ev.HaStateChanged):
-            if isinstance(change.body, ev.HaStateChanged) and change.body.new == "recovery":
-                takeovers = select_draft_events_between(
-                    episodes.by_kind["node_fenced"], outage.since_ns, change.time_ns
-                )
-                locks = [draft for draft in takeovers if isinstance(draft.body, LockExpired)]
-                change.cause = locks[-1] if locks else onset
-        target = events.find_node_id(outage.node)
-        is_start_logged = bool(events.find_stated(outage.evidence, ev.GuestStarted))
-        if outage.until_ns != NO_TIME and target != ev.UNKNOWN and not is_start_logged:
-            events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))
-
-
-def _add_missing_recoveries(episodes: FindingEpisodeLinker) -> None:
-    """Add the boots and repairs that aren't logged, but that must have happened before a node rejoined."""
-    offline: set[int] = set()
-    hung_nics: defaultdict[int, set[str]] = defaultdict(set)
-    for draft in sorted(episodes.events.drafts, key=BY_ORDER):
-        body, recovered = draft.body, list[int]()
-        if isinstance(body, ev.NodeFenced | ev.NodePoweredOff):
-            offline.add(draft.node)
-            hung_nics.pop(draft.node, None)
-        elif isinstance(body, ev.NodeBooted):
-            offline.discard(draft.node)
-            hung_nics.pop(draft.node, None)
-        elif isinstance(body, ev.NicChanged):
-            hung_nics[draft.node].discard(body.interface)
-            if body.change == "hung":
-                hung_nics[draft.node].add(body.interface)
-        elif isinstance(body, ev.ProcessStarted) and draft.node in offline:
-            recovered = [draft.node]
-        elif isinstance(body, MembershipInstalled) and body.joined and len(body.members) > 1:
-            recovered = [*dict.fromkeys((draft.node, *body.joined))]
-        for node in recovered:
-            for recovery in _iter_recoveries(node in offline, hung_nics.pop(node, set())):
-                episodes.events.add_at(draft.time_ns, draft.position - 0.5, node, recovery)
-            offline.discard(node)
-
-
-def _iter_recoveries(is_offline: bool, hung_nics: set[str]) -> Iterator[ev.Body]:
-    if is_offline:
-        yield ev.NodeBooted()
-    yield from (ev.NicChanged(interface, "up") for interface in sorted(hung_nics))
-
-
 def _continues_countdown(episode: list[DraftEvent], step: DraftEvent) -> bool:
     """Return whether a watchdog event is a later stage of the countdown in an episode."""
     stages = [ev.ProcessBlocked, ev.LrmStateChanged, ev.WatchdogWarned, ev.WatchdogExpired, ev.NodeFenced]
     is_later_stage = stages.index(type(step.body)) >= stages.index(type(episode[-1].body))
     is_daemon_death = isinstance(step.body, ev.WatchdogExpired) and not step.body.silent_s
     return is_later_stage and not is_daemon_death and step.time_ns - episode[0].time_ns <= WATCHDOG_EPISODE_NS
+
+
+# Pacemaker and sbd
+
+
+def _add_sbd_warning(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add that sbd stopped updating the watchdog, preceded by the health check that failed."""
+    warning = next(entry for entry in finding.evidence if entry.template in catalog.SBD_NO_LIVENESS)
+    spec = EPISODE_TYPES[finding.kind]
+    for card in episodes.create_cards(finding, warning):
+        check = None
+        if finding.case in spec.origins:
+            body = ev.ProblemReported("sbd_check_failed", *spec.origins[finding.case], spec.lane)
+            check = episodes.events.add(finding.evidence[0], card.node, body)
+        episodes.add_episode(finding.kind, [check, card])
+
+
+def _add_self_fencing(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add that Pacemaker or sbd decided to reset its own node, and the reset, which follows immediately."""
+    last = finding.evidence[0 if finding.case == "watchdog" else -1]
+    time_ns, position = episodes.events.locate(last)
+    node = episodes.events.node_ids[last.node]
+    if finding.case == "watchdog":
+        steps = [episodes.note_onset(episodes.events.add_at(time_ns, position + 0.25, node, ev.NodeFenced()))]
+    else:
+        steps = [*episodes.create_cards(finding), _add_power_off(episodes, last, None)]
+    episodes.add_episode(finding.kind, steps)

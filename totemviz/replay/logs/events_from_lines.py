@@ -34,9 +34,10 @@ _MODES = {mode.text: mode.name for mode in DfsmMode}
 _LEVELS = {"err": LogLevel.ERROR, "critical": LogLevel.CRITICAL, "warn": LogLevel.WARNING} | {
     str(level): level for level in LogLevel
 }
-_QUORUM_STATES = dict.fromkeys((*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM), True) | dict.fromkeys(
-    (*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM), False
-)
+_QUORUM_STATES = {
+    **dict.fromkeys((*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM, *catalog.PACEMAKER_HAS_QUORUM), True),
+    **dict.fromkeys((*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM, *catalog.PACEMAKER_LOST_QUORUM), False),
+}
 
 
 @dataclass(eq=False, slots=True)
@@ -206,7 +207,7 @@ class _LineReader:
             self._pids[key] = entry.pid
 
     def _read_quorum(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
-        """Yield a change of quorum. pmxcfs repeats what corosync says, so its line counts only if that is missing."""
+        """Yield a change of quorum. A client's line counts only if the line from corosync is missing."""
         quorate, host = _QUORUM_STATES[entry.template], self._hosts[entry.node]
         is_news = self._quorum.get(host.name) != quorate and (quorate or not host.is_stopping(entry.time_ns, 30, 2))
         if entry.process == COROSYNC or is_news:

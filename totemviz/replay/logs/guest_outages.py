@@ -92,6 +92,9 @@ class _GuestOutageTracker:
         self._outage: GuestOutage | None = None
         self._is_stop_requested = False
         self._frozen_ns = NO_TIME
+        self._start_due_ns = NO_TIME
+        """The time until which a start is the expected end of a move to another node."""
+        self._has_start_failed = False
 
     def iter_outages(self, lines: list[LogEntry]) -> Iterator[GuestOutage]:
         """Yield the outages that the log entries about this guest show."""
@@ -148,6 +151,10 @@ class _GuestOutageTracker:
         if new == "started" and old in ("request_start", "started"):
             self._is_stop_requested = False
             self._last_running_ns = entry.time_ns + 2 * LRM_INTERVAL_NS  # The LRM has two rounds to start the guest.
+        elif new == "started" and old in ("migrate", "relocate"):
+            self._start_due_ns = entry.time_ns + 2 * LRM_INTERVAL_NS
+        elif new == "error":
+            self._has_start_failed = True
         elif new == "freeze":
             self._frozen_ns = entry.time_ns
         elif old == "freeze":
@@ -210,13 +217,24 @@ class _GuestOutageTracker:
                 down := find_node_down_time(self._history, entry.node, self._last_running_ns, entry.time_ns)
             ) is not None:
                 self._begin_outage(entry.node, down, OutageCause.NODE)
-            elif NO_TIME < self._last_running_ns < entry.time_ns:
+            elif NO_TIME < self._last_running_ns < entry.time_ns and not self._is_start_expected(entry):
                 self._begin_outage(
                     entry.node,
                     _DownTime(max(self._last_running_ns, entry.time_ns - LRM_INTERVAL_NS), False),
                     OutageCause.CRASHED,
                 )
         self._node = entry.node
+        if entry.template not in catalog.GUEST_STARTING:
+            self._has_start_failed = entry.template in catalog.GUEST_NOT_STARTED
+
+    def _is_start_expected(self, start: LogEntry) -> bool:
+        """Return whether the guest wasn't running on this node before a start, because it had failed or migrated."""
+        if self._has_start_failed or start.time_ns <= self._start_due_ns:
+            return True
+        host, task = self._history.find_host(start.node), f"migrate:{self._guest.partition(':')[2]}:"
+        since_s = (start.time_ns - self._last_running_ns) / SECOND
+        tasks = host.select(*catalog.TASK_ENDED).find_within(start.time_ns, since_s, 0) if host is not None else ()
+        return any(task in entry.text for entry in tasks)
 
     def _is_last_evidence(self, entry: LogEntry) -> bool:
         """Return whether the entry assigns the guest to a node whose log doesn't show the start."""

@@ -8,7 +8,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM, LineMatch, match_line, match_truncated_line
+from totemviz.logcatalog.matcher import (
+    PACEMAKER_PROGRAMS,
+    TEMPLATES_BY_PROGRAM,
+    LineMatch,
+    match_line,
+    match_truncated_line,
+)
 from totemviz.replay.logs.line_reader import clean_line
 from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine, split_log_line
 
@@ -22,6 +28,8 @@ _NEGATION = re.compile(r"(?:\b(?:no|not|never|without|neither|nor)|n['’]t)\b[^
 _TIME_OF_DAY = re.compile(r"(?<![\d:])(\d\d:\d\d:\d\d(?:\.\d{1,9})?)(?:Z| ?UTC)?\b")
 _MAX_STAMP_LENGTH = 48
 _SEPARATORS = " |-–—:,]"
+_IMPLIED_PROGRAMS = [program for program in TEMPLATES_BY_PROGRAM if program not in PACEMAKER_PROGRAMS]
+"""The programs that a message without a header can come from. A quoted "Quorum lost" doesn't imply Pacemaker."""
 _LIST_MARKER = re.compile(r"(?:[-+#]|\d{1,2}[.)]) +")
 _TRAILING_REMARK = re.compile(r" (?:←|→|<-+|//| #).*$")
 _ELLIPSIS = re.compile(r" ?(?:\.\.\.|…)$")
@@ -107,7 +115,7 @@ def _restore_message(text: str, *, is_quoted: bool) -> str:
     """Return a known message with the name of its daemon in front, or "" if it is unknown or might be prose."""
     if (header := split_log_line(text)) is not None and header.process != UNRELATED_PROCESS and header.tag:
         return text
-    for process in TEMPLATES_BY_PROGRAM:
+    for process in _IMPLIED_PROGRAMS:
         match = match_line(process, text)
         if match is not None and _is_distinctive(process, match, is_quoted=is_quoted):
             return f"{process}: {text}"
@@ -132,7 +140,7 @@ def _restore_truncated_line(text: str, min_words: int = 3) -> str:
     if program not in TEMPLATES_BY_PROGRAM:
         program, message = "", text
     message = _ELLIPSIS.sub("", message)
-    for process in [program] if program else TEMPLATES_BY_PROGRAM:
+    for process in [program] if program else _IMPLIED_PROGRAMS:
         if match_line(process, message) is not None or len(message.split()) < min_words:
             return ""
         if match_truncated_line(process, message, has_cut_marker=True) is not None:

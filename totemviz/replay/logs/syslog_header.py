@@ -26,7 +26,13 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, TEMPLATES_BY_PROGRAM, is_cfs_unavailable_error
+from totemviz.logcatalog.matcher import (
+    COROSYNC,
+    PACEMAKER_PROGRAMS,
+    PMXCFS,
+    TEMPLATES_BY_PROGRAM,
+    is_cfs_unavailable_error,
+)
 from totemviz.replay.logs.timestamps import TIMESTAMP_PATTERN
 
 UNRELATED_PROCESS = ""
@@ -81,6 +87,10 @@ _REDACTED_NODE_HEADER = re.compile(rf"(?P<node>\S.{{0,40}}?) +{_DAEMON}")
 _ANY_PROGRAM_HEADER = re.compile(r"(?!TASK )(?:(?P<node>[\w.-]+) )?(?P<program>[\w./@-]+)(?:\[(?P<pid>\d+)\])?: ")
 _COROSYNC_MESSAGE = re.compile(r"\s*\[(?P<tag>[A-Z]{2,6}) *\] ?(?P<text>.*)", re.DOTALL)
 _PMXCFS_MESSAGE = re.compile(r"\s*\[(?P<tag>[a-z]+)\] (?P<level>\w+): (?P<text>.*?)(?: \(\w+\.c:\d+:\w+\))?", re.DOTALL)
+_PACEMAKER_MESSAGE = re.compile(
+    rf"\s*(?:(?:\w+:\s+)?(?P<level>{_LEVELS}):\s+)?(?:[a-z]+_\w+:\s+)?(?P<text>.*?)(?: \| .*)?", re.DOTALL
+)
+"""A message of Pacemaker or sbd. The level, the function name, and the details after `|` depend on the version."""
 _NESTED_HEADER = re.compile(
     rf"\s*(?:std(?:out|err) [FP] )?(?:{TIMESTAMP_PATTERN})\s+(?:\[\d+\] \S+ corosync ?)?(?P<level>{_LEVELS}) *(?=\[)"
 )
@@ -202,6 +212,9 @@ def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: 
             return SplitLogLine(
                 stamp_format, stamp, node, PMXCFS, pid, domain["level"], domain["tag"], domain["text"], "syslog"
             )
+    elif program in PACEMAKER_PROGRAMS and (message := _PACEMAKER_MESSAGE.fullmatch(text)) is not None:
+        level = message["level"] or ""
+        return SplitLogLine(stamp_format, stamp, node, program, pid, level, program, message["text"], "syslog")
     elif program == "kernel" and (uptime := _KERNEL_UPTIME.match(text)) is not None:
         text = text[uptime.end() :]
     elif program not in TEMPLATES_BY_PROGRAM and not is_cfs_unavailable_error(text):

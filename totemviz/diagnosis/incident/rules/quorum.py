@@ -1,23 +1,27 @@
-"""Rules for quorum and the QDevice, based on logs and `pvecm status` output."""
+"""Rules for quorum, based on logs and `pvecm status` output."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 
 from totemviz.corosync.vote_table import compute_majority
 from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
+from totemviz.diagnosis.incident.rules.qdevice import (
+    find_qdevice_loss,
+    has_qdevice_chosen_other_side,
+    is_qdevice_connected,
+)
 from totemviz.logcatalog.matcher import catalog
-from totemviz.replay.logs import LogEntry
+from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import (
     ClusterMembersFile,
     HaManagerStatus,
     LinkStatus,
-    QdeviceToolStatus,
     QuorumStatus,
 )
-from totemviz.replay.logs.node_history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory, parse_number
+from totemviz.replay.logs.membership_changes import RingChange
+from totemviz.replay.logs.node_history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory
 from totemviz.units import SECOND
 
 DAY_S = 86_400.0
@@ -26,15 +30,9 @@ PEER_DISCOVERY_NS = 5 * SECOND
 """The time within which a node that has started sees the other running nodes."""
 QUORUM_AFTER_BOOT_NS = 60 * SECOND
 """The time within which a node normally has quorum after it starts, if the other nodes are online."""
-QDEVICE_TIMEOUT_MS = 20_000
-QDEVICE_SLOW_MS = 3000
-"""The delay at which the QDevice's vote counts as late. It normally arrives within a second."""
-QDEVICE_LOST_MESSAGES = (*catalog.QDEVICE_VOTE_LOST, *catalog.NO_QNETD, *catalog.QDEVICE_EXITED)
-_QDEVICE_ALIVE, _QDEVICE_CAST_VOTE = 32, 64
-"""Bits in the flags that a node reports with its votes (`votequorum.c: NODE_FLAGS_QDEVICE_*`)."""
-_QDEVICE_DECISION_S = 5
-"""Within this time of a membership change, the QDevice can take its vote away because it chose another partition."""
-_NO_QDEVICE_VOTE_FLAGS = re.compile(r"\bN?A,NV,|\bNA,")
+MAX_SYNC_S = 35
+"""The longest time from a new membership to the new quorum status. The QDevice has 30 seconds to vote."""
+_QUORUM_GAINED_MESSAGES = (*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM, *catalog.PACEMAKER_HAS_QUORUM)
 _VOTE_FIELDS = "Quorate", "Total votes", "Quorum"
 
 
@@ -50,19 +48,19 @@ def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         corosync_losses = host.select(*catalog.NOT_QUORATE)
         lost = list(host.iter_entries(*catalog.NOT_QUORATE))
-        lost += [
-            entry
-            for entry in host.iter_entries(*catalog.PMXCFS_LOST_QUORUM)
-            if not corosync_losses.has_any_within(entry.time_ns, 5, 5)
-        ]
+        for entry in host.iter_entries(*catalog.PMXCFS_LOST_QUORUM, *catalog.PACEMAKER_LOST_QUORUM):
+            # Several of Pacemaker's daemons log the same loss.
+            is_repeat = bool(lost) and lost[-1].process != entry.process and lost[-1].time_ns == entry.time_ns
+            if not (is_repeat or corosync_losses.find_possibly_within(entry.time_ns, 5, 5)):
+                lost.append(entry)
         lost = lost or [entry for entry in host.iter_entries(*catalog.HA_STATUS) if _is_ha_quorum_loss(entry)]
         has_recovered = bool(lost) and _has_quorum_again(history, host, max(entry.time_ns for entry in lost))
         for entry in lost:
-            regained = host.select(*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM).find_first_since(entry.time_ns + 1)
+            regained = host.select(*_QUORUM_GAINED_MESSAGES).find_first_since(entry.time_ns + 1)
             soon = regained is not None and regained.time_ns <= entry.time_ns + 60 * SECOND
             restarted = soon and host.select(*catalog.COROSYNC_GONE).has_any_within(entry.time_ns, 5, 2)
-            if not (restarted or host.is_stopping(entry.time_ns, 30, 2) or _is_cluster_shutdown(history, host, entry)):
-                ring = host.get_ring_change(entry)
+            if not (restarted or host.is_stopping(entry.time_ns, 30, 0) or _is_cluster_shutdown(history, host, entry)):
+                ring = _find_ring_change(host, entry)
                 is_planned = (
                     ring is not None and bool(ring.gone) and ring.gone <= find_clean_leavers(history, host, ring)
                 )
@@ -72,10 +70,32 @@ def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
                     [host.name],
                     [entry],
                     case,
-                    _count_remaining_nodes(history, host, entry),
+                    _count_remaining_nodes(history, host, entry) | _explain_qdevice_vote(history, host, entry),
                     until=regained,
                     was_not_fenced=spared,
                 )
+
+
+def _find_ring_change(host: HostLog, loss: LogEntry) -> RingChange | None:
+    """Return the membership change in which a node lost quorum. A QDevice can delay the line about quorum."""
+    if (ring := host.get_ring_change(loss)) is not None and ring.gone:
+        return ring
+    if loss.time_ns == NO_TIME or not host.select(*catalog.WAITING_FOR_QDEVICE).has_any_within(
+        loss.time_ns, MAX_SYNC_S, 0
+    ):
+        return ring
+    return next((other for other in reversed(host.rings.find_within(loss.time_ns, MAX_SYNC_S, 0)) if other.gone), ring)
+
+
+def _explain_qdevice_vote(history: LogHistory, host: HostLog, loss: LogEntry) -> dict[str, FindingValue]:
+    """Return the values that say why the QDevice didn't prevent a loss of quorum, or {} if that is unknown."""
+    ring = _find_ring_change(host, loss)
+    if ring is not None and ring.size is not None and ring.size < len(ring.gone):
+        return {}  # With the default algorithm, the QDevice's vote isn't enough for less than half of the nodes.
+    if (outage := find_qdevice_loss(host, loss.time_ns)) is not None:
+        return {"qdevice_lost_at": outage}
+    is_current = host.select(*_QUORUM_GAINED_MESSAGES).find_first_since(loss.time_ns + 1) is None
+    return {"qdevice_voted_for_other_side": True} if is_current and has_qdevice_chosen_other_side(history, host) else {}
 
 
 def _is_ha_quorum_loss(entry: LogEntry) -> bool:
@@ -110,7 +130,7 @@ def _escaped_fencing(history: LogHistory, host: HostLog, entry: LogEntry) -> boo
 
 def _has_quorum_again(history: LogHistory, host: HostLog, lost_ns: int) -> bool:
     """Return whether a node later logged quorum, or appeared in a ring with a majority of the nodes."""
-    if host.select(*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM).has_any_within(lost_ns, 0, DAY_S):
+    if host.select(*_QUORUM_GAINED_MESSAGES).has_any_within(lost_ns, 0, DAY_S):
         return True
     known = len(history.get_peer_ids(host)) + 1
     return any(
@@ -122,7 +142,7 @@ def _has_quorum_again(history: LogHistory, host: HostLog, lost_ns: int) -> bool:
 
 def _count_remaining_nodes(history: LogHistory, host: HostLog, entry: LogEntry) -> dict[str, FindingValue]:
     """Return the values `remaining` and `total` for the remaining and total nodes, or {} if they are unknown."""
-    ring = host.get_ring_change(entry)
+    ring = _find_ring_change(host, entry)
     if ring is None or ring.size is None or not ring.gone:
         return {}
     known = max(ring.size + len(ring.gone), len(history.get_peer_ids(host)) + bool(host.local_id), len(history.names))
@@ -131,7 +151,7 @@ def _count_remaining_nodes(history: LogHistory, host: HostLog, entry: LogEntry) 
 
 def _is_cluster_shutdown(history: LogHistory, host: HostLog, entry: LogEntry) -> bool:
     """Return whether the whole cluster was being shut down, in which case the last nodes lose quorum."""
-    ring = host.get_ring_change(entry)
+    ring = _find_ring_change(host, entry)
     is_clean = (
         ring is None
         or ring.gone <= find_clean_leavers(history, host, ring)
@@ -186,8 +206,8 @@ def _make_no_quorum_finding(history: LogHistory, output: QuorumStatus) -> Findin
         online=output.node_count,
         count=count,
         missing=missing,
-        no_qdevice_vote=(no_vote and not _is_qdevice_connected(history)) or None,
-        qdevice_voted_for_other_side=(no_vote and _is_qdevice_connected(history)) or None,
+        no_qdevice_vote=(no_vote and not is_qdevice_connected(history)) or None,
+        qdevice_voted_for_other_side=(no_vote and is_qdevice_connected(history)) or None,
     )
 
 
@@ -349,88 +369,3 @@ def _find_start_without_majority(history: LogHistory, host: HostLog) -> Sequence
     few = ring.size is not None and 2 * ring.size <= len(host.mentioned_ids | {host.local_id} - {""})
     last_ns = max(history.logs.file_stats[ring.entries[0].file].last_ns, host.entries[-1].time_ns)
     return [start, *ring.entries] if few and last_ns - ring.time_ns > PEER_DISCOVERY_NS else ()
-
-
-# QDevice
-
-
-@register_rule("qdevice_unreachable")
-def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node and the QNetd host can't reach each other, according to either side.
-
-    The rule yields findings from logs, and from the output of `pvecm status` and `corosync-qdevice-tool`.
-    """
-    for host in history.hosts:
-        lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not host.is_stopping(entry.time_ns))
-        if lines := sorted(lost, key=lambda entry: entry.time_ns):
-            yield _make_qdevice_lost_finding(host, lines)
-        else:
-            yield from (make_finding([host.name], [entry], "vote_stopped") for entry in _iter_stopped_votes(host))
-        if lines := list(host.iter_entries(*catalog.QNETD_LOST_CLIENT)):
-            clients = sorted({entry.values[0].rpartition(":")[0].removeprefix("::ffff:") for entry in lines})
-            yield make_finding([], lines, "client_silent", qnetd_host=[host.name], clients=", ".join(clients))
-    for output in history.get_outputs(QuorumStatus):
-        without = [node for node in output.members if _NO_QDEVICE_VOTE_FLAGS.search(output.lines[f"member {node}"])]
-        if output.members_without_qdevice:
-            yield make_finding(
-                output.members_without_qdevice,
-                output.to_entries(*(f"member {node}" for node in output.members_without_qdevice)),
-                "not_registered",
-            )
-        if without and output.has_device_vote:
-            yield make_finding(without, output.to_entries(*(f"member {node}" for node in without)), "no_vote_for_some")
-        elif (without or output.device_votes) and not output.has_device_vote and not _is_qdevice_connected(history):
-            odd = output.node_count % 2 == 1 or None
-            yield make_finding([], output.to_entries("Qdevice", f"member {output.local_id}"), "no_vote", is_odd=odd)
-    for device in history.get_outputs(QdeviceToolStatus):
-        if (
-            device.state
-            and device.state != "Connected"
-            and not any(status.has_device for status in history.get_outputs(QuorumStatus))
-        ):
-            yield make_finding([], device.to_entries("State"), "no_vote")
-
-
-def _iter_stopped_votes(host: HostLog) -> Iterator[LogEntry]:
-    """Yield the debug lines in which a node's running QDevice stops voting, although no other node was lost."""
-    had_vote = False
-    for entry in host.iter_entries(*catalog.NODE_VOTES):
-        if entry.values[0] != host.local_id:
-            continue
-        flags = round(parse_number(entry.values[3]))
-        if had_vote and flags & _QDEVICE_ALIVE and not flags & _QDEVICE_CAST_VOTE:
-            ring = host.rings.find_last_before(entry.time_ns)
-            is_changing = host.rings.has_any_within(entry.time_ns, _QDEVICE_DECISION_S, _QDEVICE_DECISION_S)
-            if ring is not None and not (ring.gone or is_changing or host.is_stopping(entry.time_ns)):
-                yield entry
-        had_vote = bool(flags & _QDEVICE_CAST_VOTE)
-
-
-def _is_qdevice_connected(history: LogHistory) -> bool:
-    """Return whether the QDevice is connected. If so, a node without its vote is on the losing side."""
-    return any(device.state == "Connected" for device in history.get_outputs(QdeviceToolStatus))
-
-
-def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
-    """Create the finding for a node whose log shows that it lost the QDevice."""
-    asked = host.select(*catalog.WAITING_FOR_QDEVICE).find_within(lines[0].time_ns, 60, 0)
-    waited_ms = (lines[0].time_ns - asked[-1].time_ns) / 1e6 if asked else 0.0
-    if any("ertificate" in entry.text for entry in lines):
-        return make_finding([host.name], lines, "certificate", is_explained=True)
-    if waited_ms > QDEVICE_TIMEOUT_MS:
-        return make_finding([host.name], [*asked[-1:], *lines], "vote_timeout", is_explained=True, waited=waited_ms)
-    return make_finding([host.name], lines, "timeout" if lines[0].text == "Connect timeout" else "")
-
-
-@register_rule("qdevice_late")
-def detect_late_qdevice_vote(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a new membership was blocked for several seconds while it waited for the QDevice's vote.
-
-    The rule yields one finding for each occurrence in a node's log.
-    """
-    for host in history.hosts:
-        for entry in host.iter_entries(*catalog.WAITING_FOR_QDEVICE):
-            done = host.select(*catalog.SYNC_COMPLETED, *catalog.QDEVICE_VOTE_LOST).find_first_since(entry.time_ns)
-            waited_ms = (done.time_ns - entry.time_ns) / 1e6 if done is not None else 0.0
-            if done is not None and QDEVICE_SLOW_MS <= waited_ms <= parse_number(entry.values[1]) + 1000:
-                yield make_finding([host.name], [entry, done], waited=waited_ms)

@@ -9,10 +9,10 @@ from itertools import chain
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.host_faults import RING_ID_EXIT
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
-from totemviz.replay.logs import BOOT_TEMPLATES, LogEntry
+from totemviz.replay.logs import BOOT_TEMPLATES, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.command_output import QuorumStatus, SystemdUnitStatus
 from totemviz.replay.logs.guest_outages import measure_uptime_after_last_line_ms
-from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
 from totemviz.units import MS, SECOND
 
 EXIT_CODE_CASES = {
@@ -139,7 +139,7 @@ def _detect_unplanned_restarts(history: LogHistory, host: HostLog) -> Iterator[F
     for case, restarts in by_case.items():
         last, restart = restarts[0]
         # A quiet node's last line can be hours old. Without other logs, only the time of the restart is known.
-        exit_ms = measure_uptime_after_last_line_ms(history, last, restart)
+        exit_ms = measure_corosync_uptime_ms(history, last, restart)
         yield make_finding(
             [host.name],
             [*chain(*restarts)],
@@ -150,6 +150,26 @@ def _detect_unplanned_restarts(history: LogHistory, host: HostLog) -> Iterator[F
             restarted_at=restart,
             times=len(restarts) if len(restarts) > 1 else None,
         )
+
+
+def measure_corosync_uptime_ms(history: LogHistory, last: LogEntry, restart: LogEntry) -> float:
+    """Return how long corosync kept running after its last line, according to a capture or the other nodes' logs.
+
+    Args:
+        history: The logs of all nodes.
+        last: The last entry of the old process.
+        restart: The first entry of the new process.
+
+    Returns:
+        The time in milliseconds, or 0 if it is unknown.
+    """
+    host = history.find_host(last.node)
+    silence = host.select(TOKEN_DELAYED).find_last_before(restart.time_ns) if host is not None else None
+    if silence is not None and silence.time_ns > last.time_ns and len(silence.values[1].split()) == 1:
+        until_ns = silence.time_ns + parse_number(silence.values[2]) * MS
+        if until_ns >= restart.time_ns - SECOND // 2:  # Otherwise, the old process recovered from this silence.
+            return (silence.time_ns - last.time_ns) / MS
+    return measure_uptime_after_last_line_ms(history, last, restart)
 
 
 def _find_unplanned_restarts(host: HostLog) -> Iterator[tuple[LogEntry, LogEntry]]:

@@ -1,0 +1,145 @@
+"""Rules for the QDevice, based on logs and on the output of `pvecm status` and `corosync-qdevice-tool`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import QdeviceToolStatus, QuorumStatus
+from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
+from totemviz.replay.logs.time_index import split_at_gaps
+from totemviz.units import SECOND
+
+QDEVICE_TIMEOUT_MS = 20_000
+QDEVICE_SLOW_MS = 3000
+"""The delay at which the QDevice's vote counts as late. It normally arrives within a second."""
+QDEVICE_LOST_MESSAGES = (*catalog.QDEVICE_VOTE_LOST, *catalog.NO_QNETD, *catalog.QDEVICE_EXITED)
+_QDEVICE_ALIVE, _QDEVICE_CAST_VOTE = 32, 64
+"""Bits in the flags that a node reports with its votes (`votequorum.c: NODE_FLAGS_QDEVICE_*`)."""
+_QDEVICE_DECISION_S = 5
+"""Within this time of a membership change, the QDevice can take its vote away because it chose another partition."""
+_NO_QDEVICE_VOTE_FLAGS = re.compile(r"\bN?A,NV,|\bNA,")
+_RECONNECT_NS = 60 * SECOND
+"""corosync-qdevice logs each failed attempt to reconnect, but no success. After this long without a line, it might have
+reconnected."""
+
+
+@register_rule("qdevice_unreachable")
+def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a node and the QNetd host can't reach each other, according to either side.
+
+    The rule yields findings from logs, and from the output of `pvecm status` and `corosync-qdevice-tool`.
+    """
+    for host in history.hosts:
+        lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not host.is_stopping(entry.time_ns))
+        if lines := sorted(lost, key=lambda entry: entry.time_ns):
+            yield _make_qdevice_lost_finding(host, lines)
+        else:
+            yield from (make_finding([host.name], [entry], "vote_stopped") for entry in _iter_stopped_votes(host))
+        if lines := list(host.iter_entries(*catalog.QNETD_LOST_CLIENT)):
+            clients = sorted({entry.values[0].rpartition(":")[0].removeprefix("::ffff:") for entry in lines})
+            yield make_finding([], lines, "client_silent", qnetd_host=[host.name], clients=", ".join(clients))
+    for output in history.get_outputs(QuorumStatus):
+        without = [node for node in output.members if _NO_QDEVICE_VOTE_FLAGS.search(output.lines[f"member {node}"])]
+        if output.members_without_qdevice:
+            yield make_finding(
+                output.members_without_qdevice,
+                output.to_entries(*(f"member {node}" for node in output.members_without_qdevice)),
+                "not_registered",
+            )
+        if without and output.has_device_vote:
+            yield make_finding(without, output.to_entries(*(f"member {node}" for node in without)), "no_vote_for_some")
+        elif (without or output.device_votes) and not output.has_device_vote and not is_qdevice_connected(history):
+            odd = output.node_count % 2 == 1 or None
+            yield make_finding([], output.to_entries("Qdevice", f"member {output.local_id}"), "no_vote", is_odd=odd)
+    for device in history.get_outputs(QdeviceToolStatus):
+        if (
+            device.state
+            and device.state != "Connected"
+            and not any(status.has_device for status in history.get_outputs(QuorumStatus))
+        ):
+            yield make_finding([], device.to_entries("State"), "no_vote")
+
+
+def _iter_stopped_votes(host: HostLog) -> Iterator[LogEntry]:
+    """Yield the debug lines in which a node's running QDevice stops voting, although no other node was lost."""
+    had_vote = False
+    for entry in host.iter_entries(*catalog.NODE_VOTES):
+        if entry.values[0] != host.local_id:
+            continue
+        flags = round(parse_number(entry.values[3]))
+        if had_vote and flags & _QDEVICE_ALIVE and not flags & _QDEVICE_CAST_VOTE:
+            ring = host.rings.find_last_before(entry.time_ns)
+            is_changing = host.rings.has_any_within(entry.time_ns, _QDEVICE_DECISION_S, _QDEVICE_DECISION_S)
+            if ring is not None and not (ring.gone or is_changing or host.is_stopping(entry.time_ns)):
+                yield entry
+        had_vote = bool(flags & _QDEVICE_CAST_VOTE)
+
+
+def is_qdevice_connected(history: LogHistory) -> bool:
+    """Return whether the QDevice is connected. If so, a node without its vote is on the losing side."""
+    return any(device.state == "Connected" for device in history.get_outputs(QdeviceToolStatus))
+
+
+def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
+    """Create the finding for a node whose log shows that it lost the QDevice."""
+    asked = host.select(*catalog.WAITING_FOR_QDEVICE).find_within(lines[0].time_ns, 60, 0)
+    waited_ms = (lines[0].time_ns - asked[-1].time_ns) / 1e6 if asked else 0.0
+    if any("ertificate" in entry.text for entry in lines):
+        return make_finding([host.name], lines, "certificate", is_explained=True)
+    if waited_ms > QDEVICE_TIMEOUT_MS:
+        return make_finding([host.name], [*asked[-1:], *lines], "vote_timeout", is_explained=True, waited=waited_ms)
+    return make_finding([host.name], lines, "timeout" if lines[0].text == "Connect timeout" else "")
+
+
+@register_rule("qdevice_late")
+def detect_late_qdevice_vote(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a new membership was blocked for several seconds while it waited for the QDevice's vote.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
+    for host in history.hosts:
+        for entry in host.iter_entries(*catalog.WAITING_FOR_QDEVICE):
+            done = host.select(*catalog.SYNC_COMPLETED, *catalog.QDEVICE_VOTE_LOST).find_first_since(entry.time_ns)
+            waited_ms = (done.time_ns - entry.time_ns) / 1e6 if done is not None else 0.0
+            if done is not None and QDEVICE_SLOW_MS <= waited_ms <= parse_number(entry.values[1]) + 1000:
+                yield make_finding([host.name], [entry, done], waited=waited_ms)
+
+
+def find_qdevice_loss(host: HostLog, time_ns: int) -> LogEntry | None:
+    """Find out whether a node's log shows that the node was without the QDevice's vote at a given time.
+
+    Args:
+        host: The log of the node.
+        time_ns: A local time, like `LogEntry.time_ns`.
+
+    Returns:
+        The line with which the outage began, or None if there was no outage or the vote might have returned.
+    """
+    if time_ns == NO_TIME:
+        return None
+    start = host.starts.find_last_before(time_ns)
+    since_ns = start.time_ns if start is not None else 0
+    for entry in host.iter_entries(*catalog.NODE_VOTES):
+        has_vote = entry.values[0] == host.local_id and round(parse_number(entry.values[3])) & _QDEVICE_CAST_VOTE
+        if has_vote and entry.time_ns <= time_ns:
+            since_ns = max(since_ns, entry.time_ns)
+    errors = [entry for entry in host.select(*QDEVICE_LOST_MESSAGES).iter_since(since_ns) if entry.time_ns <= time_ns]
+    if errors and time_ns - errors[-1].time_ns <= _RECONNECT_NS:
+        return [*split_at_gaps(errors, _RECONNECT_NS)][-1][0]
+    # A debug log shows every change of the vote.
+    return next((entry for entry in _iter_stopped_votes(host) if since_ns <= entry.time_ns <= time_ns), None)
+
+
+def has_qdevice_chosen_other_side(history: LogHistory, host: HostLog) -> bool:
+    """Return whether the status of the node with this log shows a connected QDevice that doesn't vote for the node."""
+    statuses = history.get_outputs(QuorumStatus)
+    is_only_node = len(statuses) == len(history.hosts) == 1 and not (host.name or host.local_id)
+    return is_qdevice_connected(history) and any(
+        status.quorate is False and status.device_votes > 0 and not status.has_device_vote
+        for status in statuses
+        if is_only_node or history.find_host(status.local_id or status.host) is host
+    )

@@ -1,0 +1,128 @@
+"""The events about guests in the timeline of a log: their outages, their failed starts, and the error state."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from totemviz.diagnosis.incident.diagnosis import SAME_INCIDENT_S
+from totemviz.diagnosis.incident.finding import Finding
+from totemviz.diagnosis.incident.timeline_causes import (
+    BY_ORDER,
+    SAME_ONSET_NS,
+    FindingEpisodeLinker,
+    select_draft_events_between,
+)
+from totemviz.logcatalog.matcher import catalog
+from totemviz.pmxcfs.effects import LockExpired
+from totemviz.replay.logs import NO_TIME
+from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
+from totemviz.replay.logs.guest_outage_types import OutageCause
+from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, find_guest_outages
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+_START_FAILED = "guest_start_failed"
+
+
+def add_guest_failure(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add the cards for a `guest_failed` finding, unless it is only about failed starts, which have their own cards."""
+    if (
+        finding.is_current
+        or finding.evidence[0].template not in catalog.GUEST_NOT_STARTED
+        or finding.case == "in_error"
+    ):
+        episodes.add_card(finding)
+
+
+def add_guest_events(episodes: FindingEpisodeLinker) -> None:
+    """Add the outages and the failed starts of guests, and link the steps of each guest.
+
+    Call this after the failures and the boots of the nodes have been added.
+    """
+    _add_guest_outages(episodes)
+    _link_failed_starts(episodes.events)
+
+
+def _add_guest_outages(episodes: FindingEpisodeLinker) -> None:
+    """Add the ends of each guest outage that no line states, which are the times that the report uses."""
+    events = episodes.events
+    boots = sorted((draft for draft in events.drafts if isinstance(draft.body, ev.NodeBooted)), key=BY_ORDER)
+    for outage in find_guest_outages(episodes.history):
+        node = events.find_node_id(outage.original_node)
+        stops = events.find_stated(outage.evidence, ev.GuestStopped)
+        onset = episodes.find_onset(node, outage.since_ns - SAME_ONSET_NS, outage.since_ns + SAME_ONSET_NS)
+        if outage.cause is OutageCause.CRASHED:
+            kills = select_draft_events_between(
+                episodes.by_kind["guest_killed"], outage.since_ns - SAME_ONSET_NS, outage.since_ns + LRM_INTERVAL_NS
+            )
+            onset = next((kill for kill in kills if _get_guest(kill.body) == outage.guest), None)
+        if not stops and node != ev.UNKNOWN and outage.since_ns != NO_TIME:
+            reason = {OutageCause.CRASHED: "crashed", OutageCause.MOVED: "moved"}.get(outage.cause, "host")
+            time_ns, position = (outage.since_ns, 0) if onset is None else onset.order
+            events.add_at(time_ns, position + 0.1, node, ev.GuestStopped(outage.guest, reason)).cause = onset
+        for change in events.find_stated(outage.evidence, ev.HaStateChanged):
+            if isinstance(change.body, ev.HaStateChanged) and change.body.new == "recovery":
+                takeovers = select_draft_events_between(
+                    episodes.by_kind["node_fenced"], outage.since_ns, change.time_ns
+                )
+                locks = [draft for draft in takeovers if isinstance(draft.body, LockExpired)]
+                change.cause = locks[-1] if locks else onset
+        target = events.find_node_id(outage.node)
+        starts = events.find_stated(outage.evidence, ev.GuestStarted)
+        if outage.until_ns != NO_TIME and target != ev.UNKNOWN and not starts:
+            starts = [events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))]
+        for start in starts if outage.cause is OutageCause.NODE else ():
+            during = select_draft_events_between(boots, outage.since_ns, start.time_ns)
+            start.cause = next((boot for boot in reversed(during) if boot.node == start.node), None)
+
+
+def _link_failed_starts(events: LogEvents) -> None:
+    """Add a card for each node on which a guest failed to start, and link it to the guest's previous and next step."""
+    steps = [draft for draft in events.drafts if _get_guest(draft.body)]
+    previous: dict[str, DraftEvent] = {}
+    for step in sorted((*steps, *_iter_failed_starts(events)), key=BY_ORDER):
+        guest = _get_guest(step.body)
+        before = previous.pop(guest, None)
+        if before is not None and step.time_ns - before.time_ns > SAME_INCIDENT_S * SECOND:
+            before = None
+        follows_failed_start = before is not None and _is_finding(before, _START_FAILED)
+        if isinstance(step.body, ev.GuestStarted):
+            step.cause = before if follows_failed_start else step.cause
+            continue
+        if (
+            before is not None
+            and follows_failed_start
+            and _is_finding(step, _START_FAILED)
+            and step.node == before.node
+        ):
+            previous[guest] = before  # The LRM tried again, or the master reports the same failure.
+            continue
+        if _is_finding(step, _START_FAILED):
+            events.drafts.append(step)
+        if _is_finding(step, _START_FAILED, "guest_failed"):
+            step.cause = before or step.cause
+        if not _is_finding(step, "guest_failed", "guest_hangs"):  # Only an admin's action ends these.
+            previous[guest] = step
+
+
+def _iter_failed_starts(events: LogEvents) -> Iterator[DraftEvent]:
+    """Yield an event for each line of an LRM or the HA master about a failed start. It isn't in `events` yet."""
+    for entry in events.history.iter_entries(*catalog.GUEST_NOT_STARTED, *catalog.GUEST_START_FAILED_ON_NODE):
+        is_own = entry.template in catalog.GUEST_NOT_STARTED
+        node = events.node_ids[entry.node] if is_own else events.find_node_id(entry.values[1])
+        summary = "fails on {node}" if node != ev.UNKNOWN else "fails"
+        guest = entry.values[0].partition(" ")[0]
+        body = ev.ProblemReported(_START_FAILED, "start of {guest}", summary, "guest", guest=guest)
+        time_ns, position = events.locate(entry)
+        yield DraftEvent(time_ns, position - 0.25, ev.WORLD if node == ev.UNKNOWN else node, body)
+
+
+def _get_guest(body: ev.Body) -> str:
+    """Return the service ID of the guest for which an event is a step, or "" for any other event."""
+    if isinstance(body, ev.GuestStarted | ev.GuestStopped | ev.ProblemReported):
+        return body.guest
+    return body.name if isinstance(body, ev.HaStateChanged) and body.new == "recovery" else ""
+
+
+def _is_finding(draft: DraftEvent, *kinds: str) -> bool:
+    return isinstance(draft.body, ev.ProblemReported) and draft.body.finding in kinds

@@ -1,0 +1,108 @@
+"""The events about the network in the timeline of a log: NICs, links, and packet loss."""
+
+from __future__ import annotations
+
+import re
+
+from totemviz.diagnosis.incident.finding import Finding
+from totemviz.diagnosis.incident.timeline_causes import (
+    DETECTION_NS,
+    SAME_ONSET_NS,
+    FindingEpisodeLinker,
+    select_draft_events_between,
+)
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs.events_from_lines import DraftEvent
+from totemviz.totem.effects import RetransmitChecked
+from totemviz.trace import events as ev
+
+_INTERFACE_NAME = re.compile(
+    r"port \d+\((\S+)\)|WATCHDOG: (\S+) |\(slave (\S+)\)"
+    r"|([a-z][\w.-]*):? (?:NIC |Link |Det|TX|now|car)"
+)
+"""The name of the interface in a kernel message from a bridge, the network core, a bond, or a driver."""
+
+
+def add_nic_failures(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add each failure of a node's NICs, and each recovery that the kernel logged."""
+    host = episodes.history.find_host(finding.evidence[0].node)
+    assert host is not None
+    node, failed = episodes.events.node_ids[host.name], set[str]()
+    ups = host.iter_entries(*catalog.NIC_UP, *catalog.NIC_SLOW)
+    for entry in sorted((*finding.evidence, *ups), key=episodes.events.locate):
+        match = _INTERFACE_NAME.search(entry.text)
+        interface = match[match.lastindex or 0] if match is not None else "?"
+        if entry.template in (*catalog.NIC_UP, *catalog.NIC_SLOW):
+            # A bond works again as soon as one of its NICs does.
+            for name in sorted(name for name in failed if name in (interface, "?") or name.startswith("bond")):
+                episodes.events.add(entry, node, ev.NicChanged(name, "up"), inferred=name != interface)
+                failed.remove(name)
+        else:
+            failed.add(interface)
+            body = ev.NicChanged(interface, "hung" if entry.template in catalog.NIC_HANGS else "down")
+            episodes.add_episode(finding.kind, [episodes.events.add(entry, node, body)])
+
+
+def add_packet_loss(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add a period of packet loss as the cause of the lost tokens and retransmissions in it."""
+    (card,) = episodes.create_cards(finding)
+    card.time_ns -= 1  # It must precede its first sign, even if a capture shows that.
+    episodes.add_period(finding.kind, card, episodes.events.locate(finding.evidence[-1])[0])
+    signs = episodes.events.find_stated(finding.evidence, RetransmitChecked)
+    for entry in finding.evidence:
+        if entry.template == TOKEN_DELAYED:
+            signs.append(_add_lost_token(episodes, entry))
+    for sign in signs:
+        sign.cause = card
+
+
+def _add_lost_token(episodes: FindingEpisodeLinker, entry: LogEntry) -> DraftEvent:
+    """Add a lost token that a capture shows. In the timeline, the capture's own event takes its place."""
+    lost = ev.NodeSilent((), "lost", ev.UNKNOWN, entry.time_ns, entry.time_ns)
+    return episodes.events.add(entry, ev.WORLD, lost, inferred=True)
+
+
+def add_link_failure(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add the failure of a redundant link. knet notices it late, so a token that was lost just before dates it."""
+    delays = episodes.history.iter_entries(TOKEN_DELAYED)
+    recent = [entry for entry in delays if 0 <= finding.time_ns - entry.time_ns <= DETECTION_NS]
+    if len(recent) != 1 or recent[0].values[0] != "lost":
+        episodes.add_card(finding)
+        return
+    lost = _add_lost_token(episodes, recent[0])
+    for card in episodes.create_cards(finding, recent[0]):
+        card.time_ns -= 1
+        episodes.add_episode(finding.kind, [card, lost])
+
+
+def add_unreachable_node(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add that no link to a node works, unless the timeline already shows why the node dropped out."""
+    time_ns = episodes.events.locate(finding.first_entry)[0]
+    since_ns, until_ns = time_ns - SAME_ONSET_NS, time_ns + SAME_ONSET_NS
+    nodes = episodes.find_node_ids(finding)
+    if not any(select_draft_events_between(episodes.onsets[node], since_ns, until_ns) for node in nodes):
+        # A driver needs time to notice that its NIC has failed, so corosync can report the effect first.
+        failures = select_draft_events_between(episodes.by_kind["nic_down"], time_ns, time_ns + DETECTION_NS)
+        observers = {episodes.events.node_ids.get(entry.node) for entry in finding.evidence[:1]}
+        failure = next((draft for draft in failures if draft.node in (*nodes, *observers)), None)
+        if episodes.diagnosis.find_superseding(finding) is None:
+            for card in episodes.create_cards(finding):
+                if failure is not None:
+                    card.time_ns, card.position = max(card.order, (failure.time_ns, failure.position + 0.25))
+                episodes.add_episode(finding.kind, [card])
+
+
+def add_link_flapping(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add a flapping link, unless it only went down once with the node at each of its ends."""
+    events, failed_ends = episodes.events, set[int]()
+    downs = [entry for entry in finding.evidence if entry.template in catalog.LINK_DOWN]
+    for entry in downs if len(downs) == 2 else ():
+        since_ns, until_ns = entry.time_ns - DETECTION_NS, entry.time_ns + DETECTION_NS
+        unreachable = select_draft_events_between(episodes.by_kind["node_unreachable"], since_ns, until_ns)
+        for node in (events.node_ids[entry.node], events.find_node_id(entry.values[0])):
+            onsets = select_draft_events_between(episodes.onsets[node], since_ns, until_ns)
+            if onsets or any(card.node == node for card in unreachable):
+                failed_ends.add(node)
+    if len(failed_ends) < 2:
+        episodes.add_card(finding)

@@ -1,0 +1,113 @@
+"""The recoveries in the timeline of a log: boots, repaired NICs, and the rejoins that they lead to."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from totemviz.diagnosis.incident.timeline_causes import BY_ORDER, FindingEpisodeLinker
+from totemviz.logcatalog.matcher import COROSYNC, catalog
+from totemviz.replay.logs.events_from_lines import DraftEvent
+from totemviz.totem.effects import MembershipInstalled
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+MAX_RESET_NS = 900 * SECOND
+"""The longest time from a reset to the boot. After a longer time, someone probably had to start the node."""
+BOOT_SEQUENCE_S = 120
+"""The longest time from the first line of a boot to the start of the cluster's daemons."""
+JOIN_NS = 15 * SECOND
+"""A node joins within this time after corosync has started or its link is up, unless something else keeps it out."""
+
+_HOST_SHUTDOWNS = tuple(
+    line for line in (*catalog.STOPPED_BY_SYSTEMD, *catalog.NODE_SHUTS_DOWN) if COROSYNC not in line.lower()
+)
+
+
+def add_recoveries(episodes: FindingEpisodeLinker) -> None:
+    """Add the boots and repairs that must have happened before a node rejoined, and link them to the rejoin.
+
+    Call this after all failures have been added and linked to their causes.
+    """
+    tracker = _RecoveryTracker(episodes)
+    for draft in sorted(episodes.events.drafts, key=BY_ORDER):
+        tracker.read(draft)
+
+
+class _RecoveryTracker:
+    """A state machine that follows each node from its failure to its return. Pass all events to `read` in order."""
+
+    def __init__(self, episodes: FindingEpisodeLinker) -> None:
+        self._events = episodes.events
+        self._hosts = {self._events.node_ids[host.name]: host for host in episodes.history.hosts}
+        self._onset_nodes: defaultdict[DraftEvent, list[int]] = defaultdict(list)
+        for node, onsets in episodes.onsets.items():
+            for onset in onsets:
+                self._onset_nodes[onset].append(node)
+        self._absences: dict[int, DraftEvent] = {}
+        """The event with which each node dropped out, until the node boots or rejoins."""
+        self._offline: dict[int, DraftEvent] = {}
+        self._hung_nics: defaultdict[int, set[str]] = defaultdict(set)
+        self._recoveries: dict[int, tuple[DraftEvent, int]] = {}
+        """The latest boot or repair of each node, and the time until which it explains a rejoin."""
+
+    def read(self, draft: DraftEvent) -> None:
+        body, node = draft.body, draft.node
+        for absent in self._onset_nodes.get(draft, ()):
+            self._absences[absent] = draft
+            self._recoveries.pop(absent, None)
+        if isinstance(body, ev.NodeFenced | ev.NodePoweredOff):
+            self._offline[node] = draft
+        elif isinstance(body, ev.NodeBooted):
+            self._note_boot(draft)
+        elif isinstance(body, ev.NicChanged):
+            self._note_nic_change(draft, body)
+        elif isinstance(body, ev.ProcessStarted):
+            self._add_missing_boot(node, draft)
+            if body.process == COROSYNC and node in self._recoveries:
+                self._recoveries[node] = self._recoveries[node][0], draft.time_ns + JOIN_NS
+        elif isinstance(body, MembershipInstalled) and body.joined and len(body.members) > 1:
+            self._note_join(draft, body)
+
+    def _note_boot(self, boot: DraftEvent) -> None:
+        reset = self._offline.pop(boot.node, None)
+        if reset is not None and isinstance(reset.body, ev.NodeFenced) and boot.time_ns - reset.time_ns <= MAX_RESET_NS:
+            boot.cause = reset
+        self._absences.pop(boot.node, None)
+        self._hung_nics.pop(boot.node, None)
+        self._recoveries[boot.node] = boot, boot.time_ns + BOOT_SEQUENCE_S * SECOND
+
+    def _note_nic_change(self, draft: DraftEvent, body: ev.NicChanged) -> None:
+        self._hung_nics[draft.node].discard(body.interface)
+        if body.change == "hung":
+            self._hung_nics[draft.node].add(body.interface)
+        absence = self._absences.get(draft.node)
+        failure = absence.cause if absence is not None else None
+        if body.change == "up" and failure is not None and isinstance(failure.body, ev.NicChanged):
+            self._recoveries[draft.node] = draft, draft.time_ns + JOIN_NS
+
+    def _note_join(self, draft: DraftEvent, body: MembershipInstalled) -> None:
+        for node in dict.fromkeys((*body.joined, draft.node)):
+            if node in body.joined or node in self._offline:
+                self._add_missing_boot(node, draft)
+            for interface in sorted(self._hung_nics.pop(node, ())):
+                repair = ev.NicChanged(interface, "up")
+                self._note_nic_change(self._events.add_at(draft.time_ns, draft.position - 0.5, node, repair), repair)
+            recovery, until_ns = self._recoveries.get(node, (None, 0))
+            if draft.time_ns <= until_ns and not body.left:
+                draft.cause = draft.cause or recovery
+            if node in body.joined:
+                self._absences.pop(node, None)
+
+    def _add_missing_boot(self, node: int, sign: DraftEvent) -> None:
+        """Add a boot just before an event that shows that a node is running, if the node had gone down."""
+        if node in self._offline or self._has_rebooted(node, sign.time_ns):
+            self._note_boot(self._events.add_at(sign.time_ns, sign.position - 0.75, node, ev.NodeBooted()))
+
+    def _has_rebooted(self, node: int, time_ns: int) -> bool:
+        """Return whether the log of an absent node shows a shutdown of the host, or a start of watchdog-mux."""
+        absence, host = self._absences.get(node), self._hosts.get(node)
+        if absence is None or host is None:
+            return False
+        absent_s = (time_ns - absence.time_ns) / SECOND
+        is_shut_down = host.select(*_HOST_SHUTDOWNS).has_any_within(time_ns, absent_s, 0)
+        return is_shut_down or host.select(*catalog.WATCHDOG_STARTS).has_any_within(time_ns, absent_s, JOIN_NS / SECOND)
