@@ -151,7 +151,23 @@ def _describe_incident(diagnosis: Diagnosis) -> str:
     sentences.append(_describe_earlier_failure(diagnosis, chain, first))
     if not chain.is_explained:
         sentences.append(f"{_name_evidence(diagnosis.history)} don't show the root cause.")
+    if diagnosis.is_other_stack:  # The rest of such a report has only log lines.
+        sentences.append(_describe_separate_failure(diagnosis, chain))
     return " ".join(filter(None, sentences))
+
+
+def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> str:
+    """Return a sentence about the worst failure of another kind that isn't part of the incident, or ""."""
+    others = [
+        finding
+        for finding in diagnosis.filter_by_category(FindingCategory.FAILURE)
+        if finding.kind != chain.worst.kind and not (finding.is_current or is_same_incident(finding, chain.worst))
+    ]
+    if not others:
+        return ""
+    worst = min(others, key=lambda finding: (FINDING_TYPES[finding.kind].rank, finding.time_ns))
+    when = _format_time(worst, spans_multiple_days(diagnosis.events))
+    return finish_sentence(diagnosis.history, f"Separately, {when}{describe_briefly(diagnosis, [worst])}")
 
 
 def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, first: Finding) -> str:
