@@ -21,6 +21,7 @@ HOSTILE = "\x1b]52;c;Y3VybA==\x07\r\x9b2J\x7f\u202e\u2066\u200b\u2028\ufeff\U000
 ALLOWED_WRITERS = {
     "sanitize.py",
     "cli/output.py",
+    "session/disk_trial_worker.py",
     "tui/app.py",
     "tui/disk_comparison/renderer.py",
     "tui/terminal/line_filters.py",
@@ -34,7 +35,7 @@ ALLOWED_WRITERS = {
 
 Textual's output passes through `tui/terminal/line_filters.py`. The `web` modules are the browser's Textual driver and
 build scripts whose output is captured. `tui/app.py` only asks the browser's driver for a file picker, and
-`tui/disk_comparison/renderer.py` renders digits into memory.
+`tui/disk_comparison/renderer.py` renders digits into memory. `session/disk_trial_worker.py` writes to a pipe.
 """
 ALLOWED_SUBPROCESS_USERS = {"version.py"}
 """The modules that run another program and capture its output."""

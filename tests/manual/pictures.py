@@ -294,7 +294,7 @@ PICTURES = {
         (120, 44),
     ),
     "lesson": Picture("A lesson", lambda: find_lesson("four-stages"), show_lesson, (120, 32)),
-    "disks": Picture("Compare disks", lambda: None, show_disks, (110, 34)),
+    "disks": Picture("Compare disks", lambda: None, show_disks, (120, 40)),
 }
 
 

@@ -68,6 +68,13 @@ def test_custom_disk_runs_first_and_replaces_the_previous_one() -> None:
     assert list(comparison.progress) == [DiskTrial("2000 fsyncs/s", HostModel.MEASURED, backup=True)]
 
 
+def test_verdicts_run_before_all_other_trials() -> None:
+    comparison = DiskComparison()
+    claimed = [comparison.claim_trial() for _ in comparison.profiles]
+    assert claimed[0].disk == "usb-stick"
+    assert set(claimed) == set(map(comparison.get_verdict_trial, comparison.profiles))
+
+
 def test_fast_sampling_gives_the_results_of_decimal_arithmetic(monkeypatch) -> None:
     def draw_samples() -> list[int]:
         rng = Random(1)

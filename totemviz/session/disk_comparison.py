@@ -8,12 +8,14 @@ can show them as they arrive. They describe the profiles in `disk_profiles.toml`
 from __future__ import annotations
 
 from collections import Counter
-from enum import IntEnum
+from collections.abc import Iterator
+from enum import Enum, IntEnum, auto
 from math import log10
 from random import Random
 from statistics import median_low
 from typing import NamedTuple
 
+from totemviz.analysis.history.ha_tracker import UPDATE_INTERVAL_NS
 from totemviz.session.jobs import Job, run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AddDiskLoad, WriteFile
@@ -127,6 +129,18 @@ class TrialOutcome(IntEnum):
     NODE_FENCED = 5
 
 
+class Verdict(Enum):
+    """Whether a disk is good enough as a system disk, judging by the writes to /etc/pve during a backup.
+
+    With a `GOOD` disk, no write is slow. A disk is `UNFIT` if a write fails, if the cluster is affected, or if /etc/pve
+    is blocked for so long that the HA daemons miss a watchdog update. Any other disk is `USABLE`.
+    """
+
+    GOOD = auto()
+    USABLE = auto()
+    UNFIT = auto()
+
+
 class DiskTrial(NamedTuple):
     """The conditions of one experiment, which simulates a three-node cluster in which one node has the disk under test.
 
@@ -178,6 +192,14 @@ class TrialResult(NamedTuple):
     slowest_write_ns: int | None
     failed_writes: int
     fenced_nodes: int
+
+    @property
+    def verdict(self) -> Verdict:
+        """What this result says about the disk."""
+        is_blocked = self.failed_writes or (self.slowest_write_ns or 0) >= UPDATE_INTERVAL_NS
+        if is_blocked or self.outcome > TrialOutcome.SLOW_WRITES:
+            return Verdict.UNFIT
+        return Verdict.GOOD if self.outcome is TrialOutcome.HEALTHY else Verdict.USABLE
 
 
 class _TrialObserver(NullTimeline):
@@ -243,12 +265,13 @@ class DiskComparison:
     """The state of the disk comparison: an fsync benchmark and cluster simulations (trials) for each disk profile.
 
     The constructor takes no arguments, and computes nothing in advance. Call `advance_loops` and `advance_trials`
-    repeatedly until they return False.
+    repeatedly until they return False. To use more than one CPU, also pass trials from `claim_trial` to other
+    processes.
 
     Attributes:
         profiles: The disks, from the fastest to the slowest.
         selected: The disk whose trials run first.
-        backup: Whether the experiments run during a backup. You can change it at any time without losing results.
+        backup: Whether the fsync benchmarks run during a backup. Changing it loses no results.
         results: The results of the finished trials.
         progress: The progress (0 to 1) of the trials that have started.
         token_timeout_ns: The token timeout of the cluster in the trials.
@@ -262,6 +285,7 @@ class DiskComparison:
         self.progress: dict[DiskTrial, float] = {}
         self.token_timeout_ns = build_cluster_conf(Scenario()).totem.timeouts_ms["token"] * MS
         self._jobs: dict[DiskTrial, Job[TrialResult]] = {}
+        self._claimed: set[DiskTrial] = set()
         self._loops: dict[tuple[str, bool], FsyncBenchmark] = {}
         self._loop_clocks_ns: Counter[FsyncBenchmark] = Counter()
 
@@ -277,20 +301,53 @@ class DiskComparison:
             self._loops[key] = FsyncBenchmark(profile, backup=self.backup)
         return self._loops[key]
 
-    def get_trial(self, profile: DiskProfile, host_model: HostModel) -> DiskTrial:
-        """Return the key in `results` and `progress` for the simulation of a cluster with this disk and host model.
-
-        The key also records whether a backup currently loads the disk. Nothing is simulated.
-        """
-        return DiskTrial(profile.name, host_model, self.backup)
-
     def get_verdict_trial(self, profile: DiskProfile) -> DiskTrial:
-        """Return the cluster simulation (trial) that decides whether a disk is good enough.
-
-        That trial uses the `MEASURED` host model and runs during a backup, whatever the value of `backup`. Use the
-        result as a key in `results` and `progress`.
-        """
+        """Return the trial that decides whether a disk is good enough: a backup in the `MEASURED` host model."""
         return DiskTrial(profile.name, HostModel.MEASURED, backup=True)
+
+    def get_verdict(self, profile: DiskProfile) -> Verdict | None:
+        """Return whether a disk is good enough as a system disk, or None if the deciding trial hasn't finished."""
+        result = self.results.get(self.get_verdict_trial(profile))
+        return None if result is None else result.verdict
+
+    def list_trials(self) -> list[DiskTrial]:
+        """Return all trials in the order in which they run.
+
+        The verdicts come first, then the other trials of the selected disk, and then the remaining trials by row.
+        """
+        profiles = [self.selected, *self.profiles]
+        rows = [
+            (host_model, backup) for backup in (True, False) for host_model in (HostModel.MEASURED, HostModel.ARTICLE)
+        ]
+        trials = [
+            *map(self.get_verdict_trial, profiles),
+            *(DiskTrial(self.selected.name, *row) for row in rows),
+            *(DiskTrial(profile.name, *row) for row in rows for profile in self.profiles),
+        ]
+        return list(dict.fromkeys(trials))
+
+    def count_unfinished_trials(self) -> int:
+        """Return the number of trials that have no result yet, including those that are running."""
+        return sum(trial not in self.results for trial in self.list_trials())
+
+    def claim_trial(self) -> DiskTrial | None:
+        """Reserve the first trial that hasn't started for another process, and return it, or None if there is none.
+
+        The caller updates `progress` and `results`, and must call `release_trial` even if the process fails.
+        """
+        trial = next((trial for trial in self._iter_unclaimed_trials() if trial not in self._jobs), None)
+        if trial is not None:
+            self._claimed.add(trial)
+            self.progress[trial] = 0.0
+        return trial
+
+    def release_trial(self, trial: DiskTrial) -> None:
+        """End the reservation of `claim_trial`. If the trial has no result, it will run again."""
+        self._claimed.remove(trial)
+        del self.progress[trial]
+
+    def _iter_unclaimed_trials(self) -> Iterator[DiskTrial]:
+        return (trial for trial in self.list_trials() if trial not in self.results and trial not in self._claimed)
 
     def advance_loops(self, duration_ns: int) -> bool:
         """Advance each disk's fsync benchmark by `duration_ns` of virtual time.
@@ -307,16 +364,9 @@ class DiskComparison:
     def advance_trials(self) -> bool:
         """Continue the first unfinished trial for a few milliseconds of CPU time, and update `progress` or `results`.
 
-        A trial simulates a cluster with one disk and one host model. The trials of the selected disk run first,
-        followed by those of the other disks from the slowest to the fastest. Return True if a trial ran, or False if
-        all trials for the current value of `backup` had already finished.
+        Return True if a trial ran, or False if every trial has finished or is claimed by another process.
         """
-        trials = [self.get_verdict_trial(self.selected)] + [
-            self.get_trial(profile, host_model)
-            for profile in (self.selected, *reversed(self.profiles))
-            for host_model in (HostModel.MEASURED, HostModel.ARTICLE)
-        ]
-        trial = next((trial for trial in trials if trial not in self.results), None)
+        trial = next(self._iter_unclaimed_trials(), None)
         if trial is None:
             return False
         if trial not in self._jobs:
@@ -325,6 +375,7 @@ class DiskComparison:
             self.progress[trial] = next(self._jobs[trial])
         except StopIteration as stop:
             self.results[trial] = stop.value
+            del self._jobs[trial]
         return True
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import lru_cache, reduce
 from operator import or_
 from typing import NamedTuple
@@ -15,22 +15,39 @@ from totemviz.narration.formatting import format_duration
 from totemviz.session.disk_comparison import (
     LOOP_DURATION_NS,
     SLOW_WRITE_NS,
+    WRITE_COUNT,
     DiskComparison,
+    DiskTrial,
     FsyncBenchmark,
     TrialOutcome,
+    TrialResult,
+    Verdict,
     get_latency_bucket,
 )
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.color_palette import Blend, Paint, Tone
-from totemviz.tui.disk_comparison.text import MODEL_HEADINGS, OUTCOME_LABELS, format_rate
+from totemviz.tui.cluster.scene import choose_fitting_wording
+from totemviz.tui.color_palette import Blend, Tone
+from totemviz.tui.disk_comparison.text import (
+    BENCHMARK_HEADINGS,
+    MODEL_HEADINGS,
+    OUTCOME_LABELS,
+    VERDICT_LABELS,
+    format_rate,
+)
 from totemviz.units import MS, SECOND, US
 
-LABEL_WIDTH = 10
+NARROW_LABEL_WIDTH, WIDE_LABEL_WIDTH = 10, 16
 MIN_CARD_WIDTH, MAX_CARD_WIDTH = 9, 28
-SPACIOUS_HEIGHT = 23
+SPACIOUS_HEIGHT = 24
 """The height from which there is room for large digits and for blank rows between the sections."""
+MIN_DETAILED_WIDTH = 100
+"""The width from which a spacious table shows the effect on the cluster separately for each load."""
+MIN_HEIGHT_FOR_MEDIANS = 36
+
+VERDICT_TONES = {Verdict.GOOD: Tone.SUCCESS, Verdict.USABLE: Tone.DATA, Verdict.UNFIT: Tone.PROBLEM, None: Tone.DIM}
+"""The color of a disk's card. It is gray until the verdict is known."""
 
 _BOTTOM_BUCKET, _TOP_BUCKET = get_latency_bucket(100 * US), get_latency_bucket(30 * SECOND)
 _AXIS_LABELS = {MS: "1 ms", 100 * MS: "100 ms", 10 * SECOND: "10 s", 10 * MS: "10 ms", SECOND: "1 s"}
@@ -46,18 +63,23 @@ class DiskCard(NamedTuple):
     region: Region
 
 
+def _is_detailed(width: int, height: int) -> bool:
+    return width >= MIN_DETAILED_WIDTH and height >= SPACIOUS_HEIGHT
+
+
 def place_cards(comparison: DiskComparison, width: int, height: int) -> list[DiskCard]:
     """Return the columns (cards) of the disks that fit in a table of `width` by `height` cells, from left to right.
 
     There is always at least one. If some disks don't fit, the selected disk is near the middle.
     """
     profiles = comparison.profiles
-    room = width - LABEL_WIDTH + 1  # The last card needs no gap after it.
+    label_width = WIDE_LABEL_WIDTH if _is_detailed(width, height) else NARROW_LABEL_WIDTH
+    room = width - label_width + 1  # The last card needs no gap after it.
     count = max(1, min(len(profiles), room // (MIN_CARD_WIDTH + 1)))
     pitch = max(MIN_CARD_WIDTH, min(MAX_CARD_WIDTH, room // count - 1)) + 1
     first = max(0, min(profiles.index(comparison.selected) - count // 2, len(profiles) - count))
     return [
-        DiskCard(profile, Region(LABEL_WIDTH + index * pitch, 0, pitch - 1, height))
+        DiskCard(profile, Region(label_width + index * pitch, 0, pitch - 1, height))
         for index, profile in enumerate(profiles[first : first + count])
     ]
 
@@ -65,7 +87,7 @@ def place_cards(comparison: DiskComparison, width: int, height: int) -> list[Dis
 def draw_comparison(comparison: DiskComparison, width: int, height: int, *, flat: bool = False) -> Canvas:
     """Return a canvas of `width` by `height` cells with the table of the comparison's results so far.
 
-    The height should be at least 16 rows. Set `flat` if the terminal can't show shaded backgrounds.
+    The height should be at least 17 rows. Set `flat` if the terminal can't show shaded backgrounds.
     """
     canvas = Canvas(width, height, flat=flat)
     _TablePainter(canvas, comparison).draw()
@@ -78,7 +100,11 @@ class _TablePainter:
     def __init__(self, canvas: Canvas, comparison: DiskComparison) -> None:
         self._canvas, self._comparison = canvas, comparison
         self._cards = place_cards(comparison, canvas.width, canvas.height)
+        self._tones = {profile: VERDICT_TONES[comparison.get_verdict(profile)] for profile, _ in self._cards}
         self._is_spacious = canvas.height >= SPACIOUS_HEIGHT
+        self._is_detailed = _is_detailed(canvas.width, canvas.height)
+        self._has_medians = self._is_detailed and canvas.height >= MIN_HEIGHT_FOR_MEDIANS
+        self._left = self._cards[0].region.x
         self._padding = int(self._cards[0].region.width > MIN_CARD_WIDTH + 1)
         self._y = 0
 
@@ -86,10 +112,12 @@ class _TablePainter:
         for profile, region in self._cards:
             self._canvas.fill(region, self._get_background(profile))
         self._draw_titles()
+        self._draw_verdicts()
+        self._draw_heading(*BENCHMARK_HEADINGS[self._comparison.backup])
         self._draw_rates()
-        rows_below_plot = 1 + len(MODEL_HEADINGS) * (6 if self._is_spacious else 4)
-        self._draw_plots(max(2, self._canvas.height - self._y - rows_below_plot))
-        for profile, area in self._start_row("max fsync"):
+        rows_per_model = 1 + self._is_spacious + (6 if self._has_medians else 4 if self._is_detailed else 3)
+        self._draw_plots(max(2, self._canvas.height - self._y - 1 - len(MODEL_HEADINGS) * rows_per_model))
+        for profile, area in self._start_row("slowest"):
             slowest_ns = self._comparison.get_loop(profile).slowest_ns
             self._draw_duration(area, slowest_ns or None, self._comparison.token_timeout_ns)
         for host_model in MODEL_HEADINGS:
@@ -101,11 +129,20 @@ class _TablePainter:
     def _start_row(self, label: str, height: int = 1) -> list[DiskCard]:
         """Label the next row, and return the area inside each card."""
         y, self._y = self._y, self._y + height
-        self._canvas.put_right(LABEL_WIDTH - 1, y + height // 2, label, Tone.DIM)
+        self._canvas.put_right(self._left - 1, y + height // 2, label, Tone.DIM)
         return [
             DiskCard(profile, Region(region.x + self._padding, y, region.width - 2 * self._padding, height))
             for profile, region in self._cards
         ]
+
+    def _draw_heading(self, name: str, *explanations: str) -> None:
+        """Draw the heading of a section across all cards, with the first of the explanations that fits."""
+        canvas = self._canvas
+        canvas.fill(Region(0, self._y, canvas.width, 1 + self._is_spacious), Tone.PAGE)
+        self._y += self._is_spacious
+        x = canvas.put(1, self._y, f"{name}  ", Tone.HEAD, bold=True)
+        canvas.put(x, self._y, choose_fitting_wording(canvas.width - x, *explanations), Tone.DIM)
+        self._y += 1
 
     def _draw_titles(self) -> None:
         profiles = self._comparison.profiles
@@ -114,9 +151,17 @@ class _TablePainter:
         hidden = f"{f'◂{before}' if before else ''} {f'{after}▸' if after else ''}".strip()
         for profile, area in self._start_row(hidden):
             title = profile.short_title.ljust(area.width).center(area.width + 2 * self._padding)
-            is_selected = profile == self._comparison.selected
-            color, background = (Tone.INK, Tone.DATA) if is_selected else (Tone.HEAD, Blend(Tone.CARD, Tone.DATA, 0.2))
+            tone, is_selected = self._tones[profile], profile == self._comparison.selected
+            color, background = (Tone.INK, tone) if is_selected else (Tone.HEAD, Blend(Tone.CARD, tone, 0.3))
             self._canvas.put(area.x - self._padding, area.y, title, color, background, bold=True)
+
+    def _draw_verdicts(self) -> None:
+        for profile, area in self._start_row("verdict"):
+            if (verdict := self._comparison.get_verdict(profile)) is None:
+                self._draw_progress(area, self._comparison.get_verdict_trial(profile))
+            else:
+                label = choose_fitting_wording(area.width, *VERDICT_LABELS[verdict])
+                self._canvas.put(*area.offset, label, self._tones[profile], bold=True)
 
     def _draw_rates(self) -> None:
         is_large = self._is_spacious and self._cards[0].region.width >= 14
@@ -127,68 +172,88 @@ class _TablePainter:
             if len(lines[0]) > area.width:
                 lines = ("", rate)
             for row, line in enumerate(lines):
-                self._canvas.put(area.x, area.y + row, line, Tone.HEAD, bold=True)
+                self._canvas.put(area.x, area.y + row, line, self._tones[profile], bold=True)
 
     def _draw_plots(self, height: int) -> None:
-        axis = _LatencyAxis(height)
+        axis, canvas, left = _LatencyAxis(height), self._canvas, self._left
         cards = self._start_row("", height)
         top, timeout_ns = cards[0].region.y, self._comparison.token_timeout_ns
         timeout_row = axis.get_row(get_latency_bucket(timeout_ns))
         labeled_rows = {timeout_row}
-        self._canvas.put_right(LABEL_WIDTH - 1, top + timeout_row, f"{timeout_ns / SECOND:.1f} s", Tone.TOKEN)
+        canvas.put_right(left - 1, top + timeout_row, f"{timeout_ns / SECOND:.1f} s", Tone.TOKEN)
         for latency_ns, label in _AXIS_LABELS.items():
             if (row := axis.get_row(get_latency_bucket(latency_ns))) not in labeled_rows:
                 labeled_rows.add(row)
-                self._canvas.put_right(LABEL_WIDTH - 1, top + row, label, Tone.FAINT)
-        line_width = self._cards[-1].region.right - LABEL_WIDTH
-        self._canvas.put(LABEL_WIDTH, top + timeout_row, "╌" * line_width, Blend(Tone.CARD, Tone.TOKEN, 0.6))
-        self._canvas.put(LABEL_WIDTH, top + timeout_row, " token timeout ", Tone.TOKEN)
+                canvas.put_right(left - 1, top + row, label, Tone.FAINT)
         for profile, area in cards:
-            loop = self._comparison.get_loop(profile)
-            self._shade_plot(loop, area, axis, self._get_background(profile))
-            for x, y, character, buckets in _plot_dots(loop, area.width, axis):
+            self._shade_plot(profile, area, axis)
+        canvas.put(
+            left, top + timeout_row, "╌" * (self._cards[-1].region.right - left), Blend(Tone.CARD, Tone.TOKEN, 0.6)
+        )
+        canvas.put(left, top + timeout_row, " token timeout ", Tone.TOKEN)
+        for profile, area in cards:
+            for x, y, character, buckets in _plot_dots(self._comparison.get_loop(profile), area.width, axis):
                 is_late = buckets >> get_latency_bucket(timeout_ns) > 1
-                self._canvas.put(area.x + x, top + y, character, Tone.PROBLEM if is_late else Tone.DATA)
+                canvas.put(area.x + x, top + y, character, Tone.PROBLEM if is_late else self._tones[profile])
 
-    def _shade_plot(self, loop: FsyncBenchmark, area: Region, axis: _LatencyAxis, background: Tone) -> None:
+    def _shade_plot(self, profile: DiskProfile, area: Region, axis: _LatencyAxis) -> None:
         """Tint the rows in which most fsyncs lie, because overlapping dots don't show their number."""
+        loop = self._comparison.get_loop(profile)
         if self._canvas.flat or not loop.count:
             return
         counts = [0] * area.height
         for bucket, count in loop.histogram.items():
             counts[axis.get_row(bucket)] += count
         width = min(area.width, area.width * loop.elapsed_ns // LOOP_DURATION_NS)
-        timeout_row = axis.get_row(get_latency_bucket(self._comparison.token_timeout_ns))
         for row, count in enumerate(counts):
-            if share := round(0.4 * count / max(counts), 1):
-                tint = Tone.PROBLEM if row < timeout_row else Tone.DATA
-                self._canvas.fill(Region(area.x, area.y + row, width, 1), Blend(background, tint, share))
+            if share := round(6 * count / max(counts)) / 20:
+                tint = Blend(self._get_background(profile), self._tones[profile], share)
+                self._canvas.fill(Region(area.x, area.y + row, width, 1), tint)
 
     def _draw_trials(self, host_model: HostModel) -> None:
-        comparison, canvas = self._comparison, self._canvas
-        self._y += self._is_spacious
-        canvas.fill(Region(0, self._y, canvas.width, 1), Tone.PAGE)
-        name, *explanations = MODEL_HEADINGS[host_model]
-        x = canvas.put(1, self._y, f"{name}  ", Tone.HEAD, bold=True)
-        canvas.put(x, self._y, next((text for text in explanations if x + len(text) < canvas.width), ""), Tone.DIM)
-        self._y += 1
-        labels = ("write", "max write", "failed", "cluster") if self._is_spacious else ("write", "max write", "cluster")
-        for label in labels:
-            for profile, area in self._start_row(label):
-                trial = comparison.get_trial(profile, host_model)
-                if (result := comparison.results.get(trial)) is None:
-                    if label == "cluster" and trial in comparison.progress:
-                        canvas.put_bar(*area.offset, area.width, comparison.progress[trial], Tone.DIM, thin=True)
-                    elif label == "cluster":
-                        canvas.put_right(area.right, area.y, "queued", Tone.FAINT)
-                elif label == "cluster":
-                    self._draw_outcome(area, result.outcome)
-                elif label == "failed":
-                    tone = Tone.PROBLEM if result.failed_writes else Tone.FAINT
-                    canvas.put_right(area.right, area.y, str(result.failed_writes), tone)
-                else:
-                    duration_ns = result.median_write_ns if label == "write" else result.slowest_write_ns
-                    self._draw_duration(area, duration_ns, SLOW_WRITE_NS)
+        self._draw_heading(*MODEL_HEADINGS[host_model])
+        if not self._is_detailed:
+            self._draw_row("idle", self._draw_slowest_write, host_model, backup=False)
+            self._draw_row("backup", self._draw_slowest_write, host_model, backup=True)
+            self._draw_row("cluster", self._draw_outcome, host_model, backup=True)
+            return
+        for backup in (False, True):
+            self._canvas.put(1, self._y, "Backup" if backup else "Idle", Tone.TEXT)
+            if self._has_medians:
+                self._draw_row("median", self._draw_median_write, host_model, backup=backup)
+            self._draw_row("slowest", self._draw_slowest_write, host_model, backup=backup)
+            self._draw_row("cluster", self._draw_outcome, host_model, backup=backup)
+
+    def _draw_row(
+        self, label: str, draw_cell: Callable[[Region, TrialResult], None], host_model: HostModel, *, backup: bool
+    ) -> None:
+        """Draw one figure from the same trial of each disk. An unfinished trial shows its progress in one row."""
+        for profile, area in self._start_row(label):
+            trial = DiskTrial(profile.name, host_model, backup)
+            if (result := self._comparison.results.get(trial)) is not None:
+                draw_cell(area, result)
+            elif draw_cell == self._draw_slowest_write:
+                self._draw_progress(area, trial)
+
+    def _draw_progress(self, area: Region, trial: DiskTrial) -> None:
+        if trial in self._comparison.progress:
+            self._canvas.put_bar(*area.offset, area.width, self._comparison.progress[trial], Tone.DIM, thin=True)
+        else:
+            self._canvas.put(*area.offset, "queued", Tone.FAINT)
+
+    def _choose_label(self, area: Region, *labels: str) -> str:
+        """Return the first label that is narrower than the card, so that neighboring labels stay apart."""
+        return choose_fitting_wording(area.width + 2 * self._padding - 1, *labels)
+
+    def _draw_median_write(self, area: Region, result: TrialResult) -> None:
+        self._draw_duration(area, result.median_write_ns, SLOW_WRITE_NS)
+
+    def _draw_slowest_write(self, area: Region, result: TrialResult) -> None:
+        if failed := result.failed_writes:
+            label = self._choose_label(area, f"{failed} of {WRITE_COUNT} failed", f"{failed} failed", f"{failed} fail")
+            self._canvas.put_right(area.right, area.y, label, Tone.PROBLEM)
+        else:
+            self._draw_duration(area, result.slowest_write_ns, SLOW_WRITE_NS)
 
     def _draw_duration(self, area: Region, duration_ns: int | None, limit_ns: int) -> None:
         """Draw a duration, which is red from `limit_ns`. A wide card also gets a bar on the scale of the plot."""
@@ -198,16 +263,17 @@ class _TablePainter:
         is_slow = duration_ns >= limit_ns
         if (bar_width := area.width - 7) >= 5:
             share = (get_latency_bucket(duration_ns) - _BOTTOM_BUCKET) / (_TOP_BUCKET - _BOTTOM_BUCKET)
-            self._canvas.put_bar(area.x, area.y, bar_width, share, Tone.PROBLEM if is_slow else Tone.DATA, thin=True)
+            self._canvas.put_bar(area.x, area.y, bar_width, share, Tone.PROBLEM if is_slow else Tone.DIM, thin=True)
         self._canvas.put_right(area.right, area.y, format_duration(duration_ns), Tone.PROBLEM if is_slow else Tone.TEXT)
 
-    def _draw_outcome(self, area: Region, outcome: TrialOutcome) -> None:
-        label = next(label for label in OUTCOME_LABELS[outcome] if len(label) < area.width)
-        if outcome > TrialOutcome.SLOW_WRITES:
-            self._canvas.put(area.x, area.y, label.center(area.width), Tone.INK, Tone.PROBLEM, bold=True)
+    def _draw_outcome(self, area: Region, result: TrialResult) -> None:
+        label = self._choose_label(area, *OUTCOME_LABELS[result.outcome])
+        if result.outcome > TrialOutcome.SLOW_WRITES:
+            card = area.grow((0, self._padding, 0, self._padding))
+            self._canvas.put(*card.offset, label.center(card.width), Tone.INK, Tone.PROBLEM, bold=True)
         else:
-            color: Paint = Tone.SUCCESS if outcome is TrialOutcome.HEALTHY else Tone.PROBLEM
-            self._canvas.put_right(area.right, area.y, label, color)
+            tone = Tone.SUCCESS if result.outcome is TrialOutcome.HEALTHY else Tone.TEXT
+            self._canvas.put_right(area.right, area.y, label, tone)
 
 
 class _LatencyAxis:

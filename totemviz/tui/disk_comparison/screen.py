@@ -6,8 +6,7 @@ import time
 from dataclasses import dataclass
 from typing import ClassVar
 
-from rich.table import Column, Table
-from textual import events, on
+from textual import events
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import HorizontalGroup, VerticalScroll
@@ -17,17 +16,18 @@ from textual.message import Message
 from textual.reactive import var
 from textual.screen import Screen
 from textual.strip import Strip
+from textual.style import Style
 from textual.widget import Widget
 from textual.widgets import Static
 
 from totemviz.session.disk_comparison import DiskComparison
-from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfile, get_profile
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Palette, create_palette
-from totemviz.tui.disk_comparison.renderer import draw_comparison, place_cards
-from totemviz.tui.disk_comparison.text import HEADLINE, NOTES, describe_selected_disk, judge_selection
+from totemviz.tui.disk_comparison.renderer import VERDICT_TONES, draw_comparison, place_cards
+from totemviz.tui.disk_comparison.text import ADVICE, NOTES, describe_progress, judge_selection
+from totemviz.tui.disk_comparison.trial_processes import count_spare_cpus, run_trials_in_process
 from totemviz.tui.key_actions import format_action
 from totemviz.tui.screens.dialogs import KeyButton, PromptDialog, PromptField
 from totemviz.tui.theme import DARK
@@ -35,10 +35,10 @@ from totemviz.units import MS
 
 FRAME_INTERVAL_S = 0.1
 LOOP_TIME_PER_FRAME_NS = 2000 * MS
-PROGRESS_INTERVAL_S = 1.0
-"""How often the table is redrawn if only a progress bar has changed. A frame costs as much as a tenth of a trial."""
+PROGRESS_INTERVAL_S = 0.5
+"""How often the table is redrawn if only the progress has changed. A frame costs as much as a twentieth of a trial."""
 TRIAL_INTERVAL_S = 0.02
-MIN_TRIAL_SLICE_S, MAX_TRIAL_SLICE_S = 0.03, 0.25
+MIN_TRIAL_SLICE_S, MAX_TRIAL_SLICE_S = 0.05, 0.2
 """How long the trials run before the app can draw and handle input again."""
 
 
@@ -81,8 +81,8 @@ class DiskTable(Widget):
 class DiskScreen(Screen[Scenario | None]):
     """The Compare disks screen, which simulates each type of disk while it is open and shows the results.
 
-    The constructor takes the color palette. If the user presses Enter, the screen's result is the scenario of a cluster
-    on the selected disk. After Escape, it is None.
+    The constructor takes the color palette. If the user presses Enter, the screen's result is the scenario of a backup
+    on a cluster node with the selected disk. After Escape, it is None.
     """
 
     AUTO_FOCUS = ""
@@ -97,24 +97,17 @@ class DiskScreen(Screen[Scenario | None]):
         self._table = DiskTable(self.comparison, palette)
         self._drawn_result_count = -1
         self._drawn_at_s = 0.0
-        self._is_simulating = False
         self._slice_end_s = time.monotonic()
 
     def compose(self) -> ComposeResult:
         with HorizontalGroup():
             yield Static("Compare disks", id="title")
-            yield Static("Idle", id="idle", classes="load")
-            yield Static("Backup", id="backup", classes="load")
-            yield Static("Simulated", id="disclaimer")
+            yield Static(id="status")
         with VerticalScroll(can_focus=False):
-            yield Static(HEADLINE, id="headline")
-            yield self._table
             yield Static(id="verdict")
-            yield Static(id="selection")
-            notes = Table.grid(Column(justify="right", style="bold"), Column(), padding=(0, 2))
-            for label, note in NOTES.items():
-                notes.add_row(label, note)
-            yield Static(notes, id="notes")
+            yield self._table
+            yield Static(ADVICE, id="advice")
+            yield Static(NOTES, id="notes")
         with HorizontalGroup():
             yield KeyButton("left", "").add_class("first-of-pair")
             captions = {"right": "disk", "b": "backup", "f": "my disk", "enter": "run", "escape": "back"}
@@ -124,49 +117,60 @@ class DiskScreen(Screen[Scenario | None]):
         self._frame_timer = self.set_interval(FRAME_INTERVAL_S, self._advance_frame)
         self._trial_timer = self.set_interval(TRIAL_INTERVAL_S, self._advance_trials)
         self._restart()
+        self._start_processes()
 
     def watch_palette(self, palette: Palette) -> None:
         self._table.palette = palette
-        self._table.refresh()
+        self._redraw()
+
+    def _start_processes(self) -> None:
+        """Run trials on the spare CPUs. When the screen closes, Textual cancels the workers that own the processes."""
+        if not self.app.is_headless:
+            running = sum(worker.node is self and not worker.is_finished for worker in self.workers)
+            for _ in range(min(count_spare_cpus(), self.comparison.count_unfinished_trials() - 1) - running):
+                self.run_worker(run_trials_in_process(self.comparison))
 
     def _restart(self) -> None:
         """Continue the experiments, because a different disk or load might need new results."""
-        self.query_one("#idle").set_class(not self.comparison.backup, "selected")
-        self.query_one("#backup").set_class(self.comparison.backup, "selected")
-        self._drawn_result_count, self._is_simulating = -1, True
         self._frame_timer.resume()
         self._slice_end_s = time.monotonic()
         self._trial_timer.resume()
-        self._advance_frame()
+        self.comparison.advance_loops(LOOP_TIME_PER_FRAME_NS)
+        self._redraw()
 
     def _advance_trials(self) -> None:
-        """Run the trials for as long as everything else has just taken, so that a slow computer also gets results."""
+        """Run the trials for twice as long as everything else has just taken, so that a slow computer gets results."""
         now_s = time.monotonic()
-        until_s = now_s + min(max(now_s - self._slice_end_s, MIN_TRIAL_SLICE_S), MAX_TRIAL_SLICE_S)
+        until_s = now_s + min(max(2 * (now_s - self._slice_end_s), MIN_TRIAL_SLICE_S), MAX_TRIAL_SLICE_S)
         self._slice_end_s = until_s
         while self.comparison.advance_trials():
             if time.monotonic() >= until_s:
                 return
-        self._is_simulating = False
-        self._trial_timer.pause()
+        if not self.comparison.count_unfinished_trials():
+            self._trial_timer.pause()
 
     def _advance_frame(self) -> None:
         has_new_results = len(self.comparison.results) != self._drawn_result_count
-        if not (self.comparison.advance_loops(LOOP_TIME_PER_FRAME_NS) or has_new_results):
-            if not self._is_simulating:
-                self._frame_timer.pause()
-            if time.monotonic() - self._drawn_at_s < PROGRESS_INTERVAL_S:
-                return
-        self._drawn_result_count, self._drawn_at_s = len(self.comparison.results), time.monotonic()
+        if self.comparison.advance_loops(LOOP_TIME_PER_FRAME_NS) or has_new_results:
+            self._redraw()
+        elif not self.comparison.count_unfinished_trials():
+            self._frame_timer.pause()
+        elif time.monotonic() - self._drawn_at_s >= PROGRESS_INTERVAL_S:
+            self._redraw()
+
+    def _redraw(self) -> None:
+        comparison = self.comparison
+        self._drawn_result_count, self._drawn_at_s = len(comparison.results), time.monotonic()
         self._table.refresh()
-        heading, results = describe_selected_disk(self.comparison)
-        verdict, is_warning = judge_selection(self.comparison)
+        verdict, reasons = judge_selection(comparison)
+        color = self.palette.color(VERDICT_TONES[comparison.get_verdict(comparison.selected)])
         for selector, text in (
-            ("#verdict", Content.styled(verdict, "bold $error" if is_warning else "bold")),
-            ("#selection", Content.assemble((heading, "bold $secondary"), " ", results)),
+            ("#verdict", Content.assemble((verdict, Style(foreground=color, bold=True)), "\n", reasons)),
+            ("#status", Content(describe_progress(comparison))),
         ):
-            if (label := self.query_one(selector, Static)).content != text:
-                label.update(text)
+            label = self.query_one(selector, Static)
+            if not (isinstance(label.content, Content) and label.content.is_same(text)):
+                label.update(text, layout=selector == "#verdict")
 
     def action_select(self, step: int) -> None:
         profiles = self.comparison.profiles
@@ -186,30 +190,25 @@ class DiskScreen(Screen[Scenario | None]):
         self.comparison.backup = not self.comparison.backup
         self._restart()
 
-    @on(events.Click, ".load")
-    def choose_load(self, event: events.Click) -> None:
-        """Switch between an idle disk and a running backup when the user clicks the tab that isn't selected."""
-        if event.widget is not None and not event.widget.has_class("selected"):
-            self.action_toggle_backup()
-
     def action_enter_rate(self) -> None:
         def add_disk(profile: DiskProfile | None) -> None:
             if profile is not None:
                 self.comparison.set_custom_disk(profile)
                 self._restart()
+                self._start_processes()
 
         field = PromptField("Run pveperf on your node, and enter the FSYNCS/SECOND figure that it reports.")
         self.app.push_screen(PromptDialog("Add your disk", [field], _parse_rate, "add"), add_disk)
 
     def action_run_cluster(self) -> None:
-        self.dismiss(self.comparison.get_trial(self.comparison.selected, HostModel.MEASURED).create_scenario())
+        self.dismiss(self.comparison.get_verdict_trial(self.comparison.selected).create_scenario())
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("left", format_action(action_select, -1), "Previous disk", priority=True),
         Binding("right", format_action(action_select, 1), "Next disk", priority=True),
         Binding("up,pageup", format_action(action_scroll, -1), "Scroll up"),
         Binding("down,pagedown", format_action(action_scroll, 1), "Scroll down"),
-        Binding("b,tab", format_action(action_toggle_backup), "Start or stop the backup"),
+        Binding("b,tab", format_action(action_toggle_backup), "Plot fsyncs with or without a backup"),
         Binding("f", format_action(action_enter_rate), "Enter your disk's FSYNCS/SECOND"),
         Binding("enter", format_action(action_run_cluster), "Run a cluster on this disk"),
         Binding("escape", format_action(Screen.action_dismiss), "Go back"),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from totemviz.analysis.history.ha_tracker import UPDATE_INTERVAL_NS
 from totemviz.narration.formatting import format_duration
 from totemviz.session.disk_comparison import (
     LOOP_DURATION_NS,
@@ -10,61 +9,84 @@ from totemviz.session.disk_comparison import (
     WRITE_BYTES,
     WRITE_COUNT,
     DiskComparison,
+    DiskTrial,
     TrialOutcome,
     TrialResult,
+    Verdict,
 )
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_similar_profile
 from totemviz.units import SECOND
 
-HEADLINE = (
-    "On a real node, a slow disk doesn't delay the token. A saturated disk can block /etc/pve and delay new "
-    "memberships. A hung disk can get a node fenced."
+ADVICE = (
+    "A slow system disk doesn't break a real cluster. A saturated disk can block /etc/pve and delay new memberships. "
+    "A hung disk can get a node fenced."
 )
 
-NOTES = {
-    "PLP": "Power-loss protection, which enterprise SSDs have.",
-    "dots": f"Each dot is one fsync in a {LOOP_DURATION_NS // SECOND} s loop, as in pveperf.",
-    "write": f"The median of {WRITE_COUNT} writes of {WRITE_BYTES // 1024} KiB to /etc/pve on the node with this disk.",
-    "cluster": (
-        f"The worst event in one run of three HA nodes, for up to {TRIAL_DURATION_NS // SECOND} s. "
-        "Other runs can end differently."
+NOTES = (
+    f"Each result is one run of three HA nodes (up to {TRIAL_DURATION_NS // SECOND} s, with {WRITE_COUNT} writes of "
+    f"{WRITE_BYTES // 1024} KiB). Other runs can end differently, and the model ignores flash wear. "
+    "PLP is the power-loss protection of enterprise SSDs."
+)
+
+BENCHMARK_HEADINGS = {
+    False: (
+        "Idle disk",
+        f"Each dot is one fsync (a flush to disk) in a {LOOP_DURATION_NS // SECOND} s loop, as in pveperf.",
+        "Each dot is one fsync, as in pveperf.",
+        "Each dot is one fsync.",
     ),
-    "Simulated": "All figures come from a model, which ignores flash wear.",
+    True: (
+        "During a backup",
+        "Each dot is one fsync (a flush to disk) while a backup saturates the disk.",
+        "Each dot is one fsync while a backup saturates the disk.",
+        "Each dot is one fsync.",
+    ),
 }
-"""The explanations below the table, by the label that they explain."""
+"""The heading of the plots without and with a backup, followed by explanations from the longest to the shortest."""
 
 MODEL_HEADINGS = {
     HostModel.MEASURED: (
         "Measured model",
-        "As on real nodes, a write to /etc/pve rarely waits for an fsync, and the token never does.",
-        "As on real nodes, a write rarely waits for an fsync.",
-        "This matches real nodes.",
+        "What real nodes do: how long a write to /etc/pve takes, and what happens to the cluster.",
+        "What real nodes do: the slowest write to /etc/pve.",
+        "Slowest write on real nodes",
     ),
     HostModel.ARTICLE: (
         "Article model",
-        "As popular articles claim, every write to /etc/pve waits for an fsync, and so does the token.",
-        "As articles claim, writes and the token wait for every fsync.",
-        "The token waits for fsync.",
+        "What popular articles claim: the same test, but the whole cluster waits for every fsync.",
+        "What articles claim: the cluster waits for every fsync.",
+        "What articles claim",
     ),
 }
 """The name of each host model, followed by its explanations from the longest to the shortest."""
+
+VERDICT_LABELS = {
+    Verdict.GOOD: ("✓ good",),
+    Verdict.USABLE: ("~ usable",),
+    Verdict.UNFIT: ("✗ not good enough", "✗ avoid"),
+}
+"""The labels of each verdict, from the longest to the shortest."""
+
+_VERDICT_CLAUSES = {
+    Verdict.GOOD: "good enough as a system disk",
+    Verdict.USABLE: "usable as a system disk, if you keep backups off it",
+    Verdict.UNFIT: "not good enough as a system disk",
+}
 
 OUTCOME_LABELS = {
     TrialOutcome.HEALTHY: ("✓ healthy", "healthy"),
     TrialOutcome.SLOW_WRITES: ("writes stall", "stalls"),
     TrialOutcome.TOKEN_TIMEOUT: ("token timeout", "timeout"),
-    TrialOutcome.WATCHDOG_WARNING: ("watchdog warning", "near fencing", "at risk"),
+    TrialOutcome.WATCHDOG_WARNING: ("almost fenced", "at risk"),
     TrialOutcome.NODE_REMOVED: ("node removed", "removed"),
     TrialOutcome.NODE_FENCED: ("node fenced", "fenced"),
 }
 """The labels of each outcome, from the longest to the shortest."""
 
 _OUTCOME_CLAUSES = {
-    TrialOutcome.HEALTHY: "the cluster stays healthy",
-    TrialOutcome.SLOW_WRITES: "the membership holds",
     TrialOutcome.TOKEN_TIMEOUT: "the token times out",
-    TrialOutcome.WATCHDOG_WARNING: "the watchdog comes within 10 s of expiring",
+    TrialOutcome.WATCHDOG_WARNING: "the node is almost fenced",
     TrialOutcome.NODE_REMOVED: "the node is removed from the membership",
     TrialOutcome.NODE_FENCED: "a node is fenced",
 }
@@ -75,55 +97,42 @@ def format_rate(fsyncs_per_second: float) -> str:
     return f"{fsyncs_per_second:,.{0 if fsyncs_per_second >= 9.95 else 1 if fsyncs_per_second >= 0.995 else 2}f}"
 
 
-def judge_selection(comparison: DiskComparison) -> tuple[str, bool]:
-    """Return a sentence that says whether the selected disk is good enough as a system disk, and True if it isn't.
+def describe_progress(comparison: DiskComparison) -> str:
+    """Return a label that says that the figures are simulated and, until all runs have finished, how many have."""
+    total, unfinished = len(comparison.list_trials()), comparison.count_unfinished_trials()
+    return f"Simulating: {total - unfinished} of {total} done" if unfinished else "All figures are simulated"
 
-    The simulated backup on that disk decides. Until it has finished, the sentence says that the test is running, with
-    False. If the table shows the idle disk, a warning also says how to see the backup.
+
+def judge_selection(comparison: DiskComparison) -> tuple[str, str]:
+    """Return a sentence that says whether the selected disk is good enough as a system disk, and the reasons.
+
+    Until the deciding trial has finished, the sentences say that the test is running.
     """
-    result = comparison.results.get(comparison.get_verdict_trial(comparison.selected))
+    profile = comparison.selected
+    result = comparison.results.get(comparison.get_verdict_trial(profile))
     if result is None:
-        return "Testing whether this disk is good enough as a system disk…", False
-    if result.slowest_write_ns is None or result.failed_writes:
-        verdict, is_warning = "not good enough as a system disk: during a backup, writes to /etc/pve fail.", True
-    else:
-        delay = format_duration(result.slowest_write_ns)
-        if result.outcome > TrialOutcome.SLOW_WRITES or result.slowest_write_ns >= UPDATE_INTERVAL_NS:
-            verdict, is_warning = f"not good enough as a system disk: a backup blocks /etc/pve for {delay}.", True
-        elif result.outcome is TrialOutcome.SLOW_WRITES:
-            verdict, is_warning = f"usable as a system disk, but a backup blocks /etc/pve for {delay}.", False
-        else:
-            return f"Good enough as a system disk: during a backup, a write takes at most {delay}.", False
-    shown = comparison.results.get(comparison.get_trial(comparison.selected, HostModel.MEASURED))
-    if is_warning and shown is not None and shown.outcome is TrialOutcome.HEALTHY:
-        verdict = f"healthy while idle, but {verdict}"
-    return f"{verdict[0].upper()}{verdict[1:]}{'' if comparison.backup else ' Press b to see it.'}", is_warning
-
-
-def describe_selected_disk(comparison: DiskComparison) -> tuple[str, str]:
-    """Return the (heading, text) of the caption for the selected disk.
-
-    The heading names the disk and says whether a backup is running. The text summarizes the simulated cluster runs on
-    that disk that have finished so far.
-    """
-    profile, sentences = comparison.selected, []
-    for host_model in MODEL_HEADINGS:
-        if (result := comparison.results.get(comparison.get_trial(profile, host_model))) is None:
-            sentences.append(f"Simulating the {host_model} model…")
-            break
-        sentences.append(f"In the {host_model} model, {_describe_result(result)}.")
+        return f"{profile.title}: testing…", "The simulator is running a backup on a cluster node that has this disk."
+    reasons = [f"During a backup, {_describe_result(result)}."]
+    if (idle := comparison.results.get(DiskTrial(profile.name, HostModel.MEASURED, backup=False))) is not None:
+        reasons.append(f"When idle, {_describe_result(idle)}.")
     if profile.name not in DISK_PROFILES:
         similar = find_similar_profile(profile.fsync_per_second)
-        sentences.append(f"The model assumes a throughput of {similar.transfer_mb_per_second} MB/s.")
-    return f"{profile.title}, {'during a backup' if comparison.backup else 'idle'}.", " ".join(sentences)
+        reasons.append(
+            f"This assumes that the disk writes {similar.transfer_mb_per_second:,} MB/s, "
+            f"like the closest disk type ({similar.short_title})."
+        )
+    return f"{profile.title}: {_VERDICT_CLAUSES[result.verdict]}.", " ".join(reasons)
 
 
 def _describe_result(result: TrialResult) -> str:
     if result.slowest_write_ns is None:
-        writes = "no write completes"
+        writes = "no write to /etc/pve completes"
     elif result.failed_writes:
-        writes = f"only {WRITE_COUNT - result.failed_writes} of {WRITE_COUNT} writes succeed"
+        writes = f"{result.failed_writes} of {WRITE_COUNT} writes to /etc/pve fail"
+    elif result.outcome is TrialOutcome.HEALTHY:
+        writes = f"writes take up to {format_duration(result.slowest_write_ns)}"
     else:
-        writes = f"the slowest write takes {format_duration(result.slowest_write_ns)}"
-    cluster = f"{result.fenced_nodes} nodes are fenced" if result.fenced_nodes > 1 else _OUTCOME_CLAUSES[result.outcome]
-    return f"{writes}, and {cluster}"
+        writes = f"/etc/pve is blocked for {format_duration(result.slowest_write_ns)}"
+    if result.fenced_nodes > 1:
+        return f"{writes}, and {result.fenced_nodes} nodes are fenced"
+    return f"{writes}, and {_OUTCOME_CLAUSES[result.outcome]}" if result.outcome in _OUTCOME_CLAUSES else writes
