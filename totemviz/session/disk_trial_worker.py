@@ -7,6 +7,7 @@ writes its progress (0 to 1) several times, followed by the `TrialResult`. It ex
 from __future__ import annotations
 
 import gc
+import os
 import sys
 
 import msgspec
@@ -17,6 +18,8 @@ from totemviz.session.disk_comparison import DiskTrial, TrialResult, run_trial_j
 def serve_trials() -> None:
     """Run the trials from standard input, and report on standard output."""
     gc.freeze()  # Otherwise, the garbage collector scans all imported modules again and again.
+    if hasattr(os, "nice"):
+        os.nice(5)  # On a busy computer, the user interface comes first.
     _report(0.0)
     for line in sys.stdin.buffer:
         job, reported = run_trial_job(msgspec.json.decode(line, type=DiskTrial)), 0.0

@@ -242,8 +242,8 @@ class _TablePainter:
             self._canvas.put(*area.offset, "queued", Tone.FAINT)
 
     def _choose_label(self, area: Region, *labels: str) -> str:
-        """Return the first label that is narrower than the card, so that neighboring labels stay apart."""
-        return choose_fitting_wording(area.width + 2 * self._padding - 1, *labels)
+        """Return the first label that fits in `area` with a space to spare if the card has no padding."""
+        return choose_fitting_wording(area.width - (not self._padding), *labels)
 
     def _draw_median_write(self, area: Region, result: TrialResult) -> None:
         self._draw_duration(area, result.median_write_ns, SLOW_WRITE_NS)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from dataclasses import dataclass
 from typing import ClassVar
@@ -37,9 +38,11 @@ FRAME_INTERVAL_S = 0.1
 LOOP_TIME_PER_FRAME_NS = 2000 * MS
 PROGRESS_INTERVAL_S = 0.5
 """How often the table is redrawn if only the progress has changed. A frame costs as much as a twentieth of a trial."""
-TRIAL_INTERVAL_S = 0.02
-MIN_TRIAL_SLICE_S, MAX_TRIAL_SLICE_S = 0.05, 0.2
-"""How long the trials run before the app can draw and handle input again."""
+CHUNKS_PER_SLICE, SLICES_PER_FRAME = 5, 4
+"""The trials run in slices of about 50 ms. Counting work instead of time keeps their share on a slow computer."""
+TIMER_INTERVAL_S = 0.01
+EVENT_LOOP_TURNS = 40
+"""How often the event loop runs after each slice. Handling a key press takes many turns."""
 
 
 class DiskTable(Widget):
@@ -97,7 +100,7 @@ class DiskScreen(Screen[Scenario | None]):
         self._table = DiskTable(self.comparison, palette)
         self._drawn_result_count = -1
         self._drawn_at_s = 0.0
-        self._slice_end_s = time.monotonic()
+        self._slice_count = 0
 
     def compose(self) -> ComposeResult:
         with HorizontalGroup():
@@ -114,8 +117,7 @@ class DiskScreen(Screen[Scenario | None]):
             yield from (KeyButton(key, caption) for key, caption in captions.items())
 
     def on_mount(self) -> None:
-        self._frame_timer = self.set_interval(FRAME_INTERVAL_S, self._advance_frame)
-        self._trial_timer = self.set_interval(TRIAL_INTERVAL_S, self._advance_trials)
+        self._timer = self.set_interval(TIMER_INTERVAL_S, self._advance)
         self._restart()
         self._start_processes()
 
@@ -132,29 +134,28 @@ class DiskScreen(Screen[Scenario | None]):
 
     def _restart(self) -> None:
         """Continue the experiments, because a different disk or load might need new results."""
-        self._frame_timer.resume()
-        self._slice_end_s = time.monotonic()
-        self._trial_timer.resume()
+        self._timer.resume()
         self.comparison.advance_loops(LOOP_TIME_PER_FRAME_NS)
         self._redraw()
 
-    def _advance_trials(self) -> None:
-        """Run the trials for twice as long as everything else has just taken, so that a slow computer gets results."""
-        now_s = time.monotonic()
-        until_s = now_s + min(max(2 * (now_s - self._slice_end_s), MIN_TRIAL_SLICE_S), MAX_TRIAL_SLICE_S)
-        self._slice_end_s = until_s
-        while self.comparison.advance_trials():
-            if time.monotonic() >= until_s:
-                return
-        if not self.comparison.count_unfinished_trials():
-            self._trial_timer.pause()
+    async def _advance(self) -> None:
+        """Run the trials for one slice, draw a frame if one is due, and let the app handle its pending messages."""
+        if not self.is_active:  # A dialog is open, and the work would slow down typing.
+            return
+        for _ in range(CHUNKS_PER_SLICE):
+            self.comparison.advance_trials()
+        self._slice_count += 1
+        if self._slice_count % SLICES_PER_FRAME == 0 and time.monotonic() - self._drawn_at_s >= FRAME_INTERVAL_S:
+            self._advance_frame()
+        for _ in range(EVENT_LOOP_TURNS):
+            await asyncio.sleep(0)
 
     def _advance_frame(self) -> None:
         has_new_results = len(self.comparison.results) != self._drawn_result_count
         if self.comparison.advance_loops(LOOP_TIME_PER_FRAME_NS) or has_new_results:
             self._redraw()
         elif not self.comparison.count_unfinished_trials():
-            self._frame_timer.pause()
+            self._timer.pause()
         elif time.monotonic() - self._drawn_at_s >= PROGRESS_INTERVAL_S:
             self._redraw()
 

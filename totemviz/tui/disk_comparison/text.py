@@ -19,7 +19,7 @@ from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_similar_profi
 from totemviz.units import SECOND
 
 ADVICE = (
-    "A slow system disk doesn't break a real cluster. A saturated disk can block /etc/pve and delay new memberships. "
+    "Slow fsyncs alone don't break a real cluster. A saturated disk can block /etc/pve and delay new memberships. "
     "A hung disk can get a node fenced."
 )
 
@@ -78,7 +78,7 @@ OUTCOME_LABELS = {
     TrialOutcome.HEALTHY: ("✓ healthy", "healthy"),
     TrialOutcome.SLOW_WRITES: ("writes stall", "stalls"),
     TrialOutcome.TOKEN_TIMEOUT: ("token timeout", "timeout"),
-    TrialOutcome.WATCHDOG_WARNING: ("almost fenced", "at risk"),
+    TrialOutcome.WATCHDOG_WARNING: ("almost fenced", "near fencing", "at risk"),
     TrialOutcome.NODE_REMOVED: ("node removed", "removed"),
     TrialOutcome.NODE_FENCED: ("node fenced", "fenced"),
 }
