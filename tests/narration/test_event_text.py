@@ -107,7 +107,7 @@ def test_headline_describes_missing_message():
     state.apply(story.timeline[story.last])
     assert render_headline(state) == (
         "B is missing message 39 but doesn't request it yet. "
-        "The message might just be late, so B waits for 5 token visits. This is visit 2."
+        "The message might just be late, so B waits until the token has arrived 5 times (2 so far)."
     )
     assert (
         describe_event(story.timeline[story.last], state)

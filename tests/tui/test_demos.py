@@ -6,11 +6,14 @@ import pytest
 
 from tests.tui.cluster.situations import CUT, HANG, at, simulate
 from tests.tui.harness import drive
+from tests.tui.synthetic import recording
+from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.view_names import Page
+from totemviz.tui.widgets.header import Header
 
 
 async def test_eight_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> None:
@@ -21,7 +24,7 @@ async def test_eight_keys_that_the_screen_offers_show_the_cascade_in_both_models
         await user.settle()
         assert "Scenario: hang the disk on C" in user.text
         assert "hung" in user.lines[user.find("disk             nvme")[1]]
-        assert "Press c to compare with the article model" in user.text
+        assert "Press c to compare with the article model (a common claim)" in user.text
         assert "c article model" in user.lines[-1]
         assert not user.workspace.autosaver.has_changes
 
@@ -74,3 +77,23 @@ async def test_escape_closes_the_causes_and_the_comparison_and_returns_to_the_pr
         assert (user.app.screen, user.simulator.page) == (user.simulator, Page.CLUSTER)
         await user.press("2")
         assert "ARTICLE MODEL" not in user.text
+
+
+async def test_header_explains_the_article_model() -> None:
+    async with drive(TotemvizApp(simulate(1, host_model=HostModel.ARTICLE)), (120, 40)) as user:
+        assert "article model (a common claim)" in user.lines[0]
+        await user.pilot.hover(offset=user.find("article model"))
+        assert "popular articles" in str(user.simulator.query_one(Header).tooltip)
+
+
+@pytest.mark.parametrize(("end_ns", "advice"), [(3_500_000, "y to see why"), (9_000_000_000, "Home to rewind")])
+async def test_playback_says_when_a_recording_has_ended(end_ns: int, advice: str) -> None:
+    async with drive(TotemvizApp(session := Session(recording().timeline))) as user:
+        session.cursor.move_to(0)
+        user.workspace.start_demo(end_ns)
+        user.workspace.remove_demo_pauses()
+        user.workspace.clock.set_speed(1000)
+        await user.press("space")
+        await user.wait_until(lambda: not user.workspace.clock.playing)
+        await user.settle()
+        assert f"This is the end of the recording. Press {advice}" in user.workspace.notice

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import count
+from types import SimpleNamespace
 
 import pytest
 from textual import events
@@ -13,11 +14,12 @@ from tests.tui.sessions import partition, started
 from tests.tui.synthetic import recording
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.narration.glossary import GLOSSARY
+from totemviz.session.jobs import Job
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.playback_clock import PlaybackClock
 from totemviz.tui.screens import dialogs
-from totemviz.tui.screens.dialogs import ProgressDialog
+from totemviz.tui.screens.dialogs import PROGRESS_DELAY_S, ProgressDialog
 from totemviz.tui.view_names import DETAILS_PAGES, Page
 from totemviz.units import MS, SECOND
 
@@ -94,6 +96,25 @@ async def test_breakpoint_pauses_a_jump_and_can_be_deleted() -> None:
         await user.command("breakpoints")
         await user.press("down", "d")
         assert not session.breakpoints
+
+
+@pytest.mark.parametrize(("duration_s", "has_dialog"), [(0.75, False), (1.25, True)])
+async def test_progress_dialog_appears_only_after_a_second(monkeypatch, duration_s: float, has_dialog: bool) -> None:
+    clock = SimpleNamespace(now_s=0.0, monotonic=lambda: clock.now_s)
+    monkeypatch.setattr(dialogs, "time", clock)
+    monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", PROGRESS_DELAY_S)  # Other tests never get a dialog.
+
+    def work() -> Job[str]:
+        while clock.now_s < duration_s:
+            clock.now_s += 0.25
+            yield clock.now_s / duration_s
+        return "done"
+
+    async with drive(TotemvizApp(started())) as user:
+        results: list[str] = []
+        user.workspace.run_job(work(), results.append)
+        assert isinstance(user.app.screen, ProgressDialog) is has_dialog
+        await user.wait_until(lambda: results == ["done"] and user.app.screen is user.simulator)
 
 
 async def test_long_job_shows_progress_and_can_be_canceled(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -230,7 +230,7 @@ COMMANDS = (
             "model",
             "Switch the simulation model",
             format_action(SimulatorActions.action_switch_host_model),
-            description="Measured model or article model",
+            description="Measured model (like real nodes) or article model (a common claim)",
         ),
     ),
     Command(

@@ -13,6 +13,7 @@ from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.tracks import find_track
 from totemviz.tui.commands import Keymap
+from totemviz.tui.host_model_labels import list_model_labels
 from totemviz.tui.lesson_placeholders import fill_ui_placeholders
 
 GLYPH_WRONG = "✗"
@@ -98,7 +99,8 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     elif run.required_recording:
         yield Paragraph("The next step uses a recording of a real cluster.")
     elif run.required_host_model is not None:
-        yield Paragraph(f"The next step runs the same cluster again in the **{run.required_host_model.value} model**.")
+        model = list_model_labels(run.required_host_model.value)[0]
+        yield Paragraph(f"The next step runs the same cluster again in the **{model}**.")
     elif run.phase is Phase.EXPLAIN:
         if run.prediction_result is False and step.saw is None:  # A follow-up question ends with a correct answer.
             yield Paragraph(run.explanation, GLYPH_WRONG, "wrong")

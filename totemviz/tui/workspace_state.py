@@ -18,6 +18,7 @@ from totemviz.session.session import WARM_UP_NS, Session, Simulation
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.commands import Keymap
+from totemviz.tui.host_model_labels import list_model_labels
 from totemviz.tui.playback_clock import FRAME_BUDGET_S, FRAMES_PER_SECOND, PlaybackClock
 from totemviz.tui.render.node_glyphs import replace_node_ids
 from totemviz.tui.screens import dialogs
@@ -39,6 +40,8 @@ BOOTING_NOTICE = "The cluster is starting."
 BOOT_BUDGET_S, BOOT_PAUSE_S = 0.12, 0.005
 MAX_TEXT_WIDTH = 100
 
+NOTICE_MARGIN = 4
+"""The columns of the screen that a notice can't use."""
 DEMO_SPEED = 5.0
 DEMO_BREAKPOINTS = (
     "intervened",
@@ -220,7 +223,7 @@ class Workspace:
         This sets a fast speed, and adds breakpoints for the key events and for the virtual time `end_ns`. If
         `start_ns` is given, the session must be a new simulation, which first runs up to that virtual time.
         """
-        self._demo_end_ns = end_ns
+        self._demo_end_ns = end_ns // MS * MS  # The time at which the last breakpoint pauses.
         for condition in (*DEMO_BREAKPOINTS, f"time >= {end_ns // MS}ms"):
             self.session.add_breakpoint(condition)
         self.clock.set_speed(DEMO_SPEED)
@@ -236,14 +239,22 @@ class Workspace:
         if not self.is_demo_unfinished:
             return ""
         play = self.keymap.describe("play")
-        if offer := self._offer_comparison():
-            return f"Press {offer}, or {play} to run."
+        if offer := self._offer_comparison(ending=f", or {play} to run."):
+            return offer
         return f"Press {play} to run. The simulation pauses at each key event."
 
-    def _offer_comparison(self) -> str:
-        """Return the words that follow "Press" to offer `suggested_model`, or "" if there is none."""
-        model = self.suggested_model
-        return f"{self.keymap.describe('compare.next')} to compare with the {model} model" if model else ""
+    def _offer_comparison(self, beginning: str = "", ending: str = ".") -> str:
+        """Return a notice that offers `suggested_model`, or "" if there is none.
+
+        The offer comes between `beginning` and `ending`. It explains the model as fully as one line allows.
+        """
+        if not self.suggested_model:
+            return ""
+        notices = [
+            f"{beginning}Press {self.keymap.describe('compare.next')} to compare with the {label}{ending}"
+            for label in list_model_labels(self.suggested_model)
+        ]
+        return next((text for text in notices if len(text) <= self._screen.size.width - NOTICE_MARGIN), notices[-1])
 
     def remove_demo_pauses(self) -> None:
         """Let a demo play to its end without pausing at the key events. This has no effect on other sessions."""
@@ -337,14 +348,15 @@ class Workspace:
             return ""
         if self.lesson is not None and self.lesson.has_failed:
             return "The task can't be completed from here. Follow the advice marked ✗."
-        offer = self._offer_comparison()
         if self._demo_end_ns is None:
-            return f"Paused: {reason.text.removesuffix('.')}." + (f" Press {offer}." if offer else "")
+            paused = f"Paused: {reason.text.removesuffix('.')}."
+            return self._offer_comparison(f"{paused} ") or paused
         if reason.time_ns >= self._demo_end_ns:
-            why = f"{describe('tab.why')} to see why it happened"
-            return f"This is the end of the demo. Press {f'{offer}, or {why}' if offer else why}."
-        if offer:
-            return f"Press {offer}, or {describe('play')} to continue."
+            end = f"This is the end of the {'demo' if isinstance(self.session, Simulation) else 'recording'}. "
+            why = f"{describe('tab.why')} to see why it happened."
+            return self._offer_comparison(end, f", or {why}") or f"{end}Press {why}"
+        if offer := self._offer_comparison(ending=f", or {describe('play')} to continue."):
+            return offer
         return f"Press {describe('play')} to continue, or {describe('tab.why')} to see why this happened."
 
     # Long jobs
@@ -395,8 +407,8 @@ class Workspace:
         session = self.session
         if not backward:
             session.start_following()
-            if session.cursor.at_end and not (session.can_intervene or session.is_following):
-                self.show_notice(f"This is the end of the recording. Press {self.keymap.describe('start')} to rewind.")
+            if notice := self._describe_recording_end():
+                self.show_notice(notice)
                 return
         self.clock.start(session.cursor_time_ns, backward=backward)
         self._event_count_at_start = len(session.timeline)
@@ -411,6 +423,12 @@ class Workspace:
         if self._frame_timer is not None:
             self._frame_timer.stop()
             self._frame_timer = None
+
+    def _describe_recording_end(self) -> str:
+        """Return a notice if the cursor is at the end of a recording, and otherwise ""."""
+        if not self.session.cursor.at_end or self.session.can_intervene or self.session.is_following:
+            return ""
+        return f"This is the end of the recording. Press {self.keymap.describe('start')} to rewind."
 
     def cancel_boot(self) -> None:
         """Stop running a new simulation through its startup, and leave the cursor where it is."""
@@ -433,7 +451,7 @@ class Workspace:
             self.pause()
             if self.is_demo_unfinished and not self.clock.backward:
                 self._show_effects_of_intervention()
-            notice = self.describe_pause()
+            notice = self.describe_pause() or ("" if self.lesson else self._describe_recording_end())
         elif (
             self.session.can_intervene and len(self.session.timeline) - self._event_count_at_start > MAX_EVENTS_PER_PLAY
         ):

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from textual import events
+from textual.content import Content
 from textual.reactive import var
 
 from totemviz.narration.formatting import format_duration, format_thousands, format_wall_time
+from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.commands import Keymap
+from totemviz.tui.host_model_labels import list_model_labels
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.node_glyphs import get_node_letter
 from totemviz.tui.render.spans import (
@@ -65,6 +69,14 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
     return context.branch_name or run.title, f"{run.host_model} model" if run.host_model else ""
 
 
+def _explain_model(name: str, title: str, width: int) -> str:
+    """Add a few words to the name of a host model if they fit. For the unrealistic model, the title gives way."""
+    host_model = name.removesuffix(" model")
+    room = width - WIDTH_WITHOUT_RUN - (0 if host_model == "article" else len(title))
+    explained = list_model_labels(host_model)[-2]
+    return explained if len(explained) <= room else name
+
+
 class Header(Panel):
     """The top line of the screen, with the four views or the lesson's title, the name of the run, and the clock.
 
@@ -78,10 +90,15 @@ class Header(Panel):
     def __init__(self, keymap: Keymap) -> None:
         super().__init__()
         self._keymap = keymap
+        self._term = ""
+        self._term_columns = range(0)
 
     def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
         is_wide = width >= MIN_WIDTH_FOR_ALL_VIEW_NAMES
         title, kind = _describe_run(context)
+        self._term = kind if kind in GLOSSARY and not context.is_recording else ""
+        if self._term:
+            kind = _explain_model(kind, title, width)
         # The name of the program gives way to that of the run. The clock's width varies, so it isn't measured here.
         has_name = is_wide and (context.in_lesson or len(title) + len(kind) + WIDTH_WITHOUT_RUN <= width)
         left: Line = [(" totemviz  " if has_name else " ", TOKEN)]
@@ -97,11 +114,18 @@ class Header(Panel):
         right = _draw_clock(context)
         is_unrealistic = context.state.run is not None and context.state.run.host_model == "article"
         room = width - measure_line_width([*left, *right])
-        kind = next((text for text in (f"{kind} ", kind, kind.partition(" ")[0]) if len(text) < room), "")
+        kind = next(
+            (text for text in (f"{kind} ", kind, self._term, kind.partition(" ")[0]) if 0 < len(text) < room), ""
+        )
         right.insert(0, (kind, HEADING if is_unrealistic else DIM))
+        start = width - measure_line_width(right)
+        self._term_columns = range(start, start + len(kind) if self._term else start)
         if title and (room := room - len(kind) - 3) >= MIN_TITLE_WIDTH:
             right[:0] = [*clip_line([(title, USER if context.branch_name else DIM)], room), ("  ", PLAIN)]
         return Drawing([_join_ends(left, right, width)], tuple(regions))
+
+    def on_mouse_move(self, event: events.MouseMove) -> None:
+        self.tooltip = Content(GLOSSARY[self._term]) if event.x in self._term_columns else None
 
     def handle_click(self, region: ClickRegion) -> None:
         self.post_message(CommandRequested(f"view.{VIEWS[region.value]}"))

@@ -1,0 +1,14 @@
+"""The names of the host models, with a few words that explain them to a newcomer."""
+
+from __future__ import annotations
+
+_EXPLANATIONS = {
+    "measured": ("what real nodes do", "like real nodes"),
+    "article": ("the common claim that a slow disk stops the token", "a common claim"),
+}
+
+
+def list_model_labels(host_model: str) -> list[str]:
+    """Return the labels of the `measured` or `article` model: with a long explanation, a short one, and none."""
+    name = f"{host_model} model"
+    return [*(f"{name} ({explanation})" for explanation in _EXPLANATIONS.get(host_model, ())), name]
