@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.analysis import histories
-from tests.diagnosis.incident.test_timeline_events import list_arrows, open_files, open_log
+from tests.diagnosis.incident.test_timeline_events import list_arrows, open_files, open_log, open_story
 from tests.diagnosis.incident.test_timeline_steps import STARTS, TIMEOUT, format_line, format_membership
 from tests.interop.qdevice_recorder import build_conf
 from tests.replay.recordings import TRACES, needs_lab_recordings
@@ -187,3 +187,18 @@ def test_a_capture_dates_the_exits_of_corosync() -> None:
     arrows = open_lab_capture("n-fast-restarts")
     assert arrows.count("corosync_exited pve2") == 5
     assert "token_held pve2" not in arrows
+
+
+def test_a_log_opens_at_its_first_problem_even_if_only_a_finding_shows_it() -> None:
+    inputs = open_story("log-sbd-resets-survivor")
+    assert inputs.open_session().cursor_time_ns == 0
+
+
+def test_the_report_counts_the_votes_of_a_node_that_the_qdevice_rejected() -> None:
+    summary = summarize_incident(open_story("post-quorum-device-chose-the-other").diagnosis)
+    assert "lost quorum (1 of 3 votes, 2 needed) because the QDevice gave its vote to the other partition." in summary
+
+
+def test_a_debug_log_does_not_open_at_the_normal_start_of_corosync(tmp_path: Path) -> None:
+    gather = format_line("00:00", "[TOTEM ] entering GATHER state from 15(interface change).")
+    assert open_log(tmp_path, gather, format_line("00:40", TIMEOUT)).open_session().cursor_time_ns == 40 * SECOND

@@ -282,9 +282,7 @@ def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, hi
 def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
     """Find the event at which to open a recording.
 
-    This is the first sign of a failure, or else the first membership or link change in a capture, or else event 0. In a
-    log, any GATHER indicates a failure. A capture also shows the GATHER of every normal start, so there only a lost
-    token counts.
+    This is the first sign of a failure, or else the first membership or link change in a capture, or else event 0.
 
     Args:
         events: All events of the recording, or only `Recording.notable_events`. For a simulation, the result is always
@@ -307,11 +305,19 @@ def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
             if not changed and len(rings.get(event.node, ())) > 1:
                 changed = event.id
             rings[event.node] = body.members
-        elif isinstance(body, StateEntered) and body.state == "GATHER":
-            if is_log or body.reason == GatherReason.TOKEN_LOST_OPERATIONAL:
-                return event.id, True
-        elif isinstance(body, ev.WatchdogExpired | ev.NodeSilent | ev.ProcessBlocked | ev.NicChanged | ev.DiskFaulted):
+        elif _is_sign_of_failure(body):
             return event.id, True
         elif isinstance(body, ev.CaptureGap) or (isinstance(body, ev.HostLinkChanged) and body.change == "down"):
             changed = changed or event.id
     return 0 if is_log else changed, False
+
+
+def _is_sign_of_failure(body: ev.Body) -> bool:
+    match body:
+        case StateEntered(state="GATHER"):  # A capture or a debug log also shows the GATHER of every normal start.
+            return body.reason == GatherReason.TOKEN_LOST_OPERATIONAL
+        case ev.ProblemReported(is_harmless=False) | ev.GuestStopped(reason="crashed"):
+            return True
+        case ev.QdeviceVoted(vote="withheld") | DaemonExited(reason="unexpectedly"):
+            return True
+    return isinstance(body, ev.WatchdogExpired | ev.NodeSilent | ev.ProcessBlocked | ev.NicChanged | ev.DiskFaulted)

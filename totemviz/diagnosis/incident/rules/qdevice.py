@@ -134,12 +134,12 @@ def find_qdevice_loss(host: HostLog, time_ns: int) -> LogEntry | None:
     return next((entry for entry in _iter_stopped_votes(host) if since_ns <= entry.time_ns <= time_ns), None)
 
 
-def has_qdevice_chosen_other_side(history: LogHistory, host: HostLog) -> bool:
-    """Return whether the status of the node with this log shows a connected QDevice that doesn't vote for the node."""
+def find_rejection_by_qdevice(history: LogHistory, host: HostLog) -> QuorumStatus | None:
+    """Return the status of the node with this log if it shows a connected QDevice that doesn't vote for the node."""
     statuses = history.get_outputs(QuorumStatus)
     is_only_node = len(statuses) == len(history.hosts) == 1 and not (host.name or host.local_id)
-    return is_qdevice_connected(history) and any(
-        status.quorate is False and status.device_votes > 0 and not status.has_device_vote
-        for status in statuses
-        if is_only_node or history.find_host(status.local_id or status.host) is host
-    )
+    for status in statuses if is_qdevice_connected(history) else ():
+        is_own = is_only_node or history.find_host(status.local_id or status.host) is host
+        if is_own and status.quorate is False and status.device_votes > 0 and not status.has_device_vote:
+            return status
+    return None

@@ -9,7 +9,7 @@ from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_find
 from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
 from totemviz.diagnosis.incident.rules.qdevice import (
     find_qdevice_loss,
-    has_qdevice_chosen_other_side,
+    find_rejection_by_qdevice,
     is_qdevice_connected,
 )
 from totemviz.logcatalog.matcher import catalog
@@ -95,7 +95,10 @@ def _explain_qdevice_vote(history: LogHistory, host: HostLog, loss: LogEntry) ->
     if (outage := find_qdevice_loss(host, loss.time_ns)) is not None:
         return {"qdevice_lost_at": outage}
     is_current = host.select(*_QUORUM_GAINED_MESSAGES).find_first_since(loss.time_ns + 1) is None
-    return {"qdevice_voted_for_other_side": True} if is_current and has_qdevice_chosen_other_side(history, host) else {}
+    if not is_current or (status := find_rejection_by_qdevice(history, host)) is None:
+        return {}
+    votes = {"votes": status.total_votes, "expected": status.expected, "needed": status.quorum_votes}
+    return {"qdevice_voted_for_other_side": True, **(votes if all(votes.values()) else {})}
 
 
 def _is_ha_quorum_loss(entry: LogEntry) -> bool:
