@@ -95,6 +95,13 @@ def test_measured_model_does_not_blame_the_token():
     assert "The token keeps circulating" in render_headline(state, later_ns)
 
 
+@pytest.mark.parametrize("count", [0, 1])
+def test_unknown_queue_length_is_omitted(count: int):
+    state, story = get_state_at("held")
+    story.add(B, totem.MessagesMulticast(42, count, -1))
+    assert "queued" not in describe_event(story.timeline[story.last], state)
+
+
 def test_headline_describes_missing_message():
     state, story = get_state_at("held")
     story.add(B, totem.TokenReceived(story.ring, 9, 41, 38, 2, 0, 0, (), 38, 0))

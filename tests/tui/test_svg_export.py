@@ -87,11 +87,27 @@ def test_command_line_writes_the_timeline_and_an_animation(tmp_path: Path) -> No
     assert "all data is up to date" in read_screen(animation)
     assert "cluster continues without C" in read_screen(animation)
     assert "cluster continues without C" not in read_screen(animation, 0)
+    assert "quit" not in read_screen(animation)
+
+
+def test_command_line_compares_the_host_models(tmp_path: Path) -> None:
+    (tmp_path / "run.toml").write_text(POWER_LOSS)
+    options = "--compare --timeline t.svg --animation a.svg --view timeline --size 80x24 --from 3s --for 3.001s"
+    result = run_totemviz("run", "run.toml", "--headless", *options.split(), cwd=tmp_path)
+    assert (result.returncode, result.stderr) == (0, "")
+    for name in ("t.svg", "a.svg"):
+        text = read_screen((tmp_path / name).read_text())
+        assert "MEASURED MODEL" in text and "ARTICLE MODEL" in text
 
 
 @pytest.mark.parametrize(
     ("options", "message"),
-    [("--view log", "Add --animation"), ("--size 80x24", "Add --animation"), ("--animation a --size 5x5", "45x20")],
+    [
+        ("--view log", "Add --animation"),
+        ("--size 80x24", "Add --animation"),
+        ("--animation a --size 5x5", "45x20"),
+        ("--animation a --compare", "Add --timeline"),
+    ],
 )
 def test_invalid_options_are_reported(options: str, message: str) -> None:
     result = run_totemviz("run", "--headless", *options.split())
@@ -121,5 +137,5 @@ async def test_palette_exports_the_steps_since_the_last_intervention(tmp_path: P
         assert session.cursor.position == events[-1]
     animation = (tmp_path / "animation.svg").read_text()
     assert len({read_screen(animation, percent) for percent in range(100)}) > 10
-    assert "Recording the animation" not in animation
+    assert "Recording the animation" not in animation and "quit" not in animation
     assert len(animation) < 100_000

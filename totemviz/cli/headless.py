@@ -221,7 +221,12 @@ def _write_files(world: World, options: HeadlessOptions, event_range: range) -> 
         write_logs(world.timeline, Path(options.logs), world.epoch_s)
     if options.pcap is not None:
         write_capture(Path(options.pcap), iter_packet_blocks(world.timeline, event_range))
-    write_svg_images(world.timeline, options.figures, event_range, options.start or "", "")
+    comparison = None
+    if options.figures.compare:
+        from totemviz.session.comparison_runs import compare_with_other_model
+
+        comparison = compare_with_other_model(world.scenario, world.conf_at_start)
+    write_svg_images(world.timeline, options.figures, event_range, options.start or "", "", comparison)
     for nodeid, name in options.database_exports:
         write_atomic(Path(name), world.hosts[nodeid].disk.export(CONFIG_DB), private=True)
 

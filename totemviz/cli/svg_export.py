@@ -13,9 +13,10 @@ from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 
 if TYPE_CHECKING:
+    from totemviz.session.comparison_runs import ComparisonRun
     from totemviz.trace.timeline import Timeline
 
-VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "files", "node")
+VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "source", "files", "node")
 MIN_SIZE, DEFAULT_SIZE, MAX_SIZE = (45, 20), (120, 36), (300, 100)
 
 
@@ -28,6 +29,7 @@ class SvgOptions(NamedTuple):
         animation: The file for the animation.
         view: The view to animate, which is one of `VIEWS`.
         size: The (columns, rows) of the animation. The timeline uses only the columns.
+        compare: Whether the Timeline view shows a second run.
     """
 
     diagram: str | None
@@ -35,19 +37,24 @@ class SvgOptions(NamedTuple):
     animation: str | None
     view: str | None
     size: tuple[int, int] | None
+    compare: bool
 
     @classmethod
     def pop_from(cls, values: dict[str, Any]) -> SvgOptions:
         """Remove the image options from `values`, the keyword arguments of a click command, and return them.
 
         Raises:
-            UserError: `--view` or `--size` was given without an image to which it applies.
+            UserError: `--view`, `--size`, or `--compare` was given without an image to which it applies.
         """
         options = cls(**{name: values.pop(name) for name in cls._fields})
         if options.view is not None and options.animation is None:
             raise UserError("--view applies only to animations. Add --animation FILE.")
         if options.size is not None and options.animation is None and options.timeline is None:
             raise UserError("--size applies only to images. Add --animation FILE or --timeline FILE.")
+        if options.compare and options.timeline is None and options.view != "timeline":
+            raise UserError(
+                "--compare needs the Timeline view. Add --timeline FILE, or --animation FILE --view timeline."
+            )
         return options
 
     @property
@@ -67,11 +74,17 @@ def _parse_size(_context: click.Context, _option: click.Parameter, text: str | N
 
 
 def add_svg_options(command: CommandT) -> CommandT:
-    """Decorate a click command with the options `--diagram`, `--timeline`, `--animation`, `--view`, and `--size`.
+    """Decorate a click command with `--diagram`, `--timeline`, `--animation`, and the options that modify them.
 
     Use `SvgOptions.pop_from` to collect their values.
     """
     for option in (
+        click.option(
+            "--compare",
+            is_flag=True,
+            help="Add a second run to the Timeline view in the image. A simulation is compared with the other host "
+            "model, and a bundled recording with a simulation of the same fault.",
+        ),
         click.option(
             "--size",
             callback=_parse_size,
@@ -93,7 +106,9 @@ def add_svg_options(command: CommandT) -> CommandT:
     return command
 
 
-def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, start: str, until: str) -> None:
+def write_svg_images(
+    timeline: Timeline, options: SvgOptions, events: range, start: str, until: str, comparison: ComparisonRun | None
+) -> None:
     """Write the SVG images that the options request.
 
     Args:
@@ -102,6 +117,7 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, sta
         events: The IDs of the events to show. The Timeline image shows the incident at the start of this range.
         start: The value of `--from` that selected `events`, or "".
         until: The value of `--until` that selected `events`, or "".
+        comparison: The second run for `--compare`, which this function simulates, or None.
 
     Raises:
         UserError: An image was requested, but the range is empty or can't be drawn.
@@ -110,6 +126,10 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, sta
     size = options.size or DEFAULT_SIZE
     if options.paths and not events:
         raise UserError("There are no events to draw. Select a longer time range.")
+    if comparison is not None:
+        from totemviz.session.jobs import run_job
+
+        run_job(comparison.advance_job(timeline[-1].time_ns))
     if options.diagram is not None:
         from totemviz.tui.svg.sequence_diagram import SequenceDiagramFigure
 
@@ -119,23 +139,29 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, sta
         from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
         from totemviz.tui.theme import DARK
 
-        scene = build_incident_scene(timeline, timeline[events.start].time_ns)
+        scene = build_incident_scene(timeline, timeline[events.start].time_ns, comparison)
         write_atomic(Path(options.timeline), render_timeline_svg(scene, size[0], create_palette(DARK)))
     if options.animation is not None:
         import asyncio
 
-        svg = asyncio.run(_record_animation(timeline, events, options.view or VIEWS[0], size))
+        svg = asyncio.run(_record_animation(timeline, events, options.view or VIEWS[0], size, comparison))
         write_atomic(Path(options.animation), svg)
 
 
-async def _record_animation(timeline: Timeline, events: range, view: str, size: tuple[int, int]) -> str:
+async def _record_animation(
+    timeline: Timeline, events: range, view: str, size: tuple[int, int], comparison: ComparisonRun | None
+) -> str:
     from totemviz.session.session import Session
+    from totemviz.tui.svg.frame_capture import remove_footer
     from totemviz.tui.svg.headless_recorder import record_app
 
     session = Session(timeline)
     session.cursor.move_to(events.start)
-    async with record_app(session, size) as recorder:
+    async with record_app(session, (size[0], size[1] + 1)) as recorder:  # The extra row is for the footer.
+        if comparison is not None:
+            recorder.app.simulator.comparison.set_run(comparison)
         recorder.app.simulator.action_show(view)
         await recorder.refresh()
         recorder.replay(events)
+        recorder.frames = remove_footer(recorder.frames)
         return recorder.render(f"The {view} view of totemviz")

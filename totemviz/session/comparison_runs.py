@@ -70,9 +70,14 @@ def compare_host_models(session: Simulation) -> ComparisonRun:
     The host model decides how disk stalls affect corosync, and is either `MEASURED` or `ARTICLE`. The run hasn't
     started yet.
     """
-    scenario = make_time_based_scenario(session)
+    return compare_with_other_model(session.to_scenario(), session.conf)
+
+
+def compare_with_other_model(scenario: Scenario, conf: CorosyncConf) -> ComparisonRun:
+    """Return a comparison run of a scenario in the host model that the scenario doesn't use."""
     other = HostModel.MEASURED if scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
-    return ComparisonRun(msgspec.structs.replace(scenario, host_model=other), session.conf)
+    interventions = tuple(intervention.without_position() for intervention in scenario.interventions)
+    return ComparisonRun(msgspec.structs.replace(scenario, host_model=other, interventions=interventions), conf)
 
 
 def find_root_cause(session: Simulation) -> Domino | None:

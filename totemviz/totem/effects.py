@@ -238,7 +238,8 @@ class RetransmitChecked(Observation, frozen=True, gc=False, tag="retransmit_chec
 class MessagesMulticast(Observation, frozen=True, gc=False, tag="messages_multicast"):
     """Stage 3 of a token visit (multicast): the node sent `count` new messages.
 
-    The messages are numbered from `first_seq`. `queued` is the number of messages that are still waiting.
+    The messages are numbered from `first_seq`. `queued` is the number of messages that are still waiting, or -1 if a
+    recording doesn't show it.
     """
 
     first_seq: int

@@ -131,6 +131,10 @@ class ComparisonRunController:
         """
         self._start(next(iter(self._list_options()), None) if visible else None)
 
+    def set_run(self, comparison: compare.ComparisonRun) -> None:
+        """Start a comparison with a second run that the caller has prepared, without switching to the Timeline view."""
+        self._start(_Option(comparison.label, lambda: comparison))
+
     def show_next(self) -> None:
         """Show the next available second run in the Timeline view, or end the comparison after the last one.
 

@@ -15,7 +15,7 @@ from totemviz.trace.events import Intervened
 from totemviz.tui.color_palette import Palette
 from totemviz.tui.controllers.sharing import find_unused_filename, validate_new_filename
 from totemviz.tui.screens.dialogs import PromptDialog, PromptField
-from totemviz.tui.svg.frame_capture import capture_keyframes_job, choose_keyframes
+from totemviz.tui.svg.frame_capture import capture_keyframes_job, choose_keyframes, remove_footer
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
 from totemviz.tui.timeline.view import TimelineView
@@ -68,9 +68,8 @@ def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable
 
     def record(choice: tuple[range, str]) -> None:
         def save(frames: list[Frame]) -> None:
-            _write_svg(
-                workspace, choice[1], render_svg(frames, "An animation from totemviz", theme=screen.app.ansi_theme)
-            )
+            svg = render_svg(remove_footer(frames), "An animation from totemviz", theme=screen.app.ansi_theme)
+            _write_svg(workspace, choice[1], svg)
 
         workspace.notice = ""
         job = capture_keyframes_job(screen, session, choose_keyframes(session.timeline, choice[0]), redraw)

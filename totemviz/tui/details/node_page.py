@@ -41,7 +41,7 @@ from totemviz.tui.widgets.base import TextPanel
 from totemviz.units import MS, SECOND
 
 RELEVANT_EVENT_TYPES = (CpgConfchg, ev.ProcessKilled, ev.FsyncStarted, ev.FsyncFinished)
-LABEL_WIDTH = 16
+LABEL_WIDTH = 17
 TIMER_BAR_WIDTH = 20
 SLOW_FSYNC_NS = 100 * MS
 FSYNC_HISTORY_LENGTH = 40

@@ -48,6 +48,11 @@ def capture_screen(screen: Screen[Any]) -> list[list[Segment]]:
     return [list(Segment.simplify(Segment.filter_control(row))) for row in rows]
 
 
+def remove_footer(frames: list[Frame]) -> list[Frame]:
+    """Return frames of the simulator without their last row, because its keys do nothing in an exported image."""
+    return [frame._replace(rows=frame.rows[:-1]) for frame in frames]
+
+
 def choose_keyframes(timeline: Timeline, events: range, max_frames: int = MAX_FRAMES) -> list[Keyframe]:
     """Return the points in a timeline that become the frames of an animation.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from totemviz.analysis.history import History
 from totemviz.trace.timeline import Timeline
@@ -12,16 +13,27 @@ from totemviz.tui.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.tui.timeline.scene_renderer import draw_timeline
 from totemviz.tui.timeline.time_axis import TimeAxis
 
+if TYPE_CHECKING:
+    from totemviz.session.comparison_runs import ComparisonRun
 
-def build_incident_scene(timeline: Timeline, start_ns: int = 0) -> TimelineScene:
+
+def build_incident_scene(
+    timeline: Timeline, start_ns: int = 0, comparison: ComparisonRun | None = None
+) -> TimelineScene:
     """Return what the Timeline view needs to draw the incident around the virtual time `start_ns`.
 
-    The scene's cursor is at the end of that incident, or at the end of the run if there is no incident.
+    The scene's cursor is at the end of that incident, or at the end of the run if there is no incident. A
+    `comparison` is drawn below the run. It must have been simulated already.
     """
     history = History(timeline)
     history.update()
     incident = history.find_incident(start_ns)
-    return TimelineScene((DisplayedRun(history),), max((domino.last_ns for domino in incident), default=history.end_ns))
+    runs, ends_ns = [DisplayedRun(history)], [domino.last_ns for domino in incident]
+    if comparison is not None:
+        runs.append(DisplayedRun(comparison.history, comparison.offset_ns, comparison.label))
+        other_incident = comparison.history.find_incident(start_ns + comparison.offset_ns)
+        ends_ns += [domino.last_ns - comparison.offset_ns for domino in other_incident]
+    return TimelineScene(tuple(runs), max(ends_ns, default=history.end_ns))
 
 
 def render_timeline_svg(scene: TimelineScene, width: int, palette: Palette, axis: TimeAxis | None = None) -> str:
