@@ -2,6 +2,7 @@
 
 from random import Random
 
+import apsw
 import pytest
 from msgspec.structs import replace
 
@@ -107,7 +108,9 @@ def test_saturated_disk_blocks_writes_almost_long_enough_to_fence_the_node() -> 
 
 
 def test_saturated_disk_breaks_the_cluster_in_the_article_model() -> None:
+    open_disks = set(apsw.vfs_names())
     result = run_job(run_trial_job(DiskTrial("usb-stick", HostModel.ARTICLE, backup=True)))
+    assert set(apsw.vfs_names()) <= open_disks, "the trial closes its disks"
     assert result.outcome >= TrialOutcome.NODE_REMOVED
     assert result.failed_writes == WRITE_COUNT
 

@@ -7,6 +7,7 @@ can show them as they arrive. They describe the profiles in `disk_profiles.toml`
 
 from __future__ import annotations
 
+import gc
 from collections import Counter
 from collections.abc import Iterator
 from enum import Enum, IntEnum, auto
@@ -251,6 +252,12 @@ def run_trial_job(trial: DiskTrial) -> Job[TrialResult]:
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
+    result = yield from _simulate_trial_job(trial)
+    gc.collect()  # Each cluster holds about 25 MB in reference cycles, and automatic collections are too rare.
+    return result
+
+
+def _simulate_trial_job(trial: DiskTrial) -> Job[TrialResult]:
     scenario, observer = trial.create_scenario(), _TrialObserver()
     world = World(scenario, build_cluster_conf(scenario), observer)
     for until_ns in (WRITES_END_NS, TRIAL_DURATION_NS):
@@ -258,6 +265,8 @@ def run_trial_job(trial: DiskTrial) -> Job[TrialResult]:
             yield world.now_ns / TRIAL_DURATION_NS
         if not trial.backup and observer.summarize().outcome is TrialOutcome.HEALTHY:
             break  # The disk has coped with all writes, and it is idle from now on.
+    for host in world.hosts.values():
+        host.disk.close()  # SQLite keeps an open disk in memory.
     return observer.summarize()
 
 
