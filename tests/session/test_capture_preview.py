@@ -47,4 +47,4 @@ def test_partial_capture_opens_at_the_anomaly_and_keeps_its_position(
     assert not session.is_growing and not session.warning
     assert session.timeline.digest() == full_session.timeline.digest()
     assert session.cursor_time_ns == time_ns == full_session.cursor_time_ns - moved_ns
-    assert session.format_report is not None and [*session.format_report(80)] == [*full_session.format_report(80)]
+    assert session.build_report is not None and session.build_report() == full_session.build_report()

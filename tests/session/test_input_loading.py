@@ -16,6 +16,7 @@ import lz4.frame
 import zstandard
 
 from tests.commands import run_totemviz
+from totemviz.diagnosis.report import render_text
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
 from totemviz.session.input_loading import InputOpener
 from totemviz.sim.scenario import Scenario
@@ -107,8 +108,8 @@ def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
         run = session.cursor.state.run
         assert [node.name for node in run.nodes] == ["alpha", "beta", "gamma"], names
         assert run.timeouts_ms["token"] == 7650, names
-        assert session.format_report is not None
-        report = "\n".join(session.format_report(80))
+        assert session.build_report is not None
+        report = "\n".join(render_text(session.build_report(), 80))
         assert report.startswith("At 03:10:00, gamma dropped out"), names
         for command in ([], ["explain"]):
             assert run_totemviz(*command, *names).stdout.rstrip("\n") == report, (command, names)

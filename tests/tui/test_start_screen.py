@@ -14,6 +14,7 @@ from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.screens.start import StartScreen
+from totemviz.tui.view_names import Page
 
 LOG = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden" / "node-dies.log"
 CONF = """\
@@ -106,7 +107,10 @@ async def test_pasted_log_opens_with_its_diagnosis() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.command("open")
         await user.paste(LOG.read_text())
-        assert "Diagnosis" in user.text
+        assert user.simulator.page is Page.TIMELINE
+        assert user.find("Diagnosis")[1] >= len(user.lines) // 2, "the cards stay visible"
+        await user.press("z")
+        assert user.find("Diagnosis")[1] < 10
         await user.press("escape")
         assert user.app.screen is user.simulator
         assert not user.workspace.session.can_intervene

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from functools import cached_property
 from typing import NoReturn
 
@@ -14,7 +14,7 @@ from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.incident import Diagnosis, diagnose
 from totemviz.diagnosis.incident.anonymize_diagnosis import anonymize_diagnosis, register_private_names
 from totemviz.diagnosis.incident.report import build_incident_report
-from totemviz.diagnosis.report import Report, render_text
+from totemviz.diagnosis.report import Report
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
 from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning
@@ -233,7 +233,3 @@ class DiagnosisInputs:
                 raise
             report = build_conf_report(self.sources[FileType.CONF][0], anonymizer)  # The other file isn't a log.
         return replace(report, warnings=_format_warnings(self.warnings, anonymizer))
-
-    def format_report(self, width: int) -> Iterator[str]:
-        """Build the report with `build_report`, and yield its lines as plain text, wrapped to `width` columns."""
-        return render_text(self.build_report(), width)

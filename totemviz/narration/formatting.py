@@ -213,6 +213,6 @@ def format_collapsed_steps(steps: int) -> str:
 
 
 def format_sentence(text: str, names: Collection[str] = ()) -> str:
-    """Capitalize text and add a period. If the first word is one of `names`, its case is kept."""
-    is_name = text.split(" ", 1)[0] in names
+    """Capitalize text and add a period. If the first word is one of `names` or a daemon's name, its case is kept."""
+    is_name = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s") in (*names, "corosync", "pmxcfs", "sbd", "systemd")
     return f"{text if is_name else text[:1].upper() + text[1:]}."

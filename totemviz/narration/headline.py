@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from totemviz.narration.event_text import EVENT_TEXTS
+from totemviz.narration.event_text import EVENT_TEXTS, is_milestone
 from totemviz.narration.statements import (
     EventOccurred,
     RunNotStarted,
@@ -103,16 +103,20 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics
         return [*nodes.report_all_nodes_down(state, event.time_ns)] or [watchdog.NodesFenced((event.node,))]
     if topics.writes and (write_step := [*writes.report_write_step(state)]):
         return write_step
+    if isinstance(body, totem.MembershipInstalled) and state.is_from_logs and body.members:
+        return [ring.RingFormed(event.node, body.members, False)]  # The node's state follows in the next event.
     if isinstance(body, totem.StateEntered | totem.MembershipInstalled) or (
         isinstance(body, _STAGE_EVENTS) and node is not None and node.state == "RECOVERY"
     ):
         return [*ring.report_membership_phase(state, event.node, event.time_ns)]
-    if isinstance(body, _STAGE_EVENTS) and topics.stages:
+    if isinstance(body, _STAGE_EVENTS) and topics.stages and not state.is_from_logs:
         return [*ring.report_token_stage(state)]
     if topics.hosts and (guest_change := [*guests.report_guest_event(event)]):
         return guest_change
     has_own_statement = isinstance(body, ev.NodeSilent) or getattr(body, "kind", "") in ("orf_token", "memb_join")
-    if is_headline_event(event) and not has_own_statement:
+    # Logs have few events, and nothing is known about the time between them, so each milestone is worth a headline.
+    is_logged_milestone = state.is_from_logs and is_milestone(event) and not isinstance(body, ev.HostLinkChanged)
+    if (is_headline_event(event) or is_logged_milestone) and not has_own_statement:
         return [EventOccurred(event)]
     return [EventOccurred(cause)] if (cause := state.find_scripted_cause(event)) else []
 

@@ -91,7 +91,7 @@ def _format_endpoint(cluster: ClusterState, nodeid: int) -> str:
 
 def _format_gather_reason(cluster: ClusterState, log_text: str) -> str:
     """Explain why a node entered the gather state, including the length of the timeout that expired."""
-    timeouts_ms = cluster.run.timeouts_ms if cluster.run else {}
+    timeouts_ms = cluster.run.timeouts_ms if cluster.run and not cluster.are_timeouts_assumed else {}
     token_ms, consensus_ms = timeouts_ms.get("token", 0), timeouts_ms.get("consensus", 0)
     if log_text == GatherReason.TOKEN_LOST_OPERATIONAL.text and token_ms:
         return f"the token timed out after {formatting.format_duration(token_ms * MS)}"

@@ -78,10 +78,10 @@ class CapturePreviewSession(Session):
         full_session, time_ns = self._full_session, self.cursor_time_ns
         if full_session is not None:
             has_moved = self.cursor.position != self._opened_at
-            self.timeline, self.cursor, self.format_report = (
+            self.timeline, self.cursor, self.build_report = (
                 full_session.timeline,
                 full_session.cursor,
-                full_session.format_report,
+                full_session.build_report,
             )
             self._is_complete, self._full_session = True, None
             if has_moved:

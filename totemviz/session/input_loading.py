@@ -321,5 +321,5 @@ class Inputs(DiagnosisInputs):
         session = Session(self.timeline)
         session.cursor.move_to(find_first_anomaly(self._iter_events_to_search())[0])
         if self.primary_type is not FileType.RUN:
-            session.format_report = self.format_report
+            session.build_report = self.build_report
         return session

@@ -23,6 +23,7 @@ class ClusterData:
         time_ns: The virtual time of the last event.
         event_id: The ID of the last event, or -1 before the first event.
         run: The settings of the run, or None before the first event.
+        are_timeouts_assumed: Whether the recording doesn't state the timeouts in `run`.
         nodes: The state of each node, by node ID.
         token: The position of the token that moved last.
         tokens: The position of each ring's token. A partitioned cluster has several rings.
@@ -38,6 +39,7 @@ class ClusterData:
         self.time_ns = 0
         self.event_id = -1
         self.run: ev.RunStarted | None = None
+        self.are_timeouts_assumed = False
         self.nodes: dict[int, NodeSnapshot] = {}
         self.token = TokenPosition()
         self.tokens: dict[totem.RingId, TokenPosition] = {}

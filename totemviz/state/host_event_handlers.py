@@ -20,7 +20,7 @@ from totemviz.trace import events as ev
 
 def on_run_started(state: ClusterData, event: ev.Event, body: ev.RunStarted) -> None:
     """Store the settings of the run in `state`, and add the nodes that the run starts with."""
-    state.run = body
+    state.run, state.are_timeouts_assumed = body, event.inferred
     state.multicasts = MulticastTracker(state.is_simulated)
     for info in body.nodes:
         state.nodes[info.nodeid] = NodeSnapshot(info, body.timeouts_ms.get("token", 0), disk=info.disk)

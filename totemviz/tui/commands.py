@@ -118,12 +118,7 @@ COMMANDS = (
         Command("end", "Go to the end", format_action(SimulatorActions.action_go_to_end), "end", "now"),
         Command("goto", "Go to a time or event", format_action(SimulatorActions.action_go_to), "g", "go to"),
         Command("play.back", "Run backward", format_action(SimulatorActions.action_play, backward=True)),
-        Command(
-            "problem.next",
-            "Go to the next problem",
-            format_action(SimulatorActions.action_go_to_problem, 1),
-            caption="next problem",
-        ),
+        Command("problem.next", "Go to the next problem", format_action(SimulatorActions.action_go_to_problem, 1)),
         Command("problem.back", "Go to the previous problem", format_action(SimulatorActions.action_go_to_problem, -1)),
         Command(
             "breakpoints",

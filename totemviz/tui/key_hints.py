@@ -76,7 +76,7 @@ def choose_footer_hints(
         hints += [KeyHint("back", "close", priority=1), KeyHint("compare.next", "switch")]
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     if not session.can_intervene:
-        return *hints, *page_keys, KeyHint("problem.next")
+        return *hints, *page_keys
     if page is Page.CLUSTER:
         # A narrow screen has space for only one of these beside the comparison, and the fault menu has the repairs.
         return *hints, KeyHint("write", priority=0 if suggested_model else 1), KeyHint("fault", priority=1), *page_keys

@@ -209,7 +209,7 @@ class Workspace:
             if not session.is_growing:
                 timer.stop()
                 if self.session is session:
-                    self.show_report()
+                    self.show_report(docked=True)
             if self.session is session and not self.clock.playing:
                 self.refresh()
 
@@ -328,10 +328,15 @@ class Workspace:
 
         self._screen.app.push_screen(dialog, on_close)
 
-    def show_report(self) -> None:
-        """Open a dialog with the `totemviz explain` report of the session. If the session has no report, do nothing."""
-        if self.session.format_report is not None:
-            self.show_dialog(TextDialog("Diagnosis", self.session.format_report(self.text_width)))
+    def show_report(self, *, docked: bool = False) -> None:
+        """Open a dialog with the `totemviz explain` report of the session. If the session has no report, do nothing.
+
+        If `docked` is true, the dialog leaves the upper half of the screen visible.
+        """
+        if self.session.build_report is not None:
+            from totemviz.tui.screens.report_dialog import ReportDialog  # noqa: PLC0415 - only for recordings
+
+            self.show_dialog(ReportDialog(self.session.build_report(), self.text_width, docked=docked))
 
     def copy_to_clipboard(self, text: str) -> None:
         self._screen.app.copy_to_clipboard(text)

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.diagnosis.incident.test_timeline_events import ROOT, open_files, open_log
-from totemviz.diagnosis.report import render_json
+from totemviz.diagnosis.report import render_json, render_text
 from totemviz.narration.event_text import describe_event
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
@@ -34,7 +34,7 @@ QUIET_NODE_FAILS = (
 
 @cache
 def read_report(inputs: Inputs) -> str:
-    return " ".join(" ".join(inputs.format_report(200)).split())
+    return " ".join(" ".join(render_text(inputs.build_report(), 200)).split())
 
 
 def read_json(inputs: Inputs) -> dict[str, Any]:

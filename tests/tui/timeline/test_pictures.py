@@ -277,3 +277,16 @@ def test_a_lesson_gives_the_steps_so_far_most_of_the_axis():
     scene = replace(show(run_demo(1, 13, HostModel.ARTICLE), can_grow=True), in_lesson=True)
     axis, (first, *_, last) = fit_axis_to_incident(scene, 100), scene.dominoes[0]
     assert axis.to_column(last.time_ns) - axis.to_column(first.time_ns) > 40
+
+
+def test_the_first_log_lines_are_listed_before_the_cursor_reaches_them():
+    scene = replace(get_scene("logs-hung-disk"), cursor_ns=-1)
+    assert "watchdog-mux" in get_text(draw_timeline(scene, 200, 56).canvas)
+
+
+def test_the_title_counts_the_incidents_and_an_assumed_timeout_is_marked():
+    history = read_files([CASES / "log-eight-seconds-or-at-once" / "journal.txt"])
+    first, last = (get_text(draw_timeline(show(history, at_s=at_s), *LARGE).canvas) for at_s in (0, None))
+    assert "incident 1 of 2" in first
+    assert "incident 2 of 2" in last
+    assert "token timeout ≈ 3 s" in last

@@ -39,6 +39,7 @@ class HistoryData:
 
     Attributes:
         start: The body of the run's first event, which has the settings.
+        are_timeouts_assumed: Whether the recording doesn't state the timeouts in `start`.
         names: The label of each node by its ID.
         offline: The IDs of the nodes that are powered off or fenced.
         lanes: The states of each component over time.
@@ -52,6 +53,7 @@ class HistoryData:
     def __init__(self, graph: CausalGraph) -> None:
         first = graph.timeline[0].body  # In a file that was edited, this can be any event.
         self.start = first if isinstance(first, ev.RunStarted) else ev.RunStarted("recorded", "", (), {})
+        self.are_timeouts_assumed = graph.timeline[0].inferred
         self.is_simulation = self.start.world == "simulated"
         self.source = (
             TimelineSource.SIMULATION if self.is_simulation else TimelineSource(detect_recording_source(graph.timeline))

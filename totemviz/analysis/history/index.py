@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable
+from itertools import pairwise
 from typing import Any
 
 from totemviz.analysis.causal_graph import CausalGraph
@@ -131,6 +132,11 @@ class History(IncrementalIndex):
                 break
             last += 1
         return dominoes[first : last + 1]
+
+    def count_incidents(self, until: Domino | None = None) -> int:
+        """Return the number of incidents, or, given a domino (a step of an incident), the number of its incident."""
+        dominoes = self.dominoes if until is None else self.dominoes[: self.find_number(until) or 0]
+        return bool(dominoes) + sum(not _are_close(*pair) for pair in pairwise(dominoes))
 
     def explain(self, event_id: int, description: str) -> list[Domino]:
         """Return the dominoes (steps of an incident) that led to an event, with every cause before its effects.

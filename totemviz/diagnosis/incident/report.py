@@ -21,6 +21,7 @@ from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingC
 from totemviz.diagnosis.incident.summary import (
     CLEARLY_LATER_NS,
     describe_briefly,
+    describe_finding,
     finish_sentence,
     merge_findings,
     spans_multiple_days,
@@ -85,12 +86,13 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
     not_shown = () if follows else tuple(dict.fromkeys(_list_limitations(diagnosis, key_groups)))
     notes = tuple(
         dict.fromkeys(
-            _describe_finding(diagnosis, finding) for finding in diagnosis.filter_by_category(FindingCategory.NOTE)
+            describe_finding(diagnosis.history, finding)
+            for finding in diagnosis.filter_by_category(FindingCategory.NOTE)
         )
     )
     notes += tuple(_describe_time_zones(diagnosis.history))
     guest_outages = tuple(
-        _describe_finding(diagnosis, finding)
+        describe_finding(diagnosis.history, finding)
         for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
     )
     key_lines = tuple(dict.fromkeys(_select_forum_lines(key_groups)))
@@ -125,12 +127,6 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
         return report
     evidence_only = (ReportSection("Evidence", table=key_lines, is_evidence=True),)
     return replace(report, sections=evidence_only, short_sections=evidence_only)
-
-
-def _describe_finding(diagnosis: Diagnosis, finding: Finding) -> str:
-    return finish_sentence(
-        diagnosis.history, render_finding(get_finding_templates(finding).template, finding, diagnosis.history)
-    )
 
 
 def _build_json_fields(diagnosis: Diagnosis, summary: str) -> dict[str, object]:
@@ -466,7 +462,7 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
     """Yield what the input files don't show, and which other file would show it."""
     history = diagnosis.history
     yield from (
-        _describe_finding(diagnosis, finding)
+        describe_finding(diagnosis.history, finding)
         for finding in diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)[1:]
     )
     failures = diagnosis.filter_by_category(FindingCategory.FAILURE)

@@ -118,6 +118,11 @@ def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
     )
 
 
+def describe_finding(history: LogHistory, finding: Finding) -> str:
+    """Return what a finding says, in one or more complete sentences."""
+    return finish_sentence(history, render_finding(get_finding_templates(finding).template, finding, history))
+
+
 def finish_sentence(history: LogHistory, text: str) -> str:
     """Capitalize a text and end it with a period.
 

@@ -21,6 +21,7 @@ import msgspec
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory
+from totemviz.diagnosis.incident.summary import describe_finding
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
@@ -271,8 +272,9 @@ class FindingEpisodeLinker:
         nodes, cards = self.find_node_ids(finding) or (ev.WORLD,), []
         guests = _get_guests(finding) if "{guest}" in card.subject else []
         subject = card.subject if guests else card.subject.replace("{guest}", "a guest")
+        description = describe_finding(self.diagnosis.history, finding).partition(". ")[0].removesuffix(".")
         for guest in guests or [""]:
-            body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, guest)
+            body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, guest, description)
             own_lines = (line for line in finding.evidence if guest and guest in line.values)
             line = entry or next(own_lines, finding.first_entry)
             cards += [self.events.add(line, node, body, inferred=line is None) for node in nodes]

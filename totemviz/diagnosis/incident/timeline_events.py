@@ -50,7 +50,9 @@ WATCHDOG_EPISODE_NS = 90 * SECOND
 SHUTDOWN_NS = 120 * SECOND
 """The longest time from the start of a shutdown to the removal of the node."""
 
-_HA_DAEMON_DIED = ev.ProblemReported("ha_daemon_died", "{node} HA daemon", "dies", "watchdog")
+_HA_DAEMON_DIED = ev.ProblemReported(
+    "ha_daemon_died", "{node} HA daemon", "dies", "watchdog", description="An HA daemon has died"
+)
 
 
 def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:

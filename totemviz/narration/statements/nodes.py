@@ -202,9 +202,9 @@ def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator
 def report_all_nodes_down(state: ClusterState, _now_ns: int) -> Iterator[Statement]:
     """If all nodes are down, yield a statement that says so, and advice on which nodes to start.
 
-    The time argument is ignored.
+    Logs never prove this, because they might not mention every node. The time argument is ignored.
     """
-    if all(node.state == "DOWN" for node in state.nodes.values()):
+    if not state.is_from_logs and all(node.state == "DOWN" for node in state.nodes.values()):
         fenced = tuple(nodeid for nodeid, node in state.nodes.items() if node.is_fenced)
         yield AllNodesDown(fenced)
         returning_votes = sum(state.nodes[nodeid].info.votes for nodeid in fenced)

@@ -123,14 +123,16 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
 def report_forming_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement about the node that most recently entered the commit or recovery state and is still in it.
 
-    If there is no such node, yield `NoRingYet` if no node has had a membership yet, and otherwise nothing. `now_ns` is
-    the current virtual time.
+    If there is no such node, yield `NoRingYet` if no simulated node has had a membership yet, and otherwise nothing.
+    `now_ns` is the current virtual time.
     """
     forming = [node for node in state.nodes.values() if node.state in ("COMMIT", "RECOVERY")]
     if forming:
         latest = max(forming, key=lambda node: node.state_since_ns)
         yield from report_membership_phase(state, latest.info.nodeid, now_ns)
-    elif all(node.state in ("", "STARTING") and not node.members for node in state.nodes.values()):
+    elif state.is_simulated and all(
+        node.state in ("", "STARTING") and not node.members for node in state.nodes.values()
+    ):
         yield NoRingYet()
 
 

@@ -149,6 +149,11 @@ def infer_timeouts_ms(history: LogHistory, node_count: int) -> dict[str, int]:
         return dict(config.timeouts_ms)
 
 
+def has_known_timeouts(history: LogHistory) -> bool:
+    """Return whether a corosync.conf or a log line reveals the token timeout, so that it needn't be assumed."""
+    return history.conf is not None or bool(_find_logged_timeouts_ms(history))
+
+
 def _find_logged_timeouts_ms(history: LogHistory) -> dict[str, int]:
     """Return the token timeout, and possibly the consensus timeout, if a log line reveals them."""
     for entry in sorted(history.iter_entries(*catalog.TOKEN_LOST), key=lambda entry: -entry.time_ns):

@@ -23,7 +23,7 @@ from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents, to_rin
 from totemviz.replay.logs.line_reader import LogError
 from totemviz.replay.logs.merge_files import explain_why_logs_are_unusable
 from totemviz.replay.logs.node_history import LogHistory
-from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids, infer_timeouts_ms
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids, has_known_timeouts, infer_timeouts_ms
 from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -63,7 +63,7 @@ def build_log_timeline(events: LogEvents) -> Timeline:
         epoch_ns=drafts[0].time_ns if has_times else 0,
     )
     writer = _DraftWriter(Timeline(), drafts[0].time_ns)
-    writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=history.conf is None)
+    writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not has_known_timeouts(history))
     for draft in drafts:
         writer.write(draft)
     return writer.timeline

@@ -85,7 +85,7 @@ class SessionOpener:
         if session.example_name:
             introduce_recording(workspace)
         else:
-            workspace.show_report()
+            workspace.show_report(docked=session.panel == Page.TIMELINE)
         if isinstance(session, Simulation) and session.scenario == make_default_scenario(session.conf):
             self._ask_about_ha(session.conf)
 
@@ -181,6 +181,7 @@ class SessionOpener:
             ValueError: The input can't be read or isn't supported.
         """
         from totemviz.session.input_loading import InputOpener  # noqa: PLC0415 - most users never open a file
+        from totemviz.tui.screens.report_dialog import ReportDialog  # noqa: PLC0415
 
         if not text:
             raise ValueError("Enter a path, or paste a log.")
@@ -188,7 +189,7 @@ class SessionOpener:
             with InputOpener() as opener:
                 inputs = opener.open_inputs(_parse_inputs(text))
                 if inputs.primary_type is FileType.STATUS:  # Status output has no timeline to step through.
-                    report = TextDialog("Diagnosis", inputs.format_report(self.workspace.text_width))
+                    report = ReportDialog(inputs.build_report(), self.workspace.text_width)
                     return partial(self.workspace.show_dialog, report)
                 if inputs.primary_type is FileType.LESSON:
                     return partial(open_lesson, Path(inputs.sources[FileType.LESSON][0].path))

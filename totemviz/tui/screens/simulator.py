@@ -256,7 +256,7 @@ class SimulatorScreen(WorkspaceScreen):
         self.action_show(Page.WHY)
 
     def action_show_report(self) -> None:
-        if self._allow("" if self.workspace.session.format_report else "Only logs and captures can be diagnosed."):
+        if self._allow("" if self.workspace.session.build_report else "Only logs and captures can be diagnosed."):
             self.workspace.show_report()
 
     def action_show_recording_description(self) -> None:

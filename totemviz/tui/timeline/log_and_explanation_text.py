@@ -15,11 +15,11 @@ from totemviz.tui.timeline.scene import TimedTextLine
 def list_log_lines(surface: RunCanvas, count: int) -> list[TimedTextLine]:
     """Return the last `count` log messages of the surface's run up to the cursor, oldest first.
 
-    For a simulation, the list is empty.
+    If there are fewer, the next messages fill the list. For a simulation, the list is empty.
     """
     timeline, event_ids = surface.run.history.timeline, surface.data.log_event_ids
-    end = bisect_right(event_ids, timeline.position_at(surface.cursor_ns))
-    events = (timeline[event_id] for event_id in event_ids[max(0, end - count) : end])
+    start = max(0, bisect_right(event_ids, timeline.position_at(surface.cursor_ns)) - count)
+    events = (timeline[event_id] for event_id in event_ids[start : start + count])
     return [
         TimedTextLine(
             f"{surface.data.format_nodes([event.node])} {event.body.subsystem}: {event.body.text}",
@@ -45,7 +45,8 @@ def wrap_text_lines(steps: list[TimedTextLine], width: int) -> list[TimedTextLin
 def draw_text_lines(surface: RunCanvas, top: int, steps: list[TimedTextLine]) -> None:
     """Draw one line of text per row from the canvas row `top` down, with each line's time to the left of the axis.
 
-    The last line whose event the cursor has reached is highlighted. A click on a line moves the cursor to its event.
+    The last line whose event the cursor has reached is highlighted, and later lines are faded. A click on a line moves
+    the cursor to its event.
     """
     canvas, scene = surface.canvas, surface.scene
     current = max((step.event_id for step in steps if step.event_id <= scene.cursor_event_id), default=-1)
@@ -57,5 +58,6 @@ def draw_text_lines(surface: RunCanvas, top: int, steps: list[TimedTextLine]) ->
         times = (scene.format_time(axis_ns, decimals) for decimals in (3, 1, 0))
         if not step.is_continuation:
             surface.put_name(y, choose_label(times, surface.left - 2), Tone.FAINT)
-        canvas.put(surface.left, y, step.text, Tone.HEAD if step.event_id == current else Tone.DIM)
+        tone = Tone.FAINT if step.time_ns > surface.cursor_ns else Tone.HEAD if step.event_id == current else Tone.DIM
+        canvas.put(surface.left, y, step.text, tone)
         surface.targets.append(MouseTarget(Region(0, y, canvas.width, 1), step.text, axis_ns, step.event_id))

@@ -174,6 +174,8 @@ class SingleRunRenderer:
             shown_s = (start.epoch_ns + surface.run.origin_ns + surface.scene.cursor_ns) // SECOND
             day = f"{datetime.fromtimestamp(shown_s, UTC):%Y-%m-%d}" if shown_s > FIRST_DATED_S else ""
             titles = [" · ".join(filter(None, (day, start.title))), day]
+        if incident := self._describe_incident():
+            titles = [f"{titles[0]} · {incident}", *(titles if surface.run.label else [incident])]
         if hidden_count:
             note = f"{format_count(hidden_count, 'card')} hidden"
             titles = [f"{titles[0]} · {note}", *(titles if surface.run.label else [note])]
@@ -181,6 +183,13 @@ class SingleRunRenderer:
         summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
         canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)
         canvas.put(x, y, choose_label(titles, canvas.width - x - cell_len(summary) - 2), Tone.DIM)
+
+    def _describe_incident(self) -> str:
+        """Return a text such as `incident 1 of 2` if the run has other incidents than the visible one, or else ""."""
+        history = self.surface.run.history
+        first = next((domino for domino in self._dominoes if history.find_number(domino)), None)
+        total = 0 if first is None else history.count_incidents()
+        return f"incident {history.count_incidents(first)} of {total}" if total > 1 else ""
 
     def _summarize(self) -> list[str]:
         """Return summaries of the first and the last outcome up to the cursor, from the longest to the shortest.
