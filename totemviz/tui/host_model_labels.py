@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-_EXPLANATIONS = {
+MODEL_EXPLANATIONS = {
     "measured": ("what real nodes do", "like real nodes"),
     "article": ("the common claim that a slow disk stops the token", "a common claim"),
 }
+"""A long and a short explanation of each host model."""
 
 
 def list_model_labels(host_model: str) -> list[str]:
     """Return the labels of the `measured` or `article` model: with a long explanation, a short one, and none."""
     name = f"{host_model} model"
-    return [*(f"{name} ({explanation})" for explanation in _EXPLANATIONS.get(host_model, ())), name]
+    return [*(f"{name} ({explanation})" for explanation in MODEL_EXPLANATIONS.get(host_model, ())), name]

@@ -12,6 +12,7 @@ from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.state_lanes import NODE_COMPONENTS, Component, LaneKey
 from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.tui.color_palette import Tone
+from totemviz.tui.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.tui.timeline.card_layout import DominoCard, arrange_cards, has_nonadjacent_causes
 from totemviz.tui.timeline.card_to_lane_connectors import Connector, draw_connectors
 from totemviz.tui.timeline.detail_level import DetailLevel
@@ -170,6 +171,8 @@ class SingleRunRenderer:
         titles = [start.title]
         if surface.run.label:
             titles = [surface.run.label, f"{surface.run.label[: max(0, canvas.width - x - 3)]}…"]
+        elif surface.data.is_simulation and self._compares_models():
+            titles = [text.capitalize() for text in MODEL_EXPLANATIONS[start.host_model]]
         elif not surface.data.is_simulation:
             shown_s = (start.epoch_ns + surface.run.origin_ns + surface.scene.cursor_ns) // SECOND
             day = f"{datetime.fromtimestamp(shown_s, UTC):%Y-%m-%d}" if shown_s > FIRST_DATED_S else ""
@@ -183,6 +186,10 @@ class SingleRunRenderer:
         summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
         canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)
         canvas.put(x, y, choose_label(titles, canvas.width - x - cell_len(summary) - 2), Tone.DIM)
+
+    def _compares_models(self) -> bool:
+        models = {run.history.data.start.host_model for run in self.surface.scene.runs}
+        return models == MODEL_EXPLANATIONS.keys()
 
     def _describe_incident(self) -> str:
         """Return a text such as `incident 1 of 2` if the run has other incidents than the visible one, or else ""."""
