@@ -131,7 +131,7 @@ class CausalGraph(IncrementalIndex):
         A log doesn't show every vote, so there only a vote at the time of the change applies.
         """
         voted = self._find_previous(ev.QdeviceVoted, event.node, event)
-        is_logged = body.votes == ev.UNKNOWN
+        is_logged = body.votes == ev.UNKNOWN and not event.inferred
         return -1 if is_logged and voted >= 0 and self.timeline[voted].time_ns < event.time_ns else voted
 
     def _resolve_to_reset(self, event_id: int) -> int:

@@ -33,6 +33,8 @@ from totemviz.replay.inference.event_builder import EventBuilder
 from totemviz.replay.inference.node_identity import NodeIdentities
 from totemviz.replay.inference.pending_events import PendingEventBuffer
 from totemviz.replay.inference.pmxcfs_activity import CapturedWrite, PmxcfsBlockedPeriod
+from totemviz.replay.inference.quorum_state import QuorumObserver
+from totemviz.replay.inference.retransmit_requests import RetransmitRequests
 from totemviz.replay.inference.traffic_collector import LINK_PORTS, TrafficCollector
 from totemviz.totem import wire
 from totemviz.totem.config import TotemConfig, Transport
@@ -84,6 +86,7 @@ class Recording(msgspec.Struct, frozen=True):
         warnings: The damage, gaps, and clock problems in the captures.
         writes: The writes to /etc/pve, except those that Proxmox VE makes continuously.
         pmxcfs_blocks: The periods in which a node's pmxcfs was blocked.
+        retransmit_requests: The tokens that requested retransmissions.
     """
 
     timeline: Timeline
@@ -92,6 +95,7 @@ class Recording(msgspec.Struct, frozen=True):
     warnings: list[InputWarning]
     writes: Sequence[CapturedWrite] = ()
     pmxcfs_blocks: Sequence[PmxcfsBlockedPeriod] = ()
+    retransmit_requests: Sequence[RetransmitRequests] = ()
 
 
 def load_recording(
@@ -244,7 +248,8 @@ class CaptureLoader:
         pending.add(epoch_ns, WORLD, started, inferred=self._conf is None)
         hold_ns = effective.get("hold", config.hold_ms) * MS
         retransmit_ms = effective.get("token_retransmit", config.timeouts_ms["token_retransmit"])
-        return EventBuilder(cluster.nodes, pending, effective.get("token", config.token_ms), hold_ns, retransmit_ms)
+        token_ms, quorum = effective.get("token", config.token_ms), QuorumObserver(pending, cluster.facts, self._conf)
+        return EventBuilder(cluster.nodes, pending, token_ms, hold_ns, retransmit_ms, quorum)
 
     def finish(self) -> Recording:
         """Convert the remaining messages and return the finished recording.
@@ -258,8 +263,16 @@ class CaptureLoader:
         notable_events = self._builder.pending.notable_events
         warnings = [*self._clock_warnings, *self._iter_damage_warnings(), *self._iter_gap_warnings(notable_events)]
         summary = self._summarize(collect_memberships(notable_events), warnings)
-        pmxcfs = self._builder.pmxcfs
-        return Recording(self.timeline, summary, notable_events, warnings, pmxcfs.writes, pmxcfs.blocks)
+        builder = self._builder
+        return Recording(
+            self.timeline,
+            summary,
+            notable_events,
+            warnings,
+            builder.pmxcfs.writes,
+            builder.pmxcfs.blocks,
+            builder.retransmit_requests.series,
+        )
 
     @property
     def _file_names(self) -> str:

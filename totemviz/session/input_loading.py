@@ -32,7 +32,12 @@ from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_typ
 from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, is_literal_text_argument
 from totemviz.replay.capture_loader import CaptureLoader, Recording
 from totemviz.replay.logs.forum_post_splitter import split_mixed_text
-from totemviz.replay.logs.to_timeline import build_log_timeline, find_first_anomaly, merge_capture_with_logs
+from totemviz.replay.logs.to_timeline import (
+    add_findings_to_capture,
+    build_log_timeline,
+    find_first_anomaly,
+    merge_capture_with_logs,
+)
 from totemviz.session.capture_preview import CapturePreviewSession, read_to_first_anomaly
 from totemviz.session.live_capture import LiveSession
 from totemviz.session.serialize import restore_session
@@ -241,10 +246,13 @@ class Inputs(DiagnosisInputs):
             self._raise_unsupported()
         if self.primary_type is not FileType.CAPTURE:
             return build_log_timeline(derive_timeline_events(self.diagnosis))
-        captured = self.recording.timeline
-        if self._is_capture_only:
-            return captured
-        return merge_capture_with_logs(captured, self.recording.notable_events, derive_timeline_events(self.diagnosis))
+        merge = add_findings_to_capture if self._is_capture_only else merge_capture_with_logs
+        return merge(self.recording.timeline, self.recording.notable_events, derive_timeline_events(self.diagnosis))
+
+    @property
+    def _has_only_captured_events(self) -> bool:
+        """Whether the timeline is that of the captures, with nothing added from logs or the diagnosis."""
+        return self.primary_type is FileType.CAPTURE and self.timeline is self.recording.timeline
 
     def build_json_summary(self, within: range) -> dict[str, Any]:
         """Return the object that `totemviz replay --json` prints.
@@ -263,7 +271,9 @@ class Inputs(DiagnosisInputs):
             self.recording.summary if self.sources[FileType.CAPTURE] else summarize_run(self.timeline, last_ns, 0.0)
         )
         notable_events = (
-            (event for event in self.recording.notable_events if event.id in within) if self._is_capture_only else None
+            (event for event in self.recording.notable_events if event.id in within)
+            if self._has_only_captured_events
+            else None
         )
         rings = collect_memberships(notable_events or self.timeline[within.start : within.stop])
         report_fields = (
@@ -307,12 +317,13 @@ class Inputs(DiagnosisInputs):
 
     def _iter_events_to_search(self) -> Iterable[Event]:
         """Return the events among which the cursor starts. Log lines from before a capture don't count."""
-        if self._is_capture_only:
+        if self._has_only_captured_events:
             return self.recording.notable_events
         if self.primary_type is not FileType.CAPTURE:
             return self.timeline
         lead_ns = self.recording.timeline[0].body.epoch_ns - self.timeline[0].body.epoch_ns
-        return (event for event in self.timeline if event.id == 0 or event.time_ns >= lead_ns)
+        events = self.timeline.iter_range(0, len(self.timeline), routine=False)
+        return (event for event in events if event.id == 0 or event.time_ns >= lead_ns)
 
     def _open_recorded_session(self, recording: Recording | None = None) -> Session:
         """Open a session on the timeline, with the cursor at the first anomaly."""

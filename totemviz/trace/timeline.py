@@ -88,6 +88,10 @@ class Timeline(Sequence[Event]):
         """
         return iter(self._events[first:end])  # Unlike `islice`, a slice doesn't walk through the earlier events.
 
+    def iter_stored(self) -> Iterator[Event | CompactTokenRun]:
+        """Iterate over the whole timeline in order. A subclass may yield uneventful token visits in compact form."""
+        return iter(self._events)
+
     def has_event(self, event: Event) -> bool:
         """Return whether this very event object is in the timeline. An equal event from another run doesn't count."""
         return event.id < len(self._events) and self._events[event.id] is event
@@ -268,6 +272,12 @@ class CompressedTimeline(Timeline):
             else:
                 events = [item for item in self._open_block if isinstance(item, Event)]
             yield from (event for event in events if first <= event.id < end)
+
+    def iter_stored(self) -> Iterator[Event | CompactTokenRun]:
+        """Iterate over the whole timeline in order, without expanding the uneventful token visits into events."""
+        for block in range(len(self._block_offsets) - 1):
+            yield from sorted(chain[Event | CompactTokenRun](*self._read_block(block)), key=attrgetter("id"))
+        yield from self._open_block
 
     def __len__(self) -> int:
         return self._count

@@ -179,7 +179,11 @@ def test_a_membership_from_before_the_capture_does_not_shift_the_logs(tmp_path: 
 def test_repeated_losses_in_a_capture_are_one_domino() -> None:
     recording = ROOT / "lessons" / "recordings" / "packet-loss"
     files = *recording.glob("*.pcap.gz"), recording / "authkey", recording / "corosync.conf"
-    assert list_arrows(open_files(*files)) == ["token_lost"]
+    assert list_arrows(open_files(*files)) == [
+        "packet_loss",
+        "packet_loss > token_lost",
+        "packet_loss > messages_resent",
+    ]
 
 
 @needs_lab_recordings

@@ -274,6 +274,6 @@ def _merge(domino: Domino, new: Domino) -> None:
     added = [node for node in new.nodes if node not in domino.nodes]
     pause_ns = new.time_ns - domino.last_ns
     # Every node reports a timeout or a new membership, so reports that are close together aren't repetitions.
-    if not added and pause_ns >= (0 if domino.kind in _COUNTED_KINDS else REPEAT_WINDOW_NS):
+    if not added and pause_ns >= (0 if domino.kind in _COUNTED_KINDS | _RECURRING_KINDS else REPEAT_WINDOW_NS):
         domino.repeats_ns.append(new.time_ns)
     domino.nodes += added

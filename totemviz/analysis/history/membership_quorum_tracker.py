@@ -39,7 +39,7 @@ SETTLED_MEMBERSHIP_NS = 30 * SECOND
 """A node that joins a younger membership is only part of the startup of the cluster."""
 
 _FORMING = make_lane_state(LaneSeverity.WARNING, "forming a new membership", "forming", mark=SpecialLaneState.FORMING)
-_NO_QUORUM = make_lane_state(LaneSeverity.FAULT, "no quorum: /etc/pve is read-only", "no quorum")
+_NO_QUORUM_LABELS = ("no quorum: /etc/pve is read-only", "no quorum")
 
 
 class MembershipQuorumTracker:
@@ -125,7 +125,9 @@ class MembershipQuorumTracker:
                 data.set_state(node, Component.COROSYNC, event.time_ns, stopped)
         if removed:
             # A node that gives up after FAILED TO RECEIVE is removed immediately, without a token timeout.
-            isolation = chain.find_recent(["node_isolated"], event.time_ns - SECOND, removed)
+            isolation = chain.find_recent(
+                ["node_isolated", "finding:failed_to_receive"], event.time_ns - SECOND, removed
+            )
             causes = chain.find_causes(event) or self._find_timeout() or isolation or self._find_stop(event, removed)
             domino = chain.add("removed", event, removed, causes=causes)
             if set(domino.nodes) == set(data.names):
@@ -247,7 +249,7 @@ class MembershipQuorumTracker:
         data, node = self._data, event.node
         was_quorate, self._is_quorate[node] = self._is_quorate.get(node), body.quorate
         if body.quorate:
-            if data.get_state(node, Component.QUORUM) == _NO_QUORUM:
+            if self._shows_no_quorum(node):
                 data.chain.add("quorum_regained", event, [node], causes=self._find_recovery_causes(event))
             data.set_state(node, Component.QUORUM, event.time_ns)
         elif was_quorate is not False:
@@ -259,15 +261,20 @@ class MembershipQuorumTracker:
 
     def _report_quorum_loss(self, event: ev.Event) -> None:
         data, node = self._data, event.node
-        if self._is_quorate.get(node) is False and data.get_state(node, Component.QUORUM) != _NO_QUORUM:
+        if self._is_quorate.get(node) is False and not self._shows_no_quorum(node):
             data.chain.add("quorum_lost", event, [node])
-            data.set_state(node, Component.QUORUM, event.time_ns, _NO_QUORUM)
+            state = make_lane_state(LaneSeverity.FAULT, *_NO_QUORUM_LABELS, inferred=event.inferred)
+            data.set_state(node, Component.QUORUM, event.time_ns, state)
+
+    def _shows_no_quorum(self, node: int) -> bool:
+        return self._data.get_state(node, Component.QUORUM).severity is LaneSeverity.FAULT
 
     # QDevice
 
     def _on_qdevice_voted(self, event: ev.Event, body: ev.QdeviceVoted) -> None:
         chain = self._data.chain
-        if (outage := chain.by_event.get(event.cause)) is not None and outage.kind == "finding:qdevice_unreachable":
+        outage = chain.by_event.get(event.cause)
+        if outage is not None and outage.kind in ("finding:qdevice_unreachable", "qdevice_lost"):
             chain.by_event[event.id] = outage
             return
         if self._data.source is TimelineSource.LOG:  # A log shows too few votes to fill a lane.

@@ -64,6 +64,8 @@ class TokenTracker:
         data, chain = self._data, self._data.chain
         is_logged = not (data.is_simulation or event.inferred)  # A log shows only the requests.
         count = max(1, len(body.requested)) if is_logged else len(body.resent)  # A quotation can omit the numbers.
+        if event.inferred and body.requested and len(data.token_waits.open_waits) == 1:
+            count += len(body.requested)  # The capture of a single node doesn't show the visits that answer these.
         if not count:
             return
         data.messages_resent.add(event.time_ns, count)

@@ -21,6 +21,7 @@ Templates can use these variables, filters, and functions:
     journal_command   A `journalctl` command that shows the log around the time of the finding.
     has_redundant_link
                       Whether the cluster's corosync.conf is known and has several links.
+    is_captured       Whether all evidence for the finding comes from a packet capture.
     any other name    The value with that name in `Finding.values`.
     quantity("vote")  A filter that formats a count as "2 votes".
     frequency         A filter that formats a count as "once" or "6 times".
@@ -51,6 +52,7 @@ from totemviz.diagnosis.incident.finding import FINDING_TABLES, Finding, Finding
 from totemviz.diagnosis.runbooks import REMARK_LABELS, fill_placeholders, load_runbook
 from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.templating import TemplateEngine
 from totemviz.units import SECOND
@@ -144,6 +146,7 @@ def render_finding(source: str, finding: Finding, history: LogHistory, *, dates:
         "args": [finding.values.get(str(index)) for index in range(_MAX_ARGS)],
         "journal_command": _build_journal_command(finding, history),
         "has_redundant_link": history.conf is not None and len(history.conf.links) > 1,
+        "is_captured": bool(finding.evidence) and all(entry.channel == CAPTURE_CHANNEL for entry in finding.evidence),
         "_history": history,
         "_dates": dates,
     }

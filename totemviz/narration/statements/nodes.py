@@ -301,7 +301,10 @@ def report_partitions(state: ClusterState) -> Iterator[Statement]:
         quorate = tuple(
             partition for partition in partitions if any(state.nodes[nodeid].quorate for nodeid in partition)
         )
-        is_known = any(node.quorate is not None for node in state.nodes.values())
+        # A recording can show that one partition has no quorum without showing anything about the other.
+        is_known = bool(quorate) or all(
+            any(state.nodes[nodeid].quorate is not None for nodeid in partition) for partition in partitions
+        )
         is_known &= not any(node.quorate and node.qdevice_vote == "asked" for node in state.nodes.values())
         yield ClusterPartitioned(partitions, quorate if is_known else None)
 

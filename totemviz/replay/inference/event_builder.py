@@ -28,6 +28,8 @@ from totemviz.replay.inference.node_identity import NodeIdentities
 from totemviz.replay.inference.node_state import NodeObserver
 from totemviz.replay.inference.pending_events import PendingEvent, PendingEventBuffer
 from totemviz.replay.inference.pmxcfs_activity import PmxcfsBlockedPeriod, PmxcfsObserver
+from totemviz.replay.inference.quorum_state import QuorumObserver
+from totemviz.replay.inference.retransmit_requests import RetransmitRequestLog
 from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.replay.inference.token_delay import (
     CAPTURE_GAP_NS,
@@ -105,12 +107,24 @@ class EventBuilder:
         token_ms: The cluster's token timeout.
         hold_ns: How long a node may hold the token of an idle ring.
         retransmit_ms: The interval at which a node resends the token.
+        quorum: The observer that infers quorum from the votequorum messages and the memberships.
+
+    Attributes:
+        retransmit_requests: The tokens so far that requested retransmissions.
     """
 
     def __init__(
-        self, nodes: list[int], pending: PendingEventBuffer, token_ms: int, hold_ns: int, retransmit_ms: int
+        self,
+        nodes: list[int],
+        pending: PendingEventBuffer,
+        token_ms: int,
+        hold_ns: int,
+        retransmit_ms: int,
+        quorum: QuorumObserver,
     ) -> None:
         self.pending = pending
+        self.retransmit_requests = RetransmitRequestLog()
+        self._quorum = quorum
         self._token_ms, self._hold_ns = token_ms, hold_ns
         self._links: dict[int, LinkObserver] = {}
         self._announced_nodes = set(nodes)
@@ -145,7 +159,14 @@ class EventBuilder:
         self._flush_delay_ns = MULTICAST_COPY_WINDOW_NS if len(capturing_nodes) == 1 else MAX_TRANSIT_NS
         for node in cluster.nodes:
             if node not in self._observers:
-                self._observers[node] = NodeObserver(node, self.pending, cluster.facts, self._hold_ns)
+                self._observers[node] = NodeObserver(
+                    node,
+                    self.pending,
+                    cluster.facts,
+                    self._hold_ns,
+                    self._token_ms * MS,
+                    self._quorum.handle_membership,
+                )
                 self._links[node] = LinkObserver(node, self.pending, self._token_ms)
             if node not in self._announced_nodes:
                 self._announced_nodes.add(node)
@@ -154,6 +175,7 @@ class EventBuilder:
                 )
             is_captured = any(not nodes or node in nodes for nodes in capturing_nodes)
             self._observers[node].set_visibility(is_captured, cluster.last_sent_ns.get(node, -1))
+        self._quorum.captured_nodes = {node for node, observer in self._observers.items() if observer.is_captured}
 
     def _get_fixed_sender(self, routes: Sequence[FlowEndpointNodes]) -> int:
         """Return a flow's sender if it never changes and the flow involves the capturing node.
@@ -211,6 +233,7 @@ class EventBuilder:
         )
         self._pmxcfs_events += map(_convert_pmxcfs_block, self.pmxcfs.scan(messages))
         self._pmxcfs_events.sort(key=itemgetter(0))
+        self._quorum.scan(messages)
         isolations = self._estimate_isolations(traffic.facts)
         end = bisect_right(messages.times_ns, FOREVER_NS if until_ns is None else until_ns)
         while index < end:
@@ -223,6 +246,8 @@ class EventBuilder:
             while isolations and isolations[-1][0] <= time_ns:
                 alone_ns, ring_id = isolations.pop()
                 self._observers[ring_id.rep].handle_isolation(ring_id, alone_ns)
+            if self._quorum.next_announcement_ns <= time_ns:
+                self._quorum.advance(time_ns, self._observers)
             index = self._process_token_run(messages, index, end)
             if index == start:
                 self._process_message(traffic, index)
@@ -296,7 +321,7 @@ class EventBuilder:
         if not self._observers[node].is_expecting(wire.decode_token(first)):
             return index
         until_ns = self._anomalies[0].time_ns if self._anomalies else FOREVER_NS
-        until_ns = min([until_ns, *(changed_ns for changed_ns, _, _ in self._pmxcfs_events[:1])])
+        until_ns = min([until_ns, self._quorum.next_announcement_ns, *map(itemgetter(0), self._pmxcfs_events[:1])])
         end = bisect_left(messages.times_ns, until_ns, index, end)
         indexes = messages.find_token_run(index, end, node, self._flow_senders, self._hold_ns // 2)
         if not indexes:
@@ -322,7 +347,7 @@ class EventBuilder:
             )
             self._in_transit[source, seq, data] = [sent]
             if source != node:
-                self._observers[node].handle_token_run(wire.peek_token_identity(data)[0], time_ns, event)
+                self._observers[node].handle_token_run(wire.decode_token(data), time_ns, event)
                 break
         messages.data[index:end] = [b""] * (end - index)
         return end
@@ -433,6 +458,10 @@ class EventBuilder:
         event = self.pending.add(time_ns, source, body, inferred=inferred)
         if self._detect_restart(source, seq):
             self._observers[source].handle_restart()
+        if isinstance(message, wire.Token) and message.rtr and route.target != UNKNOWN:
+            # The messages were already missing when the sender's visit began.
+            missing_ns = (self._observers[source].open_visit_since_ns or time_ns) - 1
+            self.retransmit_requests.add(missing_ns, route.target, message)
         self._observers[source].handle_sent(message, event, route.target)
         if isinstance(message, wire.Join | wire.MergeDetect):
             for node, observer in self._observers.items():

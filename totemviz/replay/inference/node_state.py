@@ -16,6 +16,8 @@ the wire. For a node without its own capture, only state changes are inferred, a
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import msgspec
 
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
@@ -64,6 +66,9 @@ ISOLATION_REASON = f"{SINGLE_NODE_RING_REASON}, and the time is estimated from t
 MAX_REACTION_NS = 5 * MS
 """Maximum time between a received message and the join messages that it triggers."""
 
+TIMER_TOLERANCE_NS = 50 * MS
+"""How far from its nominal time a timer of a busy host can expire."""
+
 
 class _OpenVisit(msgspec.Struct):
     """A token visit in progress: the node has received the token but hasn't forwarded it."""
@@ -85,22 +90,32 @@ class NodeObserver:
         pending: The buffer that receives the inferred events.
         facts: What the whole capture reveals about each ring.
         hold_ns: How long a node may hold the token of an idle ring.
+        token_ns: The cluster's token timeout.
+        on_membership: Called with each `MembershipInstalled` event of the node.
 
     Attributes:
         is_captured: Whether the capture contains all packets of the node.
         last_heard_ns: The Unix time of the node's last packet in the capture.
     """
 
-    def __init__(self, nodeid: int, pending: PendingEventBuffer, facts: RingFacts, hold_ns: int) -> None:
+    def __init__(
+        self,
+        nodeid: int,
+        pending: PendingEventBuffer,
+        facts: RingFacts,
+        hold_ns: int,
+        token_ns: int,
+        on_membership: Callable[[PendingEvent], None],
+    ) -> None:
         self.nodeid = nodeid
         self.is_captured = False
         self.last_heard_ns = 0
         self._pending = pending
         self._facts = facts
-        self._hold_ns = hold_ns
+        self._hold_ns, self._token_ns = hold_ns, token_ns
+        self._on_membership = on_membership
         self._appeared = False
         self._announced_leaves: set[int] = set()
-        self._failed_receivers: set[int] = set()
         self._reset()
 
     def _reset(self) -> None:
@@ -110,7 +125,9 @@ class NodeObserver:
         self._installed: RingId | None = None
         self._members: tuple[int, ...] = ()
         self._last_join: tuple[int, tuple[int, ...], tuple[int, ...]] | None = None
-        self._token_received_ns = self._join_sent_ns = 0
+        self._token_received_ns = self._token_forwarded_ns = self._join_sent_ns = 0
+        self._lagging_node = 0
+        """The ID of the node that was missing messages according to the last token, or 0."""
         self._is_quick_commit = False
         self._commit_received: PendingEvent | None = None
         self._gathered: PendingEvent | None = None
@@ -204,11 +221,8 @@ class NodeObserver:
                 self._commit_received = event
             case wire.Join() if message.is_leave:
                 self._announced_leaves.add(message.system_from)
-            case wire.Join():
-                if message.system_from in message.failed:  # After FAILED TO RECEIVE, a node lists itself as failed.
-                    self._failed_receivers.add(message.system_from)
-                if self._state in JOIN_GATHER_REASONS:
-                    self._handle_join_received(message, event)
+            case wire.Join() if self._state in JOIN_GATHER_REASONS:
+                self._handle_join_received(message, event)
             case wire.MergeDetect() if self._state == OPERATIONAL and message.ring_id != self._ring:
                 self._note_gather_trigger(GatherReason.MERGE_OPERATIONAL, event)
             case wire.HoldCancel():
@@ -249,7 +263,8 @@ class NodeObserver:
             self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "duplicate"), event)
         else:
             self._token_in, self._facts.last_token_received_ns = token.token_seq, event.time_ns
-            self._token_received_ns = event.time_ns
+            if self._state != RECOVERY:
+                self._token_received_ns, self._lagging_node = event.time_ns, token.aru_addr
             body = TokenReceived(token.ring_id, *get_token_event_fields(token), UNKNOWN, UNKNOWN)
             self._visit = _OpenVisit(token, self._add_after(event, body, event), [])
 
@@ -264,7 +279,7 @@ class NodeObserver:
             )
             event.set_cause(self._passed)
             return
-        self._token_out = token.token_seq
+        self._token_out, self._token_forwarded_ns = token.token_seq, event.time_ns
         visit, self._visit = self._visit, None
         if visit is not None and token.token_seq == visit.token.token_seq + 1 & 0xFFFFFFFF:
             self._finish_visit(visit, token, event, target)
@@ -315,15 +330,16 @@ class NodeObserver:
         is_ready = self._visit is None and self.is_operational_in(token.ring_id)
         return is_ready and self._token_in < token.token_seq >= self._token_out
 
-    def handle_token_run(self, token_seq: int, time_ns: int, event: PendingEvent) -> None:
+    def handle_token_run(self, token: wire.Token, time_ns: int, event: PendingEvent) -> None:
         """Advance the node's state past a series of uneventful token visits, without adding any events.
 
         Args:
-            token_seq: The `token_seq` of the last token that the node received in the series.
+            token: The last token that the node received in the series.
             time_ns: The Unix time at which that token arrived.
             event: The pending `CompactTokenRun` that stores the series, which can be the cause of later events.
         """
-        self._token_in, self._token_out, self._token_received_ns = token_seq, token_seq + 1, time_ns
+        self._token_in, self._token_out, self._token_received_ns = token.token_seq, token.token_seq + 1, time_ns
+        self._lagging_node = token.aru_addr
         self._facts.last_token_received_ns, self._facts.last_token_passed, self._passed = time_ns, event, event
 
     def _count_recovery(self, outgoing: wire.Token, event: PendingEvent) -> None:
@@ -405,6 +421,9 @@ class NodeObserver:
         self, join: wire.Join, event: PendingEvent
     ) -> tuple[GatherReason | None, PendingEvent | None]:
         """Return the (reason, causing event) for entering GATHER, or (None, None) if it is unknown."""
+        had_failed = self._last_join is not None and self._state == GATHER and self.nodeid in self._last_join[2]
+        if self.nodeid in join.failed and not had_failed:  # A node has no other reason to list itself as failed.
+            return GatherReason.FAILED_TO_RECEIVE, None
         if self._gather_trigger is not None and event.time_ns - self._gather_trigger[1].time_ns <= MAX_REACTION_NS:
             return self._gather_trigger
         if self._state == GATHER and self._last_join is not None and len(join.failed) > len(self._last_join[2]):
@@ -413,12 +432,15 @@ class NodeObserver:
         cause = facts.token_delay if event.time_ns <= facts.token_delay_until_ns else facts.last_token_passed
         # Otherwise, the node was in another ring that the capture doesn't show.
         is_same = self._ring is None or self._ring.seq == join.ring_seq
-        if (
-            self._state == OPERATIONAL
-            and is_same
-            and cause
-            and event.time_ns - facts.last_token_received_ns > 2 * self._hold_ns
-        ):
+        is_ring_stuck = event.time_ns - facts.last_token_received_ns > 2 * self._hold_ns
+        # If the token is lost on several hops, it can still be moving when this node's timeout expires.
+        waited_ns = event.time_ns - self._token_received_ns
+        has_timed_out = self.is_captured and abs(waited_ns - self._token_ns) <= TIMER_TOLERANCE_NS
+        is_token_visible = self._ring is None or facts.has_token_on_wire(self._ring)
+        can_lose_token = self._state == OPERATIONAL and is_token_visible
+        # Forwarding the token restarts the timeout, even if the node has held the token during a long pause.
+        can_lose_token &= event.time_ns - self._token_forwarded_ns > TIMER_TOLERANCE_NS
+        if can_lose_token and is_same and cause and (is_ring_stuck or has_timed_out):
             return GatherReason.TOKEN_LOST_OPERATIONAL, cause
         return None, None
 
@@ -481,12 +503,15 @@ class NodeObserver:
         joined, left = self._compute_membership_changes(ring, members)
         if self._is_quick_commit:
             # Removing a silent node takes a consensus timeout, so the capture only lacks the leave message.
-            self._announced_leaves.update({*left} - {*members} - self._failed_receivers)
+            # The exception is a node that gave up because it kept missing messages.
+            gave_up = {self._lagging_node, *self._facts.find_failed_receivers(self._installed)}
+            self._announced_leaves.update({*left} - {*members} - gave_up)
         unannounced = tuple(node for node in left if node not in self._announced_leaves)
-        self._add_before(event, MembershipInstalled(ring, members, joined, left, unannounced), entered)
+        self._on_membership(
+            self._add_before(event, MembershipInstalled(ring, members, joined, left, unannounced), entered)
+        )
         self._installed, self._members = ring, members
         self._announced_leaves.clear()
-        self._failed_receivers.clear()
         self._is_quick_commit = False
 
     def _compute_membership_changes(

@@ -10,6 +10,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from operator import attrgetter
 
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace.compact_token_runs import CompactTokenRun
@@ -23,11 +24,16 @@ from totemviz.trace.events import (
     NodeSilent,
     ProcessBlocked,
     ProcessStarted,
+    QdeviceVoted,
     RunStarted,
 )
 from totemviz.trace.timeline import CompressedTimeline
 
-_NOTABLE_TYPES = (RunStarted, ProcessStarted, ProcessBlocked, MembershipInstalled, NodeSilent, CaptureGap)
+_NOTABLE_TYPES = frozenset(
+    {RunStarted, ProcessStarted, ProcessBlocked, MembershipInstalled, NodeSilent, CaptureGap}
+    | {QuorumChanged, QdeviceVoted, HostLinkChanged, StateEntered}
+)
+"""The types of the events that can be notable. `_is_notable` decides for each event of these types."""
 
 _POSITIONS_PER_PACKET = 32  # Half come before the packet, and half after it.
 
@@ -163,16 +169,16 @@ class PendingEventBuffer:
             if isinstance(body, DatagramReceived):
                 body = DatagramReceived(body.source, cause, body.kind)
             event.event_id = timeline.append(event.time_ns - epoch_ns, event.node, cause, body, event.inferred)
-            if isinstance(body, _NOTABLE_TYPES) or (
-                isinstance(body, HostLinkChanged | StateEntered) and _is_notable_change(body)
-            ):
+            if type(body) in _NOTABLE_TYPES and _is_notable(body):
                 self.notable_events.append(timeline[event.event_id])
             event.cause = None  # Otherwise, each event would keep its entire chain of causes in memory.
         del self._events[:end]
 
 
-def _is_notable_change(body: HostLinkChanged | StateEntered) -> bool:
-    """Return whether a link went up or down, or the token was lost."""
+def _is_notable(body: Body) -> bool:
+    """Return whether a daemon would log an event of one of the `_NOTABLE_TYPES` without debug logging."""
     if isinstance(body, HostLinkChanged):
         return body.change in ("down", "up")
-    return body.reason == GatherReason.TOKEN_LOST_OPERATIONAL
+    if isinstance(body, StateEntered):
+        return body.reason in (GatherReason.TOKEN_LOST_OPERATIONAL, GatherReason.FAILED_TO_RECEIVE)
+    return True

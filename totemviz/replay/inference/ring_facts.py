@@ -78,6 +78,8 @@ class RingFacts:
         self._rings: dict[RingId, ObservedRing] = {}
         self._alone_join_seq: dict[int, int] = {}
         self._old_rings: dict[RingId, int] = {}
+        self._ends_ns: dict[tuple[int, RingId], int] = {}
+        self._failed_receivers: dict[int, set[int]] = {}
 
     def add_message(
         self, time_ns: int, message: wire.TotemMessage, source_ip: str, target_ip: str
@@ -96,6 +98,8 @@ class RingFacts:
         if isinstance(message, wire.Join):
             if message.proc == (message.system_from,):
                 self._alone_join_seq[message.system_from] = message.ring_seq
+            if message.system_from in message.failed and not message.is_leave:
+                self._failed_receivers.setdefault(message.ring_seq, set()).add(message.system_from)
             return None
         ring = self._rings.get(message.ring_id)
         if ring is None:
@@ -106,6 +110,7 @@ class RingFacts:
             for node, entry in zip(message.addr, message.entries, strict=True):
                 if entry != wire.EMPTY_ENTRY:
                     ring.entries[node] = entry
+                    self._ends_ns.setdefault((node, entry.ring_id), time_ns)
                 if entry.ring_id.rep == node and self._was_operational(node, entry):
                     self._old_rings.setdefault(entry.ring_id, time_ns)
             return ring
@@ -122,6 +127,14 @@ class RingFacts:
         delivered in it, or if the process previously sent joins with a lower ring sequence number.
         """
         return entry.high_delivered > 0 or entry.ring_id.seq > self._alone_join_seq.get(node, entry.ring_id.seq)
+
+    def find_end_ns(self, nodeid: int, ring_id: RingId, default_ns: int) -> int:
+        """Return the Unix time at which a commit token first shows that a node left a ring, or else `default_ns`."""
+        return self._ends_ns.get((nodeid, ring_id), default_ns)
+
+    def find_failed_receivers(self, ring_id: RingId | None) -> set[int]:
+        """Return the IDs of the nodes that left a ring after FAILED TO RECEIVE, and so listed themselves as failed."""
+        return set() if ring_id is None else self._failed_receivers.get(ring_id.seq, set())
 
     def has_token_on_wire(self, ring_id: RingId) -> bool:
         """Return whether the capture contains a token of this ring."""

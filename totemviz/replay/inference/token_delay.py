@@ -4,7 +4,7 @@ A capture shows the hops of the token and the replies to knet's pings. Between t
 of a few consecutive nodes, and the node that answered nothing in that time was holding it. When that node is heard
 again, its packets reveal what happened:
 
-- If it answers pings that were queued, its process was hung.
+- If it answers pings that were queued, or carries on in a ring that its peers have given up, its process was hung.
 - If its knet sequence numbers start over, corosync was restarted.
 - If it comes from a ring of its own, it was isolated.
 
@@ -153,6 +153,8 @@ class TokenDelayDetector:
     def __init__(self, token_ms: int, hold_ns: int, retransmit_ms: int) -> None:
         self._token_ns, self._hold_ns = token_ms * MS, hold_ns
         self._now_ns, self._resent_ns, self._retransmit_ns = 0, 0, retransmit_ms * MS
+        self._hold_canceled_ns = 0
+        self._committed_rings: set[RingId] = set()
         self._last_hops: dict[bytes, _TokenHop] = {}
         self._waits: list[_TokenWait] = []
         self._gap_candidates = [(0, 0)]
@@ -165,6 +167,8 @@ class TokenDelayDetector:
         self._resume_times_ns: defaultdict[int, list[int]] = defaultdict(list)
         self._restart_times_ns: defaultdict[int, list[int]] = defaultdict(list)
         self._own_rings: defaultdict[int, list[tuple[int, RingId]]] = defaultdict(list)
+        self._declared_failed_ns: dict[tuple[int, int], int] = {}
+        """When another node first listed a node as failed, by (node ID, ring sequence number)."""
 
     def scan(self, messages: MessageTable, routes: Sequence[Sequence[FlowEndpointNodes]]) -> None:
         """Read the messages that are newer than those of the last scan, for `collect_anomalies` to evaluate.
@@ -218,10 +222,15 @@ class TokenDelayDetector:
     def _handle_token(self, time_ns: int, route: FlowEndpointNodes, data: bytes) -> None:
         token_seq, ring = wire.peek_token_identity(data)
         last = self._last_hops.get(ring)
-        if last is not None:
+        if last is None:
+            self._check_for_resume(time_ns, route.source, wire.decode_ring_id(ring).seq)
+        else:
             hops = token_seq - last.token_seq & 0xFFFFFFFF
             if hops == 0:
-                self._resent_ns = time_ns
+                # A node that resumes after a pause cancels the hold, which makes the representative resend the token.
+                is_canceled = time_ns - self._hold_canceled_ns < TIMING_TOLERANCE_NS
+                if not (is_canceled and time_ns - last.time_ns > 2 * self._retransmit_ns):
+                    self._resent_ns = time_ns
                 if route.captured_at_target and not last.captured_at_target:
                     is_late = time_ns - last.time_ns > self._token_ns // LATE_TOKEN_DIVISOR
                     if is_late:  # The first copy was lost, so the target has had the token only since now.
@@ -253,6 +262,7 @@ class TokenDelayDetector:
         These messages name previous rings, and a join can mark the end of a ring.
         """
         if isinstance(message, wire.HoldCancel):
+            self._hold_canceled_ns = time_ns
             for ring, last in self._last_hops.items():
                 if wire.decode_ring_id(ring) == message.ring_id and time_ns - last.time_ns < self._hold_ns:
                     self._last_hops[ring] = last._replace(time_ns=time_ns)  # The held token moves on from this time.
@@ -261,14 +271,32 @@ class TokenDelayDetector:
         elif isinstance(message, wire.CommitToken):
             for node, entry in zip(message.addr, message.entries, strict=True):
                 self._record_own_ring(time_ns, node, entry.ring_id)
+            if message.ring_id not in self._committed_rings:
+                self._committed_rings.add(message.ring_id)
+                # The members have just agreed to this ring, so they are running but no longer answer join messages.
+                for viewpoint in [viewpoint for viewpoint in self._asked if viewpoint[0] in message.addr]:
+                    del self._asked[viewpoint]
         elif isinstance(message, wire.Join):
             self._record_own_ring(time_ns, route.source, RingId(route.source, message.ring_seq))
             if not message.is_leave:
                 self._expect_reply(time_ns, route)
+                if not message.failed:
+                    self._check_for_resume(time_ns, route.source, message.ring_seq)
+                for node in message.failed:
+                    self._declared_failed_ns.setdefault((node, message.ring_seq), time_ns)
             for ring in [ring for ring in self._last_hops if wire.decode_ring_id(ring).seq == message.ring_seq]:
                 last = self._last_hops.pop(ring)
                 if not message.is_leave and time_ns - last.time_ns > min(self._token_ns // 2, MIN_TOKEN_TIMEOUT_NS):
                     self._waits.append(_TokenWait(last, time_ns))
+
+    def _check_for_resume(self, time_ns: int, node: int, ring_seq: int) -> None:
+        """Record the end of a pause if a node still trusts a ring that its peers gave up long ago.
+
+        Call this for a token, or for a join message that lists no failed nodes. If the node had been running, its own
+        token and consensus timeouts would have expired at about the same time as those of its peers.
+        """
+        if time_ns - self._declared_failed_ns.get((node, ring_seq), time_ns) > max(SECOND, self._hold_ns):
+            self._resume_times_ns[node].append(time_ns)
 
     def _record_own_ring(self, time_ns: int, node: int, ring_id: RingId) -> None:
         """Record a ring that a node was in, if the node is its representative and might have been alone."""
@@ -334,14 +362,35 @@ class TokenDelayDetector:
             nodes = tuple(isolated or [node for node in holders if node in silent] or silent)
             quiet = silent[nodes[0]]
             kind = "cut off" if isolated else self._classify_silence(nodes[0], quiet, ring_id, facts)
+            if kind == "cut off" and not isolated and 2 * len(silent) > len(members) > len(silent):
+                nodes = tuple(node for node in members if node not in silent)  # The capture was made in the minority.
             heard_ns, until_ns = quiet.heard_ns, quiet.until_ns
             since_ns = max(heard_ns, min(quiet.asked_ns, since_ns))
+        elif not wait.hops and (restarted := self._find_restarted_nodes(wait, members, ring_id)):
+            nodes, kind = restarted, "ended"
         elif self._was_token_lost(wait, holders):
             nodes, kind = (), "lost"
+        elif not wait.hops and wait.last.token_seq < len(members) and not facts.predates_capture(ring_id):
+            return None  # A node that still waits for the commit token ignores the first token of the new ring.
         elif self._has_unanswered_ping(wait) and (holders[0], True) not in self._heard:
             kind = "one of them"  # Without the holder's own capture, a lost token looks the same.
         end_ns = UNKNOWN if until_ns == FOREVER_NS else until_ns - epoch_ns
         return NodeSilent(nodes, kind, max(0, heard_ns - epoch_ns), max(0, since_ns - epoch_ns), end_ns)
+
+    def _find_restarted_nodes(self, wait: _TokenWait, members: Sequence[int], ring_id: RingId) -> tuple[int, ...]:
+        """Return the members whose new corosync process was first heard when a wait ended.
+
+        A newly started process adds one to the sequence number of its last ring.
+        """
+        return tuple(
+            node
+            for node in members
+            if any(
+                wait.last.time_ns < time_ns <= wait.until_ns + TIMING_TOLERANCE_NS
+                and own_ring.seq - ring_id.seq in (1, 1 + RING_SEQ_STEP)
+                for time_ns, own_ring in self._own_rings[node]
+            )
+        )
 
     def _was_token_lost(self, wait: _TokenWait, holders: Sequence[int]) -> bool:
         """Return whether the token was lost and retransmitted, whether or not a capture shows the retransmission."""
@@ -359,7 +408,8 @@ class TokenDelayDetector:
     def was_paused(self, node: int, since_ns: int, until_ns: int) -> bool:
         """Return whether the node with the ID `node` resumed from a pause between two Unix times.
 
-        The evidence is that the node answered pings late, in the messages that were passed to `scan`.
+        The evidence is that the node answered pings late or used an outdated ring, in the messages that were passed to
+        `scan`.
         """
         return any(since_ns < time_ns <= until_ns for time_ns in self._resume_times_ns[node])
 

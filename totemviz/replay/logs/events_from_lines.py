@@ -15,7 +15,7 @@ from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import DfsmModeChanged
-from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, NO_TIME, LogEntry
+from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, CAPTURE_GAP, CAPTURE_ONLY_TEMPLATES, NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
@@ -52,6 +52,8 @@ class DraftEvent:
         body: What happened.
         inferred: True if no line states the event at this time.
         cause: The event that led to this one. It is ignored unless it comes earlier.
+        is_captured: True if the draft only stands for an event of a packet capture. It can be linked to causes and
+            effects, but the capture's own event takes its place in the timeline.
     """
 
     time_ns: int
@@ -60,6 +62,7 @@ class DraftEvent:
     body: ev.Body
     inferred: bool = False
     cause: DraftEvent | None = None
+    is_captured: bool = False
 
     @property
     def order(self) -> tuple[int, float]:
@@ -92,13 +95,17 @@ class LogEvents:
             now_ns = max(now_ns, entry.time_ns)
             time_ns = max(now_ns, boot_times_ns.get(id(entry), NO_TIME))
             self._places[id(entry)] = time_ns, position
-            if entry.channel == CAPTURE_CHANNEL:
-                continue  # The capture has its own events.
-            node, stated = self.node_ids[entry.node], [*reader.read(entry)]
-            drafts = [DraftEvent(time_ns, position, node, body, inferred) for body, inferred in stated]
-            line = Log(_LEVELS.get(entry.level, LogLevel.NOTICE), entry.tag or entry.process, entry.text)
-            self._by_entry[id(entry)] = drafts
-            self.drafts += [*drafts, DraftEvent(time_ns, position, node, line, cause=drafts[-1] if drafts else None)]
+            if entry.template in (*CAPTURE_ONLY_TEMPLATES, CAPTURE_GAP):
+                continue  # No daemon logs these, so they state none of the events of a log.
+            node, is_captured = self.node_ids[entry.node], entry.channel == CAPTURE_CHANNEL
+            drafts = self._by_entry[id(entry)] = [
+                DraftEvent(time_ns, position, node, body, inferred, is_captured=is_captured)
+                for body, inferred in reader.read(entry)
+            ]
+            self.drafts += drafts
+            if not is_captured:
+                line = Log(_LEVELS.get(entry.level, LogLevel.NOTICE), entry.tag or entry.process, entry.text)
+                self.drafts.append(DraftEvent(time_ns, position, node, line, cause=drafts[-1] if drafts else None))
 
     def find_node_id(self, node: str) -> int:
         """Return the numeric ID of a node, given its host name or its ID as text. An unknown name gives `UNKNOWN`."""

@@ -13,12 +13,15 @@ from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
+from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.vote_table import NodeFlag
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.narration.event_text import describe_event
-from totemviz.narration.formatting import format_node
+from totemviz.narration.formatting import format_count, format_node
 from totemviz.replay.capture_loader import Recording
 from totemviz.replay.logs import (
     CAPTURE_GAP,
+    CAPTURE_ONLY_TEMPLATES,
     FILE_WRITTEN,
     PMXCFS_SILENT,
     TOKEN_DELAYED,
@@ -31,7 +34,16 @@ from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.to_timeline import TIME_ZONE_STEP_NS, estimate_log_offset_ns
 from totemviz.state.cluster import ClusterState
 from totemviz.totem.effects import MembershipInstalled, StateEntered
-from totemviz.trace.events import CaptureGap, Event, HostLinkChanged, NodeSilent, ProcessStarted, RunStarted
+from totemviz.totem.states import GatherReason
+from totemviz.trace.events import (
+    CaptureGap,
+    Event,
+    HostLinkChanged,
+    NodeSilent,
+    ProcessStarted,
+    QdeviceVoted,
+    RunStarted,
+)
 from totemviz.trace.multicast_dissector import PVE_PATH_PREFIX
 from totemviz.units import MS, SECOND
 
@@ -39,8 +51,8 @@ EquivalentLine = tuple[int, str, tuple[str, ...]]
 """A log line that an event corresponds to: (node ID, template, values)."""
 
 
-CAPTURE_ONLY_TEMPLATES = (TOKEN_DELAYED, PMXCFS_SILENT, FILE_WRITTEN)
-"""The entries of a capture that add something to the logs, because no daemon logs them."""
+CLUSTER_SHUTDOWN_NS = 10 * SECOND
+"""If a capture ends within this time after the other nodes shut down, the whole cluster was shutting down."""
 
 
 def convert_capture_to_logs(recording: Recording, history: LogHistory | None = None) -> MergedLogs:
@@ -62,20 +74,27 @@ def convert_capture_to_logs(recording: Recording, history: LogHistory | None = N
     names = {info.nodeid: info.name.removeprefix("node ") for info in started.nodes}
     entries: list[LogEntry] = []
 
-    def add_entry(unix_ns: int, text: str, line: EquivalentLine) -> None:
+    def add_entry(unix_ns: int, text: str, line: EquivalentLine, count: int = 1) -> None:
         (node, template, values), time_ns = line, unix_ns + offset_ns
         stamp = datetime.fromtimestamp(time_ns // MS / 1000, UTC).isoformat(timespec="milliseconds").partition("+")[0]
-        fields = (COROSYNC, 0, "", "", text, template, values, 0, 0, stamp, CAPTURE_CHANNEL)
+        fields = (COROSYNC, 0, "", "", text, template, values, 0, 0, stamp, CAPTURE_CHANNEL, count)
         entries.append(LogEntry(time_ns, time_ns, names.get(node, str(node)), *fields, utc_offset_ns=utc_offset_ns))
 
     links: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
     for event in recording.notable_events:
+        if _is_part_of_cluster_shutdown(event, recording):
+            continue
         for line in _iter_equivalent_lines(event, started, links):
             add_entry(started.epoch_ns + event.time_ns, describe_event(replace(event, inferred=False), state), line)
     for block in recording.pmxcfs_blocks:
         values = str((block.until_ns - block.since_ns) / MS), "1" * block.has_resumed
         text = f"pmxcfs on {format_node(state, block.node)} sends a message, and then falls silent"
         add_entry(block.since_ns, text, (block.node, PMXCFS_SILENT, values))
+    for requests in recording.retransmit_requests:
+        numbers = "".join(f"{seq:x} " for seq in requests.seqs)
+        missing = format_count(len(requests.seqs), "message")
+        text = f"the token for {format_node(state, requests.node)} requests the retransmission of {missing}"
+        add_entry(requests.time_ns, text, (requests.node, catalog.RETRANSMIT[0], (numbers,)), requests.count)
     for write in recording.writes:
         path = f"{PVE_PATH_PREFIX}{write.path}"
         add_entry(write.time_ns, f"{format_node(state, write.node)} writes {path}", (write.node, FILE_WRITTEN, (path,)))
@@ -101,6 +120,19 @@ def add_capture_to_logs(logs: MergedLogs, recording: Recording, history: LogHist
     return replace(logs, entries=entries, captured_ns=captured.captured_ns)
 
 
+def _is_part_of_cluster_shutdown(event: Event, recording: Recording) -> bool:
+    """Return whether an event is a loss of quorum that follows a clean shutdown of other nodes, just before the end.
+
+    The last node of a cluster has nobody to send a leave message to, so its shutdown shows only as the end of its
+    packets.
+    """
+    if not isinstance(event.body, QuorumChanged) or event.body.quorate or event.cause < 0:
+        return False
+    cause = recording.timeline[event.cause].body
+    is_clean = isinstance(cause, MembershipInstalled) and not cause.unannounced
+    return is_clean and recording.summary.duration_seconds * SECOND - event.time_ns < CLUSTER_SHUTDOWN_NS
+
+
 def _iter_equivalent_lines(
     event: Event, started: RunStarted, links: dict[tuple[int, int], set[int]]
 ) -> Iterator[EquivalentLine]:
@@ -118,6 +150,13 @@ def _iter_equivalent_lines(
         )
         if body.unannounced:
             yield node, catalog.NO_LEAVE_MESSAGE[0], (f" failed:{_format_node_ids(body.unannounced)}",)
+    elif isinstance(body, QuorumChanged):
+        yield node, (catalog.QUORATE if body.quorate else catalog.NOT_QUORATE)[0], ()
+    elif isinstance(body, QdeviceVoted):
+        flags = NodeFlag.QDEVICE_ALIVE | (NodeFlag.QDEVICE_CAST_VOTE if body.votes else 0)
+        yield node, catalog.NODE_VOTES[0], (str(node), "", "", str(int(flags)))
+    elif isinstance(body, StateEntered) and body.reason == GatherReason.FAILED_TO_RECEIVE:
+        yield node, catalog.FAILED_TO_RECEIVE[0], ()
     elif isinstance(body, StateEntered):
         timeouts_ms = started.timeouts_ms
         yield node, catalog.TOKEN_LOST[0], (str(timeouts_ms.get("token", 0)), str(timeouts_ms.get("consensus", 0)))

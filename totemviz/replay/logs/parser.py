@@ -145,6 +145,8 @@ PMXCFS_SILENT = "(pmxcfs sent nothing while the token kept passing)"
 """The template of a blocked pmxcfs in a capture. Its values are the milliseconds, and "1" if it resumed or else ""."""
 FILE_WRITTEN = "(a file was written)"
 """The template of a write in a capture. Its value is the absolute path. These entries belong to no host's log."""
+CAPTURE_ONLY_TEMPLATES = (TOKEN_DELAYED, PMXCFS_SILENT, FILE_WRITTEN)
+"""The entries of a capture that add something to the logs, because no daemon logs them."""
 CAPTURE_GAP = "(a part of the capture is missing)"
 """The template of a gap in a capture. Its value is the length of the gap in milliseconds."""
 UNKNOWN_ERROR = "(an unrecognized error)"

@@ -8,14 +8,15 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from itertools import islice
 from operator import attrgetter
 from pathlib import Path
 from statistics import median
 
 from msgspec.structs import replace
 
-from totemviz.corosync.effects import DaemonExited
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.logcatalog.matcher import COROSYNC
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
@@ -27,6 +28,7 @@ from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids, has_know
 from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
+from totemviz.trace.compact_token_runs import CompactTokenRun
 from totemviz.trace.timeline import CompressedTimeline, Timeline
 from totemviz.units import SECOND
 
@@ -38,6 +40,9 @@ _MAX_DISTANCE_TO_CAPTURE_NS = 600 * SECOND
 """Logs whose lines are all further from a capture than this belong to another incident."""
 _SAME_EVENT_NS = 3 * SECOND
 """The time by which a log and a capture can disagree about the same event."""
+_SAME_VOTE_CHANGE_NS = 30 * SECOND
+"""The same time for quorum and the QDevice's vote. corosync waits this long for the QDevice before it logs either."""
+_QDEVICE_FINDING = "qdevice_unreachable"
 
 
 def build_log_timeline(events: LogEvents) -> Timeline:
@@ -95,9 +100,10 @@ def _shift_times(body: ev.Body, by_ns: int) -> ev.Body:
 
 
 def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event], events: LogEvents) -> Timeline:
-    """Return a timeline that covers both a capture and the logs.
+    """Return a timeline that covers both a capture and the logs, or `capture` itself if the logs add nothing.
 
-    If both show an event, the timeline has the capture's version, which is more precise.
+    If both show an event, the timeline has the capture's version, which is more precise. The exception is quorum, which
+    a log states and a capture only implies.
 
     Args:
         capture: The timeline of the capture.
@@ -111,47 +117,119 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
     assert isinstance(started, ev.RunStarted)
     begin_ns = started.epoch_ns + estimate_log_offset_ns(notable_events, started.epoch_ns, events.history)
     end_ns = begin_ns + capture[-1].time_ns
-    _check_same_period(events.history, begin_ns, end_ns)
+    if not all(draft.is_captured or draft.inferred for draft in events.drafts):
+        _check_same_period(events.history, begin_ns, end_ns)
     twins = _match_captured_events(notable_events, events.drafts, begin_ns)
+    logged = [draft for draft in twins if isinstance(draft.body, QuorumChanged) and not draft.is_captured]
+    superseded_ids = {twins.pop(draft).id for draft in logged}
     pending = _select_uncaptured_drafts(events.drafts, twins, begin_ns, end_ns)[::-1]
-    lead_ns = max(0, begin_ns - pending[-1].time_ns) if pending else 0
-    writer = _DraftWriter(CompressedTimeline(), begin_ns - lead_ns)
-    merged, new_ids = writer.timeline, array("q", [0])
+    if not pending:
+        return capture
+    lead_ns = max(0, begin_ns - pending[-1].time_ns)
+    merger = _CaptureMerger(begin_ns, lead_ns, twins, superseded_ids)
     first = replace(started, nodes=_merge_nodes(started, events), epoch_ns=started.epoch_ns - lead_ns)
+    merged = merger.merged
     merged.append(0, ev.WORLD, ev.NO_CAUSE, first, capture[0].inferred)
-    drafts_by_id: defaultdict[int, list[DraftEvent]] = defaultdict(list)
-    for draft, event in twins.items():
-        drafts_by_id[event.id].append(draft)
-    capturing_nodes, failures = set[int](), dict[int, DraftEvent]()
-    for event in capture.iter_range(1, len(capture)):
-        while pending and pending[-1].time_ns < begin_ns + event.time_ns:
-            draft = pending.pop()
-            if not (isinstance(draft.body, RetransmitChecked) and draft.node in capturing_nodes):
-                writer.write(draft)
-            if isinstance(draft.body, ev.NodeFenced | ev.NodePoweredOff | DaemonExited):
-                failures[draft.node] = draft
-        body, cause = _shift_times(event.body, lead_ns), new_ids[event.cause] if event.cause >= 0 else event.cause
-        drafts = drafts_by_id.get(event.id, [])
-        if isinstance(body, ev.DatagramReceived):
-            body = replace(body, sent=cause)
-            capturing_nodes.add(event.node)
-        elif isinstance(body, ev.ProcessStarted) and body.process == COROSYNC:
-            failures.pop(event.node, None)  # The failure is over, so it can't explain a later silence.
-        elif isinstance(body, ev.NodeSilent):  # Only the logs can show why a node fell silent.
-            failure = failures.pop(event.node, None)
-            is_recent = failure is not None and begin_ns + event.time_ns - failure.time_ns < _SAME_EVENT_NS
-            reason = failure if is_recent else next((draft.cause for draft in drafts), None)
-            cause, body = writer.event_ids.get(reason, cause), _add_logged_stall(body, drafts)
-        elif isinstance(body, ev.ProcessBlocked) or _is_timeout_from_packet_loss(merged, body, cause, drafts):
-            cause = next((writer.event_ids[draft.cause] for draft in drafts if draft.cause in writer.event_ids), cause)
-        new_ids.append(merged.append(event.time_ns + lead_ns, event.node, cause, body, event.inferred))
-        for draft in drafts:
-            writer.event_ids[draft] = new_ids[-1]
-    if pending:
+    for item in _iter_events_and_runs(capture, sorted(draft.time_ns - begin_ns for draft in pending)):
+        while pending and pending[-1].time_ns < begin_ns + item.time_ns:
+            merger.insert_draft(pending.pop())
+        if isinstance(item, CompactTokenRun):
+            merger.copy_token_run(item)
+        else:
+            merger.copy_event(item)
+    if pending and pending[0].time_ns > end_ns:
         merged.append(merged[-1].time_ns, ev.WORLD, ev.NO_CAUSE, ev.CaptureGap(ev.UNKNOWN))
     for draft in reversed(pending):
-        writer.write(draft)
+        merger.writer.write(draft)
     return merged
+
+
+class _CaptureMerger:
+    """Appends the events of a capture and the drafts from logs to one timeline, and links them to each other.
+
+    Args:
+        begin_ns: The start of the capture, by the clock of the logs.
+        lead_ns: How long before the capture the merged timeline begins.
+        twins: The capture's version of each draft that the capture shows too.
+        superseded_ids: The IDs of the captured events to leave out, because a log states them more precisely.
+    """
+
+    def __init__(
+        self, begin_ns: int, lead_ns: int, twins: dict[DraftEvent, ev.Event], superseded_ids: set[int]
+    ) -> None:
+        self.merged = CompressedTimeline()
+        self.writer = _DraftWriter(self.merged, begin_ns - lead_ns)
+        self._begin_ns, self._lead_ns, self._superseded_ids = begin_ns, lead_ns, superseded_ids
+        self._new_ids = array("q", [0])
+        self._capturing_nodes: set[int] = set()
+        self._failures: dict[int, DraftEvent] = {}
+        self._drafts_by_id: defaultdict[int, list[DraftEvent]] = defaultdict(list)
+        for draft, twin in twins.items():
+            self._drafts_by_id[twin.id].append(draft)
+
+    def insert_draft(self, draft: DraftEvent) -> None:
+        if not (isinstance(draft.body, RetransmitChecked) and draft.node in self._capturing_nodes):
+            self.writer.write(draft)
+        if isinstance(draft.body, ev.NodeFenced | ev.NodePoweredOff | DaemonExited):
+            self._failures[draft.node] = draft
+
+    def copy_token_run(self, run: CompactTokenRun) -> None:
+        first_id = len(self.merged)
+        self.merged.append_token_run(replace(run, times_ns=tuple([ns + self._lead_ns for ns in run.times_ns])))
+        self._new_ids.extend(range(first_id, len(self.merged)))
+        self._capturing_nodes.add(run.node)
+
+    def copy_event(self, event: ev.Event) -> None:
+        new_ids, event_ids = self._new_ids, self.writer.event_ids
+        body, cause = event.body, new_ids[event.cause] if event.cause >= 0 else event.cause
+        if event.id in self._superseded_ids:
+            new_ids.append(cause)
+            return
+        drafts = self._drafts_by_id.get(event.id, [])
+        if isinstance(body, ev.DatagramReceived):
+            body = replace(body, sent=cause)
+            self._capturing_nodes.add(event.node)
+        elif isinstance(body, ev.ProcessStarted) and body.process == COROSYNC:
+            self._failures.pop(event.node, None)  # The failure is over, so it can't explain a later silence.
+        elif isinstance(body, ev.NodeSilent):  # Only the logs can show why a node fell silent.
+            failure = self._failures.pop(event.node, None)
+            is_recent = failure is not None and self._begin_ns + event.time_ns - failure.time_ns < _SAME_EVENT_NS
+            reason = failure if is_recent else next((draft.cause for draft in drafts), None)
+            cause, body = event_ids.get(reason, cause), _shift_times(_add_logged_stall(body, drafts), self._lead_ns)
+        elif drafts and (
+            isinstance(body, ev.ProcessBlocked) or _is_timeout_from_packet_loss(self.merged, body, cause, drafts)
+        ):
+            cause = next((event_ids[draft.cause] for draft in drafts if draft.cause in event_ids), cause)
+        new_ids.append(self.merged.append(event.time_ns + self._lead_ns, event.node, cause, body, event.inferred))
+        for draft in drafts:
+            event_ids[draft] = new_ids[-1]
+
+
+def add_findings_to_capture(capture: Timeline, notable_events: Sequence[ev.Event], events: LogEvents) -> Timeline:
+    """Return the timeline of a capture without logs, with a `ProblemReported` event for each finding that needs one.
+
+    The packets show directly when nodes failed, so the estimates that the diagnosis makes for logs are left out. The
+    arguments are those of `merge_capture_with_logs`, and `events` is modified.
+    """
+    begin_ns, end_ns = events.history.logs.captured_ns or (0, 0)
+    for draft in events.drafts:
+        draft.inferred = True
+        draft.is_captured = not (isinstance(draft.body, ev.ProblemReported) and begin_ns <= draft.time_ns <= end_ns)
+    return merge_capture_with_logs(capture, notable_events, events)
+
+
+def _iter_events_and_runs(capture: Timeline, insertions_ns: list[int]) -> Iterator[ev.Event | CompactTokenRun]:
+    """Iterate over a capture after its first event, and expand only the token runs into which events will be inserted.
+
+    `insertions_ns` holds the sorted times of those events, counted from the start of the capture.
+    """
+    for item in islice(capture.iter_stored(), 1, None):
+        if isinstance(item, CompactTokenRun) and (
+            bisect_left(insertions_ns, item.time_ns) < bisect_left(insertions_ns, item.times_ns[-1])
+        ):
+            yield from item.expand()
+        else:
+            yield item
 
 
 def _add_logged_stall(silence: ev.NodeSilent, drafts: list[DraftEvent]) -> ev.NodeSilent:
@@ -183,7 +261,7 @@ def _select_uncaptured_drafts(
         if draft in twins:
             if (captured_ns := begin_ns + twins[draft].time_ns) - draft.time_ns < SECOND:
                 earliest_ns[draft.node] = max(captured_ns, earliest_ns.get(draft.node, 0))
-        elif not (is_passing_state and begin_ns <= draft.time_ns <= end_ns):
+        elif not (draft.is_captured or (is_passing_state and begin_ns <= draft.time_ns <= end_ns)):
             draft.time_ns = max(draft.time_ns, earliest_ns.get(draft.node, draft.time_ns))
             selected.append(draft)
     return sorted(selected, key=attrgetter("order"))
@@ -203,7 +281,8 @@ def _merge_nodes(started: ev.RunStarted, events: LogEvents) -> tuple[ev.NodeInfo
     nodes = {info.nodeid: info for info in started.nodes}
     for name, nodeid in events.node_ids.items():
         info = nodes.get(nodeid, ev.NodeInfo(nodeid, UNNAMED_NODE))
-        nodes[nodeid] = replace(info, name=name or info.name)
+        is_unnamed = not name or (name == str(nodeid) and nodeid in nodes)  # A capture's entries use the ID as a name.
+        nodes[nodeid] = info if is_unnamed else replace(info, name=name)
     return tuple(nodes[nodeid] for nodeid in sorted(nodes))
 
 
@@ -214,6 +293,12 @@ def _get_identity(node: int, body: ev.Body) -> Hashable | None:
             return type(body), node, body.ring_id
         case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
             return StateEntered, node
+        case QuorumChanged():
+            return QuorumChanged, node, body.quorate
+        case ev.QdeviceVoted(vote="missing"):
+            return ev.QdeviceVoted, node
+        case ev.ProblemReported() if body.finding == _QDEVICE_FINDING:
+            return ev.QdeviceVoted, node
         case ev.NodeSilent():
             return ev.NodeSilent, body.nodes
         case ev.HostLinkChanged():
@@ -241,7 +326,8 @@ def _match_captured_events(
             time_ns = draft.time_ns - begin_ns
             index = bisect_left(candidates, time_ns, key=attrgetter("time_ns"))
             nearest = min(candidates[max(0, index - 1) : index + 1], key=lambda event: abs(event.time_ns - time_ns))
-            if abs(nearest.time_ns - time_ns) <= _SAME_EVENT_NS:
+            is_vote_change = isinstance(nearest.body, QuorumChanged | ev.QdeviceVoted)
+            if abs(nearest.time_ns - time_ns) <= (_SAME_VOTE_CHANGE_NS if is_vote_change else _SAME_EVENT_NS):
                 twins[draft] = nearest
     return twins
 

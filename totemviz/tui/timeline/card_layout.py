@@ -179,7 +179,7 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> DominoCard:
         time = ""  # The log has no timestamps.
     elif domino.kind == "note":
         time = "not recorded"
-    elif domino.kind in ("fenced", "powered_off") and history.timeline[domino.event_id].inferred:
+    elif domino.kind in ("fenced", "powered_off", "quorum_lost") and history.timeline[domino.event_id].inferred:
         time = f"≈ {time}"
     widths = {
         1: len(badge) + cell_len(subject) + cell_len(verb) + 3,

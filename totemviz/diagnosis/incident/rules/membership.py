@@ -11,6 +11,7 @@ from totemviz.replay.logs import BOOT_MARKER, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, TypedNodeDeletionCommand
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, parse_number
+from totemviz.trace.events import STALLED
 from totemviz.units import SECOND
 
 PARTITION_WINDOW_S = 90.0
@@ -35,6 +36,8 @@ def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> 
         return frozenset()
     if ring.unannounced is not None:
         return ring.gone if _find_guest_freezes(history, ring) else ring.gone - ring.unannounced
+    if ring.entries[0].channel == CAPTURE_CHANNEL:
+        return ring.gone  # Unlike an excerpt of a log, a capture always names the nodes that sent no leave message.
     ends_here = ring.entries[-1].template in catalog.NEW_RING and host.entries[-1] is ring.entries[-1]
     late = host.select(*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES).has_any_within(ring.time_ns, 20, 0)
     # Several nodes don't shut down at exactly the same moment.
@@ -126,6 +129,12 @@ def _estimate_detection_delay_ms(history: LogHistory, host: HostLog, ring: RingC
     return (ring.time_ns - lost.time_ns) / 1e6 + parse_number(lost.values[0])
 
 
+def _has_just_resumed(host: HostLog, ring: RingChange) -> bool:
+    """Return whether a capture shows that a pause of the node ended shortly before the node formed a membership."""
+    pauses = (entry for entry in host.iter_entries(TOKEN_DELAYED) if entry.values[0] == STALLED)
+    return any(-1000 <= (ring.time_ns - pause.time_ns) / 1e6 - float(pause.values[3]) < 30_000 for pause in pauses)
+
+
 def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> bool:
     """Return whether the logs show that a node's corosync kept running after the node dropped out of a membership.
 
@@ -141,6 +150,10 @@ def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> b
     node_log = history.find_host(node)
     if any(entry.values[0] == "cut off" for entry in _find_token_stalls(history, node, ring)):
         return True
+    if node_log is not None and node_log.select(*catalog.FAILED_TO_RECEIVE).has_any_within(ring.time_ns, 5, 1):
+        return True
+    if any(entry.values[0] == STALLED for entry in _find_token_stalls(history, node, ring)):
+        return False
     for host in history.hosts:
         if host.name == ring.host or host.select(*PAUSE_MESSAGES).has_any_within(ring.time_ns, 0, PARTITION_WINDOW_S):
             # A node that was paused wasn't isolated, even though it finds its peers gone when it resumes.
@@ -304,7 +317,7 @@ def _detect_silent_node_in_capture(history: LogHistory) -> Iterator[Finding]:
                 for ring in other.rings.find_within(entry.time_ns, 0, PARTITION_WINDOW_S)
             )
             if entry.values[0] in ("ended", "gone", "silent") and not any(host.local_id in ring.gone for ring in rings):
-                case = "new_process" if entry.values[0] == "ended" else ""
+                case = {"ended": "new_process", "silent": "answered_again"}.get(entry.values[0], "")
                 yield make_finding([host.name], [entry], case, duration=float(entry.values[2]))
 
 
@@ -320,7 +333,7 @@ def detect_partition(history: LogHistory) -> Iterator[Finding]:
             alive = frozenset(node for node in gone if did_node_keep_running(history, node, ring))
             if host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE).has_any_within(ring.time_ns, 30, 5):
                 continue  # This node was paused, or it left the membership on its own.
-            if gone and (alive or len(gone) >= max(2, ring.size or 2)):
+            if gone and (alive or len(gone) >= max(2, ring.size or 2)) and not _has_just_resumed(host, ring):
                 yield _make_partition_finding(history, host, ring, gone, alive)
     yield from _detect_node_stuck_outside_ring(history)
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.links import LinkHistory, find_unreachable_peer_entries
-from totemviz.diagnosis.incident.rules.ring_instability import PAUSE_MESSAGES
+from totemviz.diagnosis.incident.rules.ring_instability import PAUSE_MESSAGES, find_stuck_retransmit
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.node_history import LogHistory
@@ -53,6 +53,10 @@ def _find_common_node(outages: Sequence[_BriefOutage]) -> frozenset[str]:
     return common if len(common) == 1 else frozenset()
 
 
+def _get_numbers(retransmit: LogEntry) -> set[str]:
+    return set(retransmit.values[0].split())
+
+
 @register_rule("links_interrupted")
 def detect_brief_link_outages(history: LogHistory) -> Iterator[Finding]:
     """Detect that nodes lost all links to each other so briefly that the membership didn't change.
@@ -80,10 +84,15 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
     delays = list(history.iter_entries(TOKEN_DELAYED))
     lost_tokens = [entry for entry in delays if entry.values[0] == "lost"]
     joins = TimeIndexedList(ring for host in history.hosts for ring in host.rings if ring.joined)
+    # A message that never arrives has a finding of its own, because its path is blocked and not lossy.
+    stuck = [lines for host in history.hosts if (lines := find_stuck_retransmit(host))]
+    stuck_numbers = {number for first, last in stuck for number in _get_numbers(first) & _get_numbers(last)}
     retransmits = [
         entry
         for entry in history.iter_entries(*catalog.RETRANSMIT)
-        if entry.time_ns != NO_TIME and not joins.has_any_within(entry.time_ns, JOIN_SETTLING_S, JOIN_SETTLING_S)
+        if entry.time_ns != NO_TIME
+        and not joins.has_any_within(entry.time_ns, JOIN_SETTLING_S, JOIN_SETTLING_S)
+        and stuck_numbers.isdisjoint(_get_numbers(entry))
     ]
     if not (lost_tokens or retransmits):
         return

@@ -1,0 +1,264 @@
+"""Inference of quorum and of the QDevice's vote from the votequorum messages in a capture.
+
+Each node announces its votes, the expected votes, and its flags in every new membership, and whenever the QDevice's
+vote changes (`votequorum.c: votequorum_exec_send_nodeinfo`). Two things can prove that a node had no quorum:
+
+- Its membership has too few votes, and no option such as `two_node` could make up for that.
+- It still reports that it isn't quorate when it enters its next membership.
+
+Only a loss of quorum and the end of that loss become events. If the packets prove neither, quorum stays unknown.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict, deque
+from collections.abc import Collection
+from operator import attrgetter
+from typing import NamedTuple
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.vote_table import QDEVICE_NODEID, NodeFlag, compute_majority
+from totemviz.corosync.votequorum import ReconfigureParameter
+from totemviz.corosync.wire import PREFIX_SERVICES, VOTEQUORUM, NodeInfoMessage, VotequorumReconfigure
+from totemviz.replay.capture import knet
+from totemviz.replay.inference.message_table import MessageTable
+from totemviz.replay.inference.pending_events import PendingEvent, PendingEventBuffer
+from totemviz.replay.inference.ring_facts import RingFacts
+from totemviz.replay.inference.token_delay import FOREVER_NS
+from totemviz.totem import wire
+from totemviz.totem.effects import MembershipInstalled, RingId
+from totemviz.trace.events import UNKNOWN, NodeSilent, QdeviceVoted
+from totemviz.trace.multicast_dissector import iter_service_messages
+from totemviz.units import SECOND
+
+MAX_UNSYNCHRONIZED_RING_NS = SECOND
+"""A membership that is replaced within this time might never have finished counting its votes."""
+
+_MESSAGE_PREFIXES = tuple(PREFIX_SERVICES + bytes((function, 0, VOTEQUORUM, 0)) for function in (0, 1))
+"""The first bytes of votequorum's nodeinfo and reconfigure messages."""
+_BY_TIME = attrgetter("time_ns")
+
+
+class _Announcement(NamedTuple):
+    """The votes and the `NodeFlag` bits that a node reported in a ring at the Unix time `time_ns`."""
+
+    time_ns: int
+    node: int
+    ring_id: RingId
+    votes: int
+    expected_votes: int
+    flags: int
+
+
+class QuorumObserver:
+    """An observer that infers when nodes lose and regain quorum and the QDevice's vote.
+
+    Pass all messages to `scan` first. Then call `advance` and `handle_membership` in time order.
+
+    Args:
+        pending: The buffer that receives the inferred events.
+        facts: What the whole capture reveals about each ring.
+        conf: The source of the quorum options, and of the votes that no message shows. None means that they are
+            unknown.
+
+    Attributes:
+        captured_nodes: The IDs of the nodes whose own memberships are passed to `handle_membership`. The caller
+            maintains this set.
+    """
+
+    def __init__(self, pending: PendingEventBuffer, facts: RingFacts, conf: CorosyncConf | None) -> None:
+        self.captured_nodes: set[int] = set()
+        self._pending, self._facts, self._conf = pending, facts, conf
+        self._announcements: defaultdict[int, list[_Announcement]] = defaultdict(list)
+        self._first_announcements: dict[tuple[int, RingId], _Announcement] = {}
+        self._upcoming: deque[_Announcement] = deque()
+        self._read_messages: set[tuple[RingId, int]] = set()
+        self._qdevice_votes = 0
+        self._memberships: dict[int, MembershipInstalled] = {}
+        self._quorate: set[int] = set()
+        self._lost_quorum: set[int] = set()
+        self._have_qdevice_vote: set[int] = set()
+
+    def scan(self, messages: MessageTable) -> None:
+        """Read the votequorum messages that earlier scans haven't read."""
+        nodeinfo, reconfigure = _MESSAGE_PREFIXES
+        for time_ns, data in zip(messages.times_ns, messages.data, strict=True):
+            if data[3] == wire.MCAST and data[0] != knet.VERSION and (nodeinfo in data or reconfigure in data):
+                message = wire.decode(data)
+                assert isinstance(message, wire.Mcast)
+                if message.encapsulated == wire.ORDINARY and (message.ring_id, message.seq) not in self._read_messages:
+                    self._read_messages.add((message.ring_id, message.seq))
+                    self._read_multicast(time_ns, message)
+
+    def _read_multicast(self, time_ns: int, message: wire.Mcast) -> None:
+        for body in iter_service_messages(message):
+            new = []
+            if isinstance(body, NodeInfoMessage) and body.nodeid == QDEVICE_NODEID:
+                self._qdevice_votes = max(self._qdevice_votes, body.votes)
+            elif isinstance(body, NodeInfoMessage):
+                new = [
+                    _Announcement(time_ns, body.nodeid, message.ring_id, body.votes, body.expected_votes, body.flags)
+                ]
+            elif isinstance(body, VotequorumReconfigure) and body.parameter == ReconfigureParameter.EXPECTED_VOTES:
+                new = [
+                    earlier[-1]._replace(time_ns=time_ns, expected_votes=body.value)
+                    for earlier in self._announcements.values()
+                    if earlier and earlier[-1].ring_id == message.ring_id
+                ]
+            for announcement in new:
+                self._announcements[announcement.node].append(announcement)
+                self._first_announcements.setdefault((announcement.node, announcement.ring_id), announcement)
+            self._upcoming += new
+
+    @property
+    def next_announcement_ns(self) -> int:
+        """The Unix time at which `advance` must be called next, or `FOREVER_NS`."""
+        return self._upcoming[0].time_ns if self._upcoming else FOREVER_NS
+
+    def advance(self, until_ns: int, nodes: Collection[int]) -> None:
+        """Add the events that follow from the announcements up to the Unix time `until_ns`.
+
+        `nodes` holds the IDs of the cluster's nodes. Any other ID comes from a corrupt message, and is ignored.
+        """
+        while self._upcoming and self._upcoming[0].time_ns <= until_ns:
+            announcement = self._upcoming.popleft()
+            node = announcement.node
+            if node not in nodes:
+                continue
+            voted = self._update_qdevice_vote(announcement, until_ns)
+            membership = self._memberships.get(node)
+            if membership is not None and membership.ring_id == announcement.ring_id:
+                is_quorate = self._count_votes(node, membership, announcement.time_ns)
+                # Within a membership, only the QDevice can take quorum away.
+                if is_quorate or (is_quorate is False and voted is not None):
+                    self._report(node, membership, voted or until_ns, is_quorate=is_quorate)
+
+    def _update_qdevice_vote(self, announcement: _Announcement, time_ns: int) -> PendingEvent | None:
+        """Add and return an event if the announcement shows that the node got or lost the QDevice's vote."""
+        node, has_vote = announcement.node, bool(announcement.flags & NodeFlag.QDEVICE_CAST_VOTE)
+        if has_vote == (node in self._have_qdevice_vote):
+            return None
+        self._have_qdevice_vote ^= {node}
+        if not announcement.flags & NodeFlag.QDEVICE_REGISTERED:
+            return None  # corosync was restarted, or corosync-qdevice was stopped on purpose.
+        membership = self._memberships.get(node)
+        is_returning = membership is not None and node in membership.joined and node not in self.captured_nodes
+        if is_returning and not has_vote and announcement is self._first_announcements[node, announcement.ring_id]:
+            return None  # The node lost the vote at an unknown time while it was away.
+        body = QdeviceVoted("granted", self._qdevice_votes or 1) if has_vote else QdeviceVoted("missing", 0)
+        return self._pending.add(time_ns, node, body, inferred=True)
+
+    def handle_membership(self, installed: PendingEvent) -> None:
+        """Add the changes of quorum that follow from a `MembershipInstalled` event.
+
+        They concern the node of the event, and the nodes that have no capture of their own.
+        """
+        membership = installed.body
+        assert isinstance(membership, MembershipInstalled)
+        for node in membership.members:
+            is_new = node not in self._memberships or self._memberships[node].ring_id != membership.ring_id
+            if not is_new or (node != installed.node and node in self.captured_nodes):
+                continue
+            self._memberships[node] = membership
+            is_quorate = self._judge_membership(node, membership, installed.time_ns)
+            if not membership.left or node in membership.joined:
+                self._quorate.discard(node)  # A process that has just started had no quorum to lose.
+            if is_quorate is not None:
+                self._report(node, membership, installed, is_quorate=is_quorate)
+        for node in membership.unannounced:
+            if node not in self.captured_nodes and node not in membership.members:
+                self._handle_removed_node(node, membership.ring_id, installed)
+
+    def _handle_removed_node(self, node: int, ring_id: RingId, installed: PendingEvent) -> None:
+        """Add a loss of quorum if an isolated node returns without quorum from a ring that formed at the same time.
+
+        Both sides of a partition have the same timeouts, so they form their rings at about the same moment.
+        """
+        silence = self._facts.token_delay.body if self._facts.token_delay is not None else None
+        if not isinstance(silence, NodeSilent) or silence.silence_kind != "cut off":
+            return
+        if not silence.is_ongoing_at(installed.time_ns - self._pending.epoch_ns):
+            return
+        returned = self._find_next_announcement(node, ring_id, installed.time_ns)
+        if returned is None or returned.flags & NodeFlag.QUORATE:
+            return
+        own_ring = self._facts.get_previous_rings(returned.ring_id).get(node)
+        if own_ring is not None and own_ring.seq == ring_id.seq:
+            self._report(node, MembershipInstalled(own_ring, (), (), (), ()), installed, is_quorate=False)
+
+    def _report(
+        self, node: int, membership: MembershipInstalled, cause: PendingEvent | int, *, is_quorate: bool
+    ) -> None:
+        """Record whether a node is quorate, and add an event if it lost or regained quorum.
+
+        `cause` is the event that changed the votes or, if there is none, the Unix time of the change.
+        """
+        is_change = node in (self._lost_quorum if is_quorate else self._quorate)
+        (self._quorate.add if is_quorate else self._quorate.discard)(node)
+        if not is_change:
+            return
+        (self._lost_quorum.discard if is_quorate else self._lost_quorum.add)(node)
+        body = QuorumChanged(is_quorate, UNKNOWN, UNKNOWN, UNKNOWN, membership.ring_id, membership.members)
+        if isinstance(cause, int):
+            self._pending.add(cause, node, body, inferred=True)
+        else:
+            self._pending.add(cause.time_ns, node, body, cause, inferred=True)
+
+    def _judge_membership(self, node: int, membership: MembershipInstalled, time_ns: int) -> bool | None:
+        """Return whether a node is quorate in a membership that it has just installed, or None if that is unknown."""
+        ring_id, counted = membership.ring_id, self._count_votes(node, membership, time_ns)
+        following = self._find_next_announcement(node, ring_id, time_ns)
+        is_brief = self._facts.find_end_ns(node, ring_id, FOREVER_NS) - time_ns < MAX_UNSYNCHRONIZED_RING_NS
+        if following is None or self._facts.get_previous_rings(following.ring_id).get(node) != ring_id:
+            return None if is_brief and not counted else counted
+        was_quorate = bool(following.flags & NodeFlag.QUORATE)
+        if counted is False and was_quorate and is_brief:
+            return None
+        # The votes can be out of date if the node's announcements in this ring never reached the wire.
+        is_observed = (node, ring_id) in self._first_announcements
+        return was_quorate if counted is None or (counted and membership.left and not is_observed) else counted
+
+    def _count_votes(self, node: int, membership: MembershipInstalled, time_ns: int) -> bool | None:
+        """Return whether a node has enough votes in a membership, or None if that depends on something unknown."""
+        reports = [self._find_announcement(member, membership.ring_id, time_ns) for member in membership.members]
+        own = self._find_announcement(node, membership.ring_id, time_ns)
+        if own is None or None in reports:
+            return None
+        known = [report for report in reports if report is not None]
+        has_qdevice_vote = own.flags & NodeFlag.QDEVICE_CAST_VOTE
+        total = sum(report.votes for report in known) + ((self._qdevice_votes or 1) if has_qdevice_vote else 0)
+        expected = max(report.expected_votes for report in known)
+        if total >= compute_majority(expected):
+            return None if own.flags & NodeFlag.WFA_STATUS and total < expected else True
+        if self._conf is not None:
+            has_two_node, has_tie_breaker = self._conf.quorum.two_node, self._conf.quorum.auto_tie_breaker
+        else:  # corosync disables both options if there is a QDevice (`votequorum.c: votequorum_readconfig`).
+            has_tie_breaker = not self._qdevice_votes
+            has_two_node = has_tie_breaker and len({*self._announcements, *membership.left}) <= 2
+        can_win_tie = total == expected // 2 and len(membership.left) < compute_majority(expected)
+        return None if has_two_node or (has_tie_breaker and can_win_tie) else False
+
+    def _find_announcement(self, node: int, ring_id: RingId, time_ns: int) -> _Announcement | None:
+        """Return the announcement that best describes a node in a ring at a Unix time, or None if there is none.
+
+        Without any announcement, the votes come from corosync.conf, unless they depend on a QDevice.
+        """
+        announcements = self._announcements.get(node, [])
+        index = bisect_right(announcements, time_ns, key=_BY_TIME)
+        nearest = announcements[max(0, index - 1) : index + 1]
+        if nearest:
+            return next((announcement for announcement in nearest if announcement.ring_id == ring_id), nearest[0])
+        conf = self._conf
+        if conf is None or not conf.has_quorum or conf.quorum.device is not None:
+            return None
+        votes = next((entry.votes for entry in conf.nodes if entry.nodeid == node), None)
+        return None if votes is None else _Announcement(time_ns, node, ring_id, votes, conf.expected_votes, 0)
+
+    def _find_next_announcement(self, node: int, ring_id: RingId, time_ns: int) -> _Announcement | None:
+        """Return a node's first announcement after a Unix time that belongs to a later ring, or None."""
+        announcements = self._announcements.get(node, [])
+        indexes = range(bisect_right(announcements, time_ns, key=_BY_TIME), len(announcements))
+        later = map(announcements.__getitem__, indexes)
+        return next((announcement for announcement in later if announcement.ring_id.seq > ring_id.seq), None)
