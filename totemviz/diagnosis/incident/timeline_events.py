@@ -39,6 +39,7 @@ from totemviz.replay.logs.guest_outages import (
 )
 from totemviz.replay.logs.node_history import HostLog
 from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
+from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
@@ -69,6 +70,7 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
     handlers: dict[str, Callable[[FindingEpisodeLinker, Finding], None]] = {
         "nic_down": add_nic_failures,
         "disk_fault": _add_disk_fault,
+        "tasks_hung": _add_hung_tasks,
         "packet_loss": add_packet_loss,
         "link_down": add_link_failure,
         "node_left_in_order": _add_shutdown,
@@ -123,6 +125,13 @@ def _add_disk_fault(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     is_full = errors[0].template in catalog.DISK_FULL or "disk is full" in errors[0].text
     body = ev.DiskFaulted("full" if is_full else "io_error")
     episodes.add_episode(finding.kind, [episodes.events.add(errors[0], episodes.events.node_ids[errors[0].node], body)])
+
+
+def _add_hung_tasks(episodes: FindingEpisodeLinker, finding: Finding) -> None:
+    """Add a card for each period in which tasks hung. The kernel repeats its warning every 2 minutes."""
+    lines = sorted(finding.evidence, key=episodes.events.locate)
+    for period in split_at_gaps(lines, SAME_INCIDENT_S * SECOND):
+        episodes.add_card(replace(finding, evidence=period))
 
 
 def _add_shutdown(episodes: FindingEpisodeLinker, finding: Finding) -> None:
