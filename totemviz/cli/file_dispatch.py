@@ -64,9 +64,18 @@ def show_read_progress(inputs: Inputs, *, print_warnings: bool = True) -> Iterat
 
     With `print_warnings`, any warnings about the inputs are then printed to standard error.
     """
-    sources = inputs.sources[FileType.CAPTURE] + inputs.sources[FileType.LOG]
-    with show_progress_bar(sum(source.size for source in sources), "Reading") as bar:
-        for source in sources:
+    logs, capture_bytes = inputs.sources[FileType.LOG], sum(source.size for source in inputs.sources[FileType.CAPTURE])
+    shown_bytes = 0
+
+    def show_capture_progress(fraction: float) -> None:
+        nonlocal shown_bytes
+        new_bytes = max(0, round(fraction * capture_bytes) - shown_bytes)
+        shown_bytes += new_bytes
+        bar.update(new_bytes)
+
+    with show_progress_bar(capture_bytes + sum(source.size for source in logs), "Reading") as bar:
+        inputs.on_capture_progress = show_capture_progress
+        for source in logs:
             source.progress = bar.update
         yield
     for warning in inputs.warnings if print_warnings else ():

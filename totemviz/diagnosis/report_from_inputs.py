@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cached_property
 from typing import NoReturn
 
@@ -77,11 +77,13 @@ class DiagnosisInputs:
     Attributes:
         sources: The inputs, by file type.
         conf_errors: The errors in a corosync.conf that accompanies logs or is part of a post.
+        on_capture_progress: Called regularly while the captures are loaded, with the completed fraction from 0 to 1.
     """
 
     def __init__(self) -> None:
         self.sources: defaultdict[FileType, list[InputSource]] = defaultdict(list)
         self.conf_errors: list[str] = []
+        self.on_capture_progress: Callable[[float], object] = float
 
     @property
     def primary_type(self) -> FileType:
@@ -215,7 +217,7 @@ class DiagnosisInputs:
     @cached_property
     def recording(self) -> Recording:
         """The decoded packet captures. The first access reads them, and raises `CaptureError` if there are none."""
-        return load_recording(self.sources[FileType.CAPTURE], self.keys, self.conf)
+        return load_recording(self.sources[FileType.CAPTURE], self.keys, self.conf, self.on_capture_progress)
 
     def build_report(self, *, anonymous: bool = False) -> Report:
         """Return the lint report for a corosync.conf, or the incident report for other inputs.

@@ -16,7 +16,7 @@ captures are synchronized by `clock_sync`.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from pathlib import Path
 
@@ -50,6 +50,9 @@ from totemviz.trace.timeline import CompressedTimeline, Timeline
 from totemviz.units import MS, SECOND
 
 _BATCH_SIZE = 1024
+
+_CLOCK_SYNC_SHARE, _READING_SHARE, _INFERENCE_SHARE = 0.15, 0.25, 0.5
+"""The measured shares of the loading time. The caller needs the rest to diagnose the recording."""
 
 
 class CaptureSummary(msgspec.Struct, frozen=True):
@@ -99,7 +102,10 @@ class Recording(msgspec.Struct, frozen=True):
 
 
 def load_recording(
-    paths: Sequence[Path | str | InputSource], keys: Keyring | None = None, conf: CorosyncConf | None = None
+    paths: Sequence[Path | str | InputSource],
+    keys: Keyring | None = None,
+    conf: CorosyncConf | None = None,
+    on_progress: Callable[[float], object] = float,
 ) -> Recording:
     """Load the captures from one or more nodes of a cluster into one timeline.
 
@@ -108,13 +114,14 @@ def load_recording(
         keys: The keys for decrypting knet traffic.
         conf: The source of node names and timeouts. Without it, the defaults for the observed number of nodes are used,
             and `RunStarted` is marked as inferred.
+        on_progress: See `CaptureLoader`.
 
     Raises:
         CaptureError: A file isn't a capture, or the files contain no cluster traffic.
     """
     if not paths:
         raise CaptureError("No capture was given. Specify one or more files created with tcpdump -w.")
-    loader = CaptureLoader(paths, keys, conf)
+    loader = CaptureLoader(paths, keys, conf, on_progress)
     loader.synchronize_clocks()
     while loader.read_batch():
         pass
@@ -131,15 +138,24 @@ class CaptureLoader:
         files: The capture files or pipes.
         keys: The keys for decrypting knet traffic, or None if it isn't encrypted.
         conf: The source of node names and timeouts, or None to use the defaults.
+        on_progress: Called regularly with the completed fraction of the loading, from 0 to 1.
 
     Attributes:
+        on_progress: The callback, which can be replaced.
         timeline: The events so far. It grows with each call to `build_events`.
         complete_until_ns: The time since the start of the timeline up to which no events are missing.
     """
 
     def __init__(
-        self, files: Sequence[Path | str | InputSource], keys: Keyring | None = None, conf: CorosyncConf | None = None
+        self,
+        files: Sequence[Path | str | InputSource],
+        keys: Keyring | None = None,
+        conf: CorosyncConf | None = None,
+        on_progress: Callable[[float], object] = float,
     ) -> None:
+        self.on_progress = on_progress
+        self._sources = [file for file in files if isinstance(file, InputSource)]
+        self._total_bytes = max(1, sum(source.size for source in self._sources))
         self.timeline = CompressedTimeline()
         self.complete_until_ns = 0
         self._captures = [Capture(file) for file in files]
@@ -154,7 +170,14 @@ class CaptureLoader:
 
         This reads the files an extra time. It does nothing if there is only one capture, or if any input is a pipe.
         """
-        self._clock_warnings = [*synchronize_clocks(self._captures)]
+        read_bytes = 0
+
+        def on_read(count: int) -> None:
+            nonlocal read_bytes
+            read_bytes += count
+            self.on_progress(_CLOCK_SYNC_SHARE * min(1, read_bytes / self._total_bytes))
+
+        self._clock_warnings = [*synchronize_clocks(self._captures, on_read)]
 
     def iter_datagrams(self) -> Iterator[tuple[int, CapturedDatagram]]:
         """Read all files, and iterate over their datagrams in time order.
@@ -173,6 +196,8 @@ class CaptureLoader:
         """
         for capture_point, datagram in (batch := [*islice(self._unread_datagrams, _BATCH_SIZE)]):
             self.add_datagram(capture_point, datagram)
+        read_bytes = sum(source.reported_bytes for source in self._sources)
+        self.on_progress(_CLOCK_SYNC_SHARE + _READING_SHARE * min(1, read_bytes / self._total_bytes))
         return len(batch) == _BATCH_SIZE
 
     def build_partial_recording(self) -> Recording:
@@ -225,7 +250,10 @@ class CaptureLoader:
         if self._builder is None:
             self._builder = self._start_timeline(cluster)
         self._builder.update_identities(cluster)
-        self.complete_until_ns = self._builder.process(traffic, until_ns)
+        self.complete_until_ns = self._builder.process(traffic, until_ns, self._report_inference_progress)
+
+    def _report_inference_progress(self, fraction: float) -> None:
+        self.on_progress(_CLOCK_SYNC_SHARE + _READING_SHARE + _INFERENCE_SHARE * fraction)
 
     def _start_timeline(self, cluster: NodeIdentities) -> EventBuilder:
         """Queue the `RunStarted` event, and return the builder for all later events."""

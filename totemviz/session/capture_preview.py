@@ -52,8 +52,7 @@ class CapturePreviewSession(Session):
         self._error, self._is_complete = "", False
         self.cursor.move_to(find_first_anomaly(partial.notable_events)[0])
         self._opened_at = self.cursor.position
-        for source in sources:
-            source.progress = int  # Disable progress reports, because the command line's progress bar is gone.
+        loader.on_progress = float  # Disable progress reports, because the progress bar is gone.
         self._reader = Thread(target=self._read_rest, name="reading", daemon=True)
 
     def _read_rest(self) -> None:

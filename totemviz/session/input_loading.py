@@ -306,7 +306,7 @@ class Inputs(DiagnosisInputs):
                 return live
             self.recording = recording
         elif self._is_capture_only and not load_fully:
-            loader = CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf)
+            loader = CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf, self.on_capture_progress)
             loader.synchronize_clocks()
             if (partial := read_to_first_anomaly(loader, self.sources[FileType.CAPTURE])) is not None:
                 return CapturePreviewSession(

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from array import array
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 from zlib import crc32
@@ -54,14 +54,21 @@ class _SharedDatagram(NamedTuple):
 class _CaptureIndex:
     """The timestamps of all frames in a capture, and an index of its datagrams by content."""
 
-    def __init__(self, capture: Capture, offsets: Sequence[ClockOffset] = (ClockOffset(0, 0),)) -> None:
+    def __init__(
+        self,
+        capture: Capture,
+        offsets: Sequence[ClockOffset] = (ClockOffset(0, 0),),
+        on_read: Callable[[int], object] = int,
+    ) -> None:
         self.capture = capture
         self.times_ns = array("q")
         self._seen: dict[int, tuple[int, str, str]] = {}
         source = InputSource.coerce(capture.source)
         repeated, sample_interval = set(), 1 + source.size // SAMPLING_THRESHOLD_BYTES
-        # A separate source, so that this pass reports no progress.
-        reader = Capture(InputSource(source.path, source.name, source.mtime_s, source.content))
+        # A separate source, so that this pass doesn't count toward the progress of the main pass.
+        copy = InputSource(source.path, source.name, source.mtime_s, source.content)
+        copy.progress = on_read
+        reader = Capture(copy)
         reader.clock_offsets = offsets
         for datagram in reader.iter_datagrams():
             self.times_ns.extend([datagram.time_ns] * (datagram.frame + 1 - len(self.times_ns)))
@@ -147,18 +154,20 @@ class _CaptureIndex:
                 self.times_ns[frame] -= step.ahead_ns
 
 
-def synchronize_clocks(captures: Sequence[Capture]) -> Iterator[InputWarning]:
+def synchronize_clocks(captures: Sequence[Capture], on_read: Callable[[int], object] = int) -> Iterator[InputWarning]:
     """Align the captures to the clock that most of them share, and yield a warning for each bad clock.
 
     This sets `clock_offsets` and `local_address` on the captures, so call it before you read their datagrams. Nothing
     happens until the result is iterated. If any capture is a pipe, no clock is corrected, because a pipe can be read
-    only once.
+    only once. `on_read` is called regularly with the number of bytes that were read since the previous call.
     """
     if len({capture.capture_point for capture in captures}) < 2 or not all(
         InputSource.coerce(candidate.source).size for candidate in captures
     ):
         return
-    waiting = sorted(map(_CaptureIndex, captures), key=lambda file: file.capture.file)
+    waiting = sorted(
+        (_CaptureIndex(capture, on_read=on_read) for capture in captures), key=lambda file: file.capture.file
+    )
     reference = min(
         waiting, key=lambda file: file.count_disagreements([other for other in waiting if other is not file])
     )

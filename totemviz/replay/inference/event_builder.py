@@ -13,7 +13,7 @@ that event is also marked as inferred.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
 from ipaddress import ip_address
 from operator import itemgetter
@@ -213,12 +213,13 @@ class EventBuilder:
         )
         return FlowEndpointNodes(since_ns, source, target, flow.target_ip, *visibility)
 
-    def process(self, traffic: TrafficCollector, until_ns: int | None) -> int:
+    def process(self, traffic: TrafficCollector, until_ns: int | None, on_progress: Callable[[float], object]) -> int:
         """Convert the collected messages to events, and append the events that are final to the timeline.
 
         Args:
             traffic: The collected messages. They are consumed, so each message is converted only once.
             until_ns: The Unix time of the last message to convert, or None to convert all messages and finish.
+            on_progress: Called regularly with the fraction of the messages that has been converted.
 
         Returns:
             The time, in nanoseconds since the start of the timeline, up to which no events are missing.
@@ -254,6 +255,7 @@ class EventBuilder:
                 index += 1
             if index // _FLUSH_INTERVAL_MESSAGES > start // _FLUSH_INTERVAL_MESSAGES:
                 self._flush(messages.times_ns[index - 1])
+                on_progress(index / end)
         if until_ns is None:
             self._complete_until_ns = max([self._complete_until_ns, *messages.times_ns[-1:]])
             self.pending.flush()

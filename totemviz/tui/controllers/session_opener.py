@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 import shlex
+import sys
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from datetime import datetime, timedelta
 from functools import partial
 from glob import glob
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -19,6 +21,7 @@ from totemviz.session.autosave import AutosaveSummary, list_autosaves
 from totemviz.session.jobs import Job
 from totemviz.session.serialize import prepare_session, restore_session
 from totemviz.session.session import WARM_UP_NS, Session, Simulation
+from totemviz.session.thread_job import run_in_thread
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.controllers.example_recordings import introduce_recording
@@ -27,7 +30,13 @@ from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, Promp
 from totemviz.tui.view_names import Page
 from totemviz.tui.workspace_state import Workspace
 
+if TYPE_CHECKING:
+    from totemviz.session.input_loading import Inputs
+
 MAX_EVENTS_BEFORE_OPENING = 100_000
+
+SLOW_CAPTURE_BYTES = 256 << 10
+"""Captures above this size can take seconds to load if they are compressed, so they get a progress dialog."""
 
 OPEN_FILES_HELP = """\
 1. On each node, save the log:
@@ -193,9 +202,20 @@ class SessionOpener:
                     return partial(self.workspace.show_dialog, report)
                 if inputs.primary_type is FileType.LESSON:
                     return partial(open_lesson, Path(inputs.sources[FileType.LESSON][0].path))
+                capture_bytes = sum(source.size for source in inputs.sources[FileType.CAPTURE])
+                if capture_bytes > SLOW_CAPTURE_BYTES and sys.platform != "emscripten":  # A browser has no threads.
+                    job = run_in_thread(partial(_load_capture, inputs, opener.pop_all()))
+                    return partial(self.workspace.run_job, job, self.open_session, "Reading the capture")
                 return partial(self.open_session, inputs.open_session())
         except OSError as error:
             raise ValueError(f"Can't read {error.filename}: {error.strerror or error}.") from None
+
+
+def _load_capture(inputs: Inputs, open_files: ExitStack, on_progress: Callable[[float], None]) -> Session:
+    """Open a session on captures while reporting the progress, and then close `open_files`."""
+    with open_files:
+        inputs.on_capture_progress = on_progress
+        return inputs.open_session()
 
 
 def _open_on_timeline_if_troubled(session: Session) -> None:
