@@ -22,6 +22,7 @@ from totemviz.sim.scenario import ClusterSpec
 from totemviz.totem import wire
 from totemviz.totem.config import Transport
 from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
 
 UDP_PAYLOAD_OFFSET = 28
 SOURCE_NODE_OFFSET = 15
@@ -32,6 +33,7 @@ _RUNS = {
     "minority": (15, 5, (_CUT, _HEAL)),
     "expected votes": (15, 5, (_CUT, do.SetExpectedVotes(at=seconds(13), node=4, votes=2))),
     "two nodes": (12, 2, (do.CutPower(at=seconds(4), node=2),)),
+    "two nodes restart": (16, 2, (do.CutPower(at=seconds(4), node=2), do.StartNode(at=seconds(14), node=2))),
     "long pause": (16, 3, (do.PauseProcess(at=seconds(4), node=2, duration=seconds(10)),)),
     "short pause": (11, 3, (do.PauseProcess(at=seconds(4), node=2, duration=seconds(5)),)),
     "quick restart": (
@@ -95,6 +97,12 @@ def test_lower_expected_votes_restore_quorum(tmp_path: Path) -> None:
 
 def test_quorum_is_not_guessed_if_two_node_could_be_set(tmp_path: Path) -> None:
     assert list_steps(capture("two nodes", 1, tmp_path))[-1] == "token_timeout > removed 2"
+
+
+def test_a_node_waits_for_no_token_while_it_is_alone_or_offline(tmp_path: Path) -> None:
+    history = History(capture("two nodes restart", 1, tmp_path).timeline)
+    history.update()
+    assert 6 < history.data.token_waits.get_peak(0, history.end_ns) / SECOND < 7.5  # This is token plus consensus.
 
 
 def test_a_lost_qdevice_vote_is_a_cause_of_the_lost_quorum(tmp_path: Path) -> None:

@@ -44,6 +44,7 @@ class TokenTracker:
             totem.MembershipInstalled: self._on_membership_installed,
             ev.TimeoutsChanged: self._on_timeouts_changed,
             ev.CaptureGap: lambda event, body: data.token_waits.open_waits.clear(),
+            ev.ProcessStarted: self._on_process_started,
             ev.ProcessKilled: self._on_process_ended,
             DaemonExited: self._on_process_ended,
         }
@@ -120,6 +121,13 @@ class TokenTracker:
         elif self._data.source is TimelineSource.CAPTURE:
             for node in set(body.left) - set(body.unannounced):
                 waits.open_waits.pop(node, None)
+            if len(body.members) == 1:  # The token of a single-node ring never appears on the wire.
+                waits.stop(event.node, event.time_ns)
+
+    def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+        # A capture doesn't show when the previous process exited and stopped waiting.
+        if body.process == Component.COROSYNC and self._data.source is TimelineSource.CAPTURE:
+            self._data.token_waits.open_waits.pop(event.node, None)
 
     def _on_timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
         self._data.timeout_changes.append((event.time_ns, body.timeouts_ms))
