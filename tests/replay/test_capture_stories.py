@@ -15,6 +15,7 @@ from tests.sim.runs import run_cluster, seconds
 from totemviz.analysis.history import History
 from totemviz.corosync.conf_parser import format_tree, parse_tree
 from totemviz.corosync.effects import QuorumChanged
+from totemviz.diagnosis.report import render_text
 from totemviz.session.input_loading import Inputs
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -154,6 +155,14 @@ def test_a_pause_without_knet_is_not_a_partition(tmp_path: Path) -> None:
     assert "split" not in list_findings(inputs)
 
 
+def test_a_capture_that_begins_during_a_pause_shows_a_join_and_no_start(tmp_path: Path) -> None:
+    frames = read_frames(write_node_capture(simulate("long pause"), 1, tmp_path / "node.pcap"))
+    tail = [(time_s, packet) for time_s, packet in frames if time_s > frames[0][0] + 9]
+    inputs = open_files(write_frames(tmp_path / "tail.pcap", tail, link_type=101))
+    assert list_steps(inputs) == ["joined 2"]
+    assert "node_restarted" not in list_findings(inputs)
+
+
 def test_a_node_that_returns_in_time_has_not_dropped_out(tmp_path: Path) -> None:
     assert "node 2 stopped responding for 4" in capture("short pause", 1, tmp_path).build_report().headline
 
@@ -171,7 +180,7 @@ def test_the_picture_and_the_report_count_the_same_lost_tokens() -> None:
     (lost,) = (domino for domino in history.dominoes if domino.kind == "token_lost")
     (loss,) = (finding for finding in inputs.diagnosis.events if finding.kind == "packet_loss")
     assert len(lost.repeats_ns) + 1 == loss.values["tokens"]
-    assert "logged" not in " ".join(inputs.format_report(200))
+    assert "logged" not in " ".join(render_text(inputs.build_report(), 200))
 
 
 @needs_lab_recordings

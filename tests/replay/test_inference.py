@@ -474,10 +474,7 @@ def test_leave_message_ends_the_process_without_gather(tmp_path: Path) -> None:
         event.time_ns // MS
         for event in recording.timeline
         if isinstance(event.body, ProcessStarted) and event.node == 1
-    ] == [
-        0,
-        900,
-    ]
+    ] == [900]
 
 
 def test_identical_joins_are_distinguished_by_target_and_time(tmp_path: Path) -> None:

@@ -155,8 +155,9 @@ class MembershipQuorumTracker:
         newcomers = [node for node in body.joined if node not in seen_ns]
         if is_settled and newcomers:
             self._data.chain.add("joined", event, newcomers, causes=[])
+        predates_capture = self._data.source is TimelineSource.CAPTURE and not (body.joined or body.left)
         for node in (*body.members, *body.left):
-            seen_ns.setdefault(node, event.time_ns)
+            seen_ns.setdefault(node, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
 
     def _find_stop(self, event: ev.Event, removed: list[int]) -> list[Domino]:
         """Return the stop of some nodes whose leave messages never arrived, as a list of causes."""

@@ -71,6 +71,9 @@ MAX_SEQ_REORDERING, SEQ_WRAP_THRESHOLD = 64, 0x8000
 A smaller drop is reordering, and a larger drop is a wraparound.
 """
 
+MAX_STARTUP_KNET_SEQ = 16
+"""A new process starts at knet sequence number 1, but a capture can miss its first few packets."""
+
 DEFAULT_CONSENSUS_FACTOR = 1.2
 """The default consensus timeout, as a multiple of the token timeout."""
 
@@ -458,6 +461,8 @@ class EventBuilder:
         unicast = isinstance(message, wire.Token | wire.CommitToken)
         body = DatagramSent(source, route.target if unicast else 0, wire.TYPE_NAMES[data[3]], data)
         event = self.pending.add(time_ns, source, body, inferred=inferred)
+        if source not in self._last_knet_seqs and not _can_be_first_message(message, seq):
+            self._observers[source].assume_running()
         if self._detect_restart(source, seq):
             self._observers[source].handle_restart()
         if isinstance(message, wire.Token) and message.rtr and route.target != UNKNOWN:
@@ -472,6 +477,13 @@ class EventBuilder:
         sent = _MessageInTransit(event, sent_to, set())
         self._in_transit.setdefault(key, []).append(sent)
         return sent
+
+
+def _can_be_first_message(message: wire.TotemMessage, knet_seq: int) -> bool:
+    """Return whether a message can be among the first of a corosync process. Without knet, `knet_seq` is 0."""
+    if knet_seq:
+        return knet_seq <= MAX_STARTUP_KNET_SEQ
+    return isinstance(message, wire.Join) and message.proc == (message.system_from,)
 
 
 def _convert_pmxcfs_block(block: PmxcfsBlockedPeriod) -> tuple[int, int, ProcessBlocked | ProcessResumed]:

@@ -139,6 +139,10 @@ class NodeObserver:
         self._reset()
         self._appeared = False
 
+    def assume_running(self) -> None:
+        """Record that the node's corosync was already running when the capture began."""
+        self._appeared = True
+
     def _switch_ring(self, ring: RingId | None) -> None:
         self._ring = ring
         self._visit: _OpenVisit | None = None

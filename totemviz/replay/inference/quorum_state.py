@@ -165,6 +165,10 @@ class QuorumObserver:
             is_quorate = self._judge_membership(node, membership, installed.time_ns)
             if not membership.left or node in membership.joined:
                 self._quorate.discard(node)  # A process that has just started had no quorum to lose.
+            elif (
+                first := self._first_announcements.get((node, membership.ring_id))
+            ) and first.flags & NodeFlag.QUORATE:
+                self._quorate.add(node)  # This flag still describes the previous membership.
             if is_quorate is not None:
                 self._report(node, membership, installed, is_quorate=is_quorate)
         for node in membership.unannounced:

@@ -78,6 +78,7 @@ class RingFacts:
         self._rings: dict[RingId, ObservedRing] = {}
         self._alone_join_seq: dict[int, int] = {}
         self._old_rings: dict[RingId, int] = {}
+        self._shared_rings: set[RingId] = set()
         self._ends_ns: dict[tuple[int, RingId], int] = {}
         self._failed_receivers: dict[int, set[int]] = {}
 
@@ -111,6 +112,8 @@ class RingFacts:
                 if entry != wire.EMPTY_ENTRY:
                     ring.entries[node] = entry
                     self._ends_ns.setdefault((node, entry.ring_id), time_ns)
+                    if entry.ring_id.rep != node:
+                        self._shared_rings.add(entry.ring_id)
                 if entry.ring_id.rep == node and self._was_operational(node, entry):
                     self._old_rings.setdefault(entry.ring_id, time_ns)
             return ring
@@ -206,9 +209,11 @@ class RingFacts:
     def is_single_node_ring(self, ring_id: RingId, nodeid: int) -> bool:
         """Return whether the node with the ID `nodeid` is the only member of a ring.
 
-        This is inferred if the node is the ring's representative, and a capture without gaps has no token of the ring.
+        This is inferred if the node is the ring's representative, a capture without gaps has no token of the ring,
+        and no commit token shows that another node came from the ring.
         """
-        return ring_id.rep == nodeid and not self.has_gaps and not self.has_token_on_wire(ring_id)
+        is_shared = self.has_token_on_wire(ring_id) or ring_id in self._shared_rings
+        return ring_id.rep == nodeid and not self.has_gaps and not is_shared
 
     def was_operational_alone(self, ring_id: RingId) -> bool:
         """Return whether a later commit token proves that this was an operational single-node ring.
