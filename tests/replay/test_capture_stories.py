@@ -183,6 +183,16 @@ def test_the_picture_and_the_report_count_the_same_lost_tokens() -> None:
     assert "logged" not in " ".join(render_text(inputs.build_report(), 200))
 
 
+def test_a_retransmit_counts_once_if_a_log_shows_it_too() -> None:
+    def count_retransmits(inputs: Inputs) -> list[int]:
+        history = History(inputs.timeline)
+        history.update()
+        return [len(domino.repeats_ns) + 1 for domino in history.dominoes if domino.kind == "messages_resent"]
+
+    with_logs = open_files(ROOT / "lessons" / "recordings" / "packet-loss")
+    assert count_retransmits(with_logs) == count_retransmits(open_example_capture("packet-loss")) == [6]
+
+
 @needs_lab_recordings
 @pytest.mark.slow
 @pytest.mark.parametrize("nodes", ["123", "2", "3"])

@@ -33,6 +33,7 @@ class TokenTracker:
         self._submitted: dict[int, int] = {}
         self._queued: dict[int, int] = {}
         self._settled_ns = 0
+        self._captured_requests: tuple[int, ...] = ()
         self.handlers: Handlers = {
             totem.TokenReceived: self._on_token_received,
             totem.TokenReleased: self._on_token_released,
@@ -67,6 +68,9 @@ class TokenTracker:
         count = max(1, len(body.requested)) if is_logged else len(body.resent)  # A quotation can omit the numbers.
         if event.inferred and body.requested and len(data.token_waits.open_waits) == 1:
             count += len(body.requested)  # The capture of a single node doesn't show the visits that answer these.
+            self._captured_requests = body.requested
+        if is_logged and not set(self._captured_requests).isdisjoint(body.requested):
+            return  # The next node logs the request that the capture has just shown.
         if not count:
             return
         data.messages_resent.add(event.time_ns, count)

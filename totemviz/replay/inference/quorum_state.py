@@ -144,7 +144,7 @@ class QuorumObserver:
         if not announcement.flags & NodeFlag.QDEVICE_REGISTERED:
             return None  # corosync was restarted, or corosync-qdevice was stopped on purpose.
         membership = self._memberships.get(node)
-        is_returning = membership is not None and node in membership.joined and node not in self.captured_nodes
+        is_returning = membership is not None and bool(membership.joined)
         if is_returning and not has_vote and announcement is self._first_announcements[node, announcement.ring_id]:
             return None  # The node lost the vote at an unknown time while it was away.
         body = QdeviceVoted("granted", self._qdevice_votes or 1) if has_vote else QdeviceVoted("missing", 0)
