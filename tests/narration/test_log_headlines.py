@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.tui.timeline.situations import CASES, read_files
-from totemviz.debugger.cursor import Cursor
+from totemviz.analysis.causal_chain import explain_event
+from totemviz.debugger.cursor import Cursor, StepUnit
 from totemviz.narration.headline import render_headline
 
 
@@ -24,3 +25,22 @@ def test_the_headline_describes_the_selected_step(case, card, beginning):
     cursor = Cursor(history.timeline)
     cursor.move_to(next(one.event_id for one in history.dominoes if " ".join(history.describe(one)) == card))
     assert render_headline(cursor.state).startswith(beginning)
+
+
+@pytest.mark.parametrize("case", ["log-switch-outage-two-fenced", "log-nic-hang-both-links", "log-authkey-gone"])
+def test_stepping_reaches_every_card_and_every_event_has_a_headline_without_repetition(case):
+    history = read_files([CASES / case / "journal.txt"])
+    cursor, visited = Cursor(history.timeline), set()
+    for position in range(len(history.timeline)):
+        cursor.move_to(position)
+        assert render_headline(cursor.state).count("/etc/pve is read-only") <= 1
+        visited.add(cursor.find_step(StepUnit.WRITE_STAGE))
+    assert {domino.event_id for domino in history.dominoes} <= visited
+
+
+def test_why_says_how_a_network_failure_leads_to_the_watchdog():
+    history = read_files([CASES / "log-switch-outage-two-fenced" / "journal.txt"])
+    fenced = next(domino for domino in history.dominoes if domino.kind == "fenced")
+    assert "can't renew its HA lock without the other nodes" in " ".join(
+        explain_event(history.timeline, fenced.event_id)
+    )

@@ -194,6 +194,17 @@ async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> Non
         assert not user.workspace.clock.playing
 
 
+async def test_reaching_the_card_that_the_task_names_completes_it() -> None:
+    async with drive(open_lesson("real-recording")) as user:
+        await finish_phase(user)
+        await user.press("enter")
+        for _ in range(MAX_PRESSES):
+            await user.press("down")
+            if user.simulator.views.timeline.scene.selected_domino.kind == "removed":
+                break
+        assert user.workspace.lesson.phase is not Phase.TASK
+
+
 async def test_extra_enter_stays_on_the_timeline() -> None:
     async with drive(open_lesson("real-recording"), (80, 24)) as user:
         await finish_phase(user)

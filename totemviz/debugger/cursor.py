@@ -174,8 +174,10 @@ class Cursor:
 
         The function is stateful. Call it with every event after the cursor in order, or, if `backward` is true, with
         every event before the cursor in reverse order. A rotation ends at the node where it began, or when a new
-        membership is installed.
+        membership is installed. Logs don't show the token, so a stage ends at each change that they report.
         """
+        if self.state.is_from_logs and step in (StepUnit.STAGE, StepUnit.WRITE_STAGE, StepUnit.EVENTFUL):
+            return lambda event: not isinstance(event.body, totem.Log)
         if step is StepUnit.DELIVERED:
             return self._is_delivered
         if step in (StepUnit.WRITE_STAGE, StepUnit.EVENTFUL):

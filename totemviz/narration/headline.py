@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.event_text import EVENT_TEXTS, is_milestone
 from totemviz.narration.statements import (
     EventOccurred,
@@ -54,6 +55,9 @@ class NarrationTopics(NamedTuple):
 
 ALL_TOPICS = NarrationTopics()
 
+_WITHOUT_HEADLINE = (ev.RunStarted, ev.HostLinkChanged)
+"""The milestones in logs whose description isn't used as a headline. A link that is down has its own statement."""
+
 
 def render_headline(state: ClusterState, now_ns: int | None = None) -> str:
     """Return an English paragraph that describes what is happening in the cluster, with the most important fact first.
@@ -93,7 +97,11 @@ def select_statements(
         routine = _describe_routine(state, now_ns, topics, is_brief=bool(problems))
     if topics.writes and not state.write_step and not ring_problems:
         routine[1:1] = writes.report_pending_write(state, has_advice=topics.advice)
-    return list(dict.fromkeys([*step[:1], *problems, *step[1:], *routine]))
+    if step and isinstance(step[0], EventOccurred) and isinstance(step[0].event.body, QuorumChanged):
+        same = nodes.NodesWithoutQuorum((step[0].event.node,))  # It would only repeat the event's description.
+        problems = [problem for problem in problems if problem != same]
+    statements = [*step[:1], *problems, *step[1:], *routine]
+    return [statement for index, statement in enumerate(statements) if statement not in statements[:index]]
 
 
 def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics) -> list[Statement]:
@@ -115,7 +123,7 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics
         return guest_change
     has_own_statement = isinstance(body, ev.NodeSilent) or getattr(body, "kind", "") in ("orf_token", "memb_join")
     # Logs have few events, and nothing is known about the time between them, so each milestone is worth a headline.
-    is_logged_milestone = state.is_from_logs and is_milestone(event) and not isinstance(body, ev.HostLinkChanged)
+    is_logged_milestone = state.is_from_logs and is_milestone(event) and not isinstance(body, _WITHOUT_HEADLINE)
     if (is_headline_event(event) or is_logged_milestone) and not has_own_statement:
         return [EventOccurred(event)]
     return [EventOccurred(cause)] if (cause := state.find_scripted_cause(event)) else []

@@ -141,7 +141,7 @@ COMMANDS = (
         Command("page.up", "Scroll up", format_action(SimulatorActions.action_move_page, -1), "pageup", "scroll"),
         Command("page.down", "Scroll down", format_action(SimulatorActions.action_move_page, 1), "pagedown", "scroll"),
         Command("node.next", "Select the next node", format_action(SimulatorActions.action_cycle_node, 1), "n", "node"),
-        Command("zoom", "Change the level of detail", format_action(SimulatorActions.action_zoom), "z", "zoom"),
+        Command("zoom", "Change the zoom level", format_action(SimulatorActions.action_zoom), "z", "zoom"),
         Command("filter", "Filter the events", format_action(SimulatorActions.action_filter), caption="filter"),
         Command(
             "compare.next",
@@ -308,7 +308,7 @@ COMMANDS = (
             "demos",
             "Watch a demo",
             format_app_action(AppActions.action_choose_demo),
-            description="Watch an outage unfold",
+            description="A hung disk, a failed switch, and more",
         ),
         Command(
             "recordings",

@@ -12,7 +12,7 @@ from totemviz.tui.widgets.footer import KeyHint
 _PAGE_KEYS = {
     Page.CLUSTER: (KeyHint("tab.why"), KeyHint("down", "node")),
     Page.TIMELINE: (KeyHint("compare.next"), KeyHint("tab.why"), KeyHint("down", "card"), KeyHint("zoom")),
-    Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "back", priority=1), KeyHint("page.down")),
+    Page.WHY: (KeyHint("down", "cause", priority=1), KeyHint("back", "back", priority=1), KeyHint("page.down")),
     Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom")),
     Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),
     Page.LOG: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
@@ -63,7 +63,7 @@ def choose_footer_hints(
     if session.is_live and not session.is_following:
         hints.append(KeyHint("end", priority=1))
     # A single step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
-    size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if page is Page.TIMELINE else 0)
+    size_hint = KeyHint("step.size", f"by {step_size}", priority=-1 if page in (Page.TIMELINE, Page.WHY) else 0)
     hints += [
         KeyHint("step.next", priority=2),
         KeyHint("faster") if context.playing else size_hint,

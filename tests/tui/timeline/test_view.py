@@ -66,7 +66,9 @@ async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
         zoomed = get_axis(user)
         assert zoomed.column_ns < fitted.column_ns
         assert zoomed.to_column(session.cursor_time_ns) == 20
-        await user.press("z", "pageup")
+        await user.press("z")
+        assert "Zoom level: 4× around the cursor." in user.text
+        await user.press("pageup")
         assert get_axis(user).column_ns < zoomed.column_ns
         assert get_axis(user).to_column(session.cursor_time_ns) > get_axis(user).width - 3
         await user.press("z", "z", "z")
@@ -118,7 +120,9 @@ async def test_another_branch_can_be_the_second_run():
     session.intervene(do.CutPower(node=2))
     session.advance(9 * SECOND)
     async with drive(TotemvizApp(session)) as user:
-        await user.press("c", "c", "c")
+        await user.press("c")
+        assert "without its root cause" in user.text, "without a disk fault, the other model comes last"
+        await user.press("c")
         await user.wait_until(lambda: "C removed at" in user.text.partition("Branch “main”")[2])
 
 

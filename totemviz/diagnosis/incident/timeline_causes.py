@@ -272,7 +272,9 @@ class FindingEpisodeLinker:
         nodes, cards = self.find_node_ids(finding) or (ev.WORLD,), []
         guests = _get_guests(finding) if "{guest}" in card.subject else []
         subject = card.subject if guests else card.subject.replace("{guest}", "a guest")
-        description = describe_finding(self.diagnosis.history, finding).partition(". ")[0].removesuffix(".")
+        description = (
+            describe_finding(self.diagnosis.history, finding).partition(". ")[0].removesuffix(".").replace("`", "")
+        )
         for guest in guests or [""]:
             body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, guest, description)
             own_lines = (line for line in finding.evidence if guest and guest in line.values)

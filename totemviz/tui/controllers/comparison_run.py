@@ -141,7 +141,9 @@ class ComparisonRunController:
         If the session has no ready-made comparisons, this opens the menu of `choose`.
         """
         self.update()
-        options = self._list_options()
+        options, session = self._list_options(), self.workspace.session
+        if isinstance(session, Simulation) and not session.has_disk_fault and len(options) > 1:
+            options = [*options[1:], options[0]]  # The host models differ only in how they treat a slow disk.
         titles = [option.title for option in options]
         if self._option is None and not options:
             self.choose()
@@ -161,7 +163,7 @@ class ComparisonRunController:
         session = self.workspace.session
         items = [MenuItem(option, option.title) for option in self._list_options()]
         if not isinstance(session, Simulation):
-            items.append(MenuItem(None, "A demo whose first fault starts at the current time"))
+            items.append(MenuItem(None, "Simulated demos, aligned so that their fault happens at the cursor"))
             for scenario, conf in map(load_scenario, list_demo_paths()):
                 create = partial(compare.compare_with_scenario, scenario, conf, session.cursor_time_ns)
                 items.append(MenuItem(_Option(f"The demo “{scenario.title}”", create), scenario.title))

@@ -205,8 +205,8 @@ class SimulatorScreen(WorkspaceScreen):
             view.move_page(pages)
 
     def action_zoom(self) -> None:
-        if isinstance(view := self.views.current, Navigable):
-            view.zoom()
+        if isinstance(view := self.views.current, Navigable) and (notice := view.zoom()):
+            self.workspace.show_notice(notice)
 
     def action_filter(self) -> None:
         if self._can_inspect():

@@ -196,10 +196,11 @@ class SequenceDiagramView(ScrollablePanel):
         renderer = _DiagramRenderer(pairs, self._current, context, self._lifelines, width, self._line_cache[1])
         return Drawing([renderer.draw_heading(), *renderer.draw_rows()], tuple(renderer.iter_click_regions()))
 
-    def zoom(self) -> None:
+    def zoom(self) -> str:
         """Cycle to the next level of detail (notable events only, token rotations, or all packets), and redraw."""
         self.zoom_level = (self.zoom_level + 1) % len((ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS))
         self.redraw()
+        return ""
 
     def move(self, rows: int) -> None:
         if self._last_event_ids:

@@ -199,7 +199,7 @@ class SingleRunRenderer:
         return f"incident {history.count_incidents(first)} of {total}" if total > 1 else ""
 
     def _summarize(self) -> list[str]:
-        """Return summaries of the first and the last outcome up to the cursor, from the longest to the shortest.
+        """Return summaries of the outcomes up to the cursor, from the longest to the shortest.
 
         A comparison also names a fencing that is under way, so that a run that is slower by a moment doesn't seem to
         end differently.
@@ -219,7 +219,7 @@ class SingleRunRenderer:
             outcomes.append(f"{subject} will be fenced at {self._format_time(fencing)}")
         if is_comparison and not self._dominoes:
             return ["Nothing has gone wrong"]
-        return [" · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
+        return [" · ".join(outcomes), " · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
 
     def _format_time(self, domino: Domino) -> str:
         return self.surface.scene.format_domino_time(domino.time_ns - self.surface.run.origin_ns).removeprefix("at ")

@@ -232,11 +232,16 @@ class TimelineView(FastRenderWidget, Navigable):
         """Show the moment at the cursor in the Cluster view."""
         self.post_message(CommandRequested("view.cluster"))
 
-    def zoom(self) -> None:
-        """Switch to the next zoom level: two magnifications, the whole run, and then the incident again."""
-        if self.picture is not None and self._scene is not None:
-            self._viewport.cycle_zoom(self._scene)
-            self._request_redraw()
+    def zoom(self) -> str:
+        """Switch to the next zoom level, and return a notice that names it.
+
+        The levels are two magnifications, the whole run, and then the incident again.
+        """
+        if self.picture is None or self._scene is None:
+            return ""
+        level = self._viewport.cycle_zoom(self._scene)
+        self._request_redraw()
+        return f"Zoom level: {level}."
 
     def _seek(self, time_ns: int, event_id: int = -1) -> None:
         """Ask to move the cursor to an event if it happened at the given time, or else to that time."""

@@ -66,11 +66,14 @@ class Viewport:
         if axis.edges_ns[-1] > first_ns and axis.edges_ns[0] < last_ns:
             self._axis, self._is_manual = axis, True
 
-    def cycle_zoom(self, scene: TimelineScene) -> None:
-        """Switch to the next zoom level: 4× and 16× around the cursor, then the whole run, and then the incident."""
+    def cycle_zoom(self, scene: TimelineScene) -> str:
+        """Switch to the next zoom level, and return its description.
+
+        The levels are 4× and 16× around the cursor, then the whole run, and then the incident.
+        """
         if self._axis is None or self._zoom_step > ZOOM_STEPS:
             self.reset()
-            return
+            return "the incident"
         self._zoom_step += 1
         axis = self._axis
         if self._zoom_step > ZOOM_STEPS:
@@ -79,6 +82,7 @@ class Viewport:
             axis = axis.zoom(ZOOM_FACTOR, scene.cursor_ns)
             axis = axis.scroll(axis.to_column(scene.cursor_ns) - axis.width // 2)
         self._axis, self._is_manual = axis, True
+        return "the whole run" if self._zoom_step > ZOOM_STEPS else f"{ZOOM_FACTOR**self._zoom_step}× around the cursor"
 
 
 def _shows_everything(axis: TimeAxis, scene: TimelineScene) -> bool:

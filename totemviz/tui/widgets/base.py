@@ -31,8 +31,9 @@ class Navigable:
     def activate(self) -> None:
         """Act on the current row, because the user pressed Enter. The default does nothing."""
 
-    def zoom(self) -> None:
-        """Switch to the view's next level of detail. The default does nothing."""
+    def zoom(self) -> str:
+        """Switch to the view's next level of detail, and return a notice about it, or "". The default does nothing."""
+        return ""
 
 
 class Panel(FastRenderWidget):
