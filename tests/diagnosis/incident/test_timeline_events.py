@@ -194,6 +194,12 @@ def test_dominoes_of_a_lab_recording_agree_with_its_readme(name: str) -> None:
     assert arrows[: len(LAB_STORIES[name])] == LAB_STORIES[name]
 
 
+@needs_lab_recordings
+def test_retransmits_after_a_rejoin_are_not_blamed_on_the_earlier_fault() -> None:
+    arrows = list_arrows(open_files(*sorted((TRACES / "n-one-way-loss").glob("*pve*.log*"))))
+    assert arrows.index("messages_resent") > arrows.index("rejoined pve3")
+
+
 def test_all_timeouts_follow_from_the_logged_token_timeout() -> None:
     expected = TotemConfig.derive(3, {"token_coefficient": 125}).timeouts_ms
     assert open_story("a-cut-off").timeline[0].body.timeouts_ms == expected

@@ -189,7 +189,7 @@ class DominoChain:
             causes = [] if is_repeat else self.find_causes(event)
         if kind in _RECURRING_KINDS:
             causes = [cause for cause in causes if cause.kind != kind]  # One retransmit doesn't cause the next.
-            is_near |= not causes and domino is not None and new.time_ns - domino.last_ns < RECURRENCE_WINDOW_NS
+            is_near |= not causes and domino is not None and self._is_recurrence(domino, new.time_ns)
         if domino is not None and (is_near or _has_same_origin(domino, causes, ends)):
             _merge(domino, new)
         else:
@@ -198,6 +198,12 @@ class DominoChain:
         domino.causes += [cause for cause in causes if cause.order < domino.order and cause not in domino.causes]
         self.by_event[event.id] = domino
         return domino
+
+    def _is_recurrence(self, domino: Domino, time_ns: int) -> bool:
+        """Return whether a loss at `time_ns` belongs to the same period as a domino. A rejoin ends such a period."""
+        rejoin = self._latest.get("rejoined")
+        has_recovered = rejoin is not None and rejoin.last_ns > domino.last_ns
+        return time_ns - domino.last_ns < RECURRENCE_WINDOW_NS and not has_recovered
 
     def get_latest(self, kind: str) -> Domino | None:
         """Return the last added domino (a step of an incident) of a kind such as `fenced`, or None if there is none."""

@@ -76,7 +76,9 @@ class TokenTracker:
         data.messages_resent.add(event.time_ns, count)
         if not data.is_simulation:
             # A recording doesn't show which packet was lost, so only a finding about the same period can be the cause.
-            causes = chain.find_recent(_RETRANSMIT_CAUSES, event.time_ns - RECURRENCE_WINDOW_NS)
+            rejoin = chain.get_latest("rejoined")
+            since_ns = max(event.time_ns - RECURRENCE_WINDOW_NS, 0 if rejoin is None else rejoin.last_ns)
+            causes = chain.find_recent(_RETRANSMIT_CAUSES, since_ns)
             if causes or event.time_ns >= self._settled_ns:
                 chain.add("messages_resent", event, causes=causes)
         elif not data.is_starting(event.time_ns):

@@ -26,6 +26,9 @@ WIDE_GAP, NARROW_GAP = 3, 1
 _TOKEN_THREATS = frozenset({"pmxcfs_blocked", "corosync_blocked", "packets_lost", "token_resent", "token_late"})
 """The dominoes after which it is worth saying that the token hasn't timed out."""
 
+_INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed"})
+"""The dominoes that a recording can either state or only imply, so that their card must say which."""
+
 _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
 """The badges of cards that aren't steps of the run, by kind. Any other such card gets a bullet."""
 
@@ -179,7 +182,7 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> DominoCard:
         time = ""  # The log has no timestamps.
     elif domino.kind == "note":
         time = "not recorded"
-    elif domino.kind in ("fenced", "powered_off", "quorum_lost") and history.timeline[domino.event_id].inferred:
+    elif domino.kind in _INFERABLE_KINDS and history.timeline[domino.event_id].inferred:
         time = f"≈ {time}"
     widths = {
         1: len(badge) + cell_len(subject) + cell_len(verb) + 3,
