@@ -66,10 +66,12 @@ class QuorumObserver:
     Attributes:
         captured_nodes: The IDs of the nodes whose own memberships are passed to `handle_membership`. The caller
             maintains this set.
+        next_announcement_ns: The Unix time at which `advance` must be called next, or `FOREVER_NS`.
     """
 
     def __init__(self, pending: PendingEventBuffer, facts: RingFacts, conf: CorosyncConf | None) -> None:
         self.captured_nodes: set[int] = set()
+        self.next_announcement_ns = FOREVER_NS
         self._pending, self._facts, self._conf = pending, facts, conf
         self._announcements: defaultdict[int, list[_Announcement]] = defaultdict(list)
         self._first_announcements: dict[tuple[int, RingId], _Announcement] = {}
@@ -111,11 +113,11 @@ class QuorumObserver:
                 self._announcements[announcement.node].append(announcement)
                 self._first_announcements.setdefault((announcement.node, announcement.ring_id), announcement)
             self._upcoming += new
+        self._note_next_announcement()
 
-    @property
-    def next_announcement_ns(self) -> int:
-        """The Unix time at which `advance` must be called next, or `FOREVER_NS`."""
-        return self._upcoming[0].time_ns if self._upcoming else FOREVER_NS
+    def _note_next_announcement(self) -> None:
+        # The loop over all packets reads this time, so it is stored instead of computed.
+        self.next_announcement_ns = self._upcoming[0].time_ns if self._upcoming else FOREVER_NS
 
     def advance(self, until_ns: int, nodes: Collection[int]) -> None:
         """Add the events that follow from the announcements up to the Unix time `until_ns`.
@@ -124,6 +126,7 @@ class QuorumObserver:
         """
         while self._upcoming and self._upcoming[0].time_ns <= until_ns:
             announcement = self._upcoming.popleft()
+            self._note_next_announcement()
             node = announcement.node
             if node not in nodes:
                 continue
