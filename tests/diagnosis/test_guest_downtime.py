@@ -27,6 +27,7 @@ def test_downtime_matches_recorded_incident(logs, sure):
 
 
 @pytest.mark.parametrize("seed", [10, 16, 44], ids=lambda seed: generate_incident(seed).cause)
+@pytest.mark.slow
 def test_random_incident_is_diagnosed_correctly(seed):
     _, mismatches, _ = check_incident(seed)
     assert not mismatches

@@ -203,6 +203,7 @@ OPTIONS = (
 )
 
 
+@pytest.mark.slow
 def test_reported_fault_tolerance_matches_power_cuts() -> None:
     """Check both the simulation and the vote arithmetic, which replaces it for large clusters."""
     rng = Random(40)

@@ -153,6 +153,7 @@ def get_membership_times(timeline: Timeline) -> dict[tuple[int, str, tuple[int, 
     }
 
 
+@pytest.mark.slow
 def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecording) -> None:
     if not lab.find_logs():
         pytest.skip("a healthy cluster logs nothing")

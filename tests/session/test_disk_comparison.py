@@ -86,6 +86,7 @@ def test_fast_sampling_gives_the_results_of_decimal_arithmetic(monkeypatch) -> N
     assert draw_samples() == fast
 
 
+@pytest.mark.slow
 def test_idle_trial_that_ends_early_has_the_result_of_the_full_run(monkeypatch) -> None:
     trial = DiskTrial("usb-stick", HostModel.ARTICLE, backup=False)
     assert max(run_trial_job(trial)) < 0.5

@@ -62,7 +62,7 @@ MUTANTS = (
     Mutant("hold cancel does not end idleness", token.handle_hold_cancel, "node.seq_unchanged = 0", "pass", scenarios.failed_to_receive),
     Mutant("an idle token is never held", token.handle_token, "node.seq_unchanged > limit if", "False if", scenarios.node_misses_messages),
     Mutant("the token is held too early", token.handle_token, "node.seq_unchanged > limit if", "node.seq_unchanged > 5 if", scenarios.large_messages),
-    Mutant("a held token is not released in time", token.handle_hold_timeout, 'node.resend_token("hold time over")', "pass", scenarios.large_messages),
+    Mutant("a held token is not released in time", token.handle_hold_timeout, "node.resend_token(totem.HOLD_TIME_OVER)", "pass", scenarios.large_messages),
     # Token: flow control
     Mutant("the window is ignored", token._calculate_allowance, "min(allowance, window_left)", "allowance", scenarios.sequence_numbers_wrap),
     Mutant("max_messages is ignored", token._calculate_allowance, "config.max_messages", "1000", scenarios.large_messages),

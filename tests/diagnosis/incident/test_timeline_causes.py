@@ -183,6 +183,7 @@ def test_a_failed_link_causes_the_token_loss_that_precedes_its_log_line() -> Non
 
 
 @needs_lab_recordings
+@pytest.mark.slow
 def test_a_capture_dates_the_exits_of_corosync() -> None:
     arrows = open_lab_capture("n-fast-restarts")
     assert arrows.count("corosync_exited pve2") == 5

@@ -128,6 +128,7 @@ def test_packet_loss_causes_a_token_timeout_long_after_it_began() -> None:
 
 
 @needs_lab_recordings
+@pytest.mark.slow
 def test_a_stall_is_one_step_after_the_token_timeout_was_lowered() -> None:
     arrows = list_lab_arrows("n-token-reload")
     assert arrows[:3] == ["token_held pve3", "node_stalled pve3", "node_stalled pve3 > token_timeout"]

@@ -219,7 +219,8 @@ class SingleRunRenderer:
             outcomes.append(f"{subject} will be fenced at {self._format_time(fencing)}")
         if is_comparison and not self._dominoes:
             return ["Nothing has gone wrong"]
-        return [" · ".join(outcomes), " · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
+        complete = choose_label([" · ".join(outcomes)], surface.canvas.width * 2 // 3)  # The title needs room too.
+        return [*filter(None, [complete]), " · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
 
     def _format_time(self, domino: Domino) -> str:
         return self.surface.scene.format_domino_time(domino.time_ns - self.surface.run.origin_ns).removeprefix("at ")
