@@ -153,3 +153,11 @@ async def test_user_runs_a_cluster_on_their_own_disk(monkeypatch) -> None:
         assert user.app.screen is user.simulator
         assert [node.disk for node in user.workspace.nodes] == ["nvme", "nvme", "250 fsyncs/s"]
         assert user.workspace.simulation.scenario.title == "Disk with 250 fsyncs/s, during a backup"
+
+
+async def test_enter_in_a_burst_of_keys_does_not_wait_for_the_child_processes() -> None:
+    async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.command("disks")
+        user.app.screen.run_worker(asyncio.Event().wait())  # A headless app starts no processes, so imitate one.
+        await user.press("right", "enter")
+        assert user.app.screen is user.simulator

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from textual import events
 from textual.app import App
+from textual.command import CommandPalette
 from textual.message_pump import MessagePump
 
 MAX_SETTLE_ROUNDS = 10
@@ -63,9 +64,10 @@ class InputQueue:
             await self._settle()
 
     async def _wait_for_search(self) -> None:
-        """Wait for the workers of the top screen, so that Enter in the command palette acts on the final results."""
+        """Wait for the search of the command palette, if it is open, so that Enter acts on the final results."""
+        palettes = [screen for screen in self._app.screen_stack[-1:] if isinstance(screen, CommandPalette)]
         while self._app.is_running and any(
-            worker.node in self._app.screen_stack[-1:] and not worker.is_finished for worker in self._app.workers
+            worker.node in palettes and not worker.is_finished for worker in self._app.workers
         ):
             await asyncio.sleep(0.01)
         await self._settle()
