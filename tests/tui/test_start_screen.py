@@ -9,10 +9,12 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.errors import UserError
+from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.controllers import session_opener
 from totemviz.tui.screens.start import StartScreen
 from totemviz.tui.view_names import Page
 
@@ -83,6 +85,17 @@ async def test_run_is_copied_as_a_string_and_saved_as_a_file() -> None:
         assert len(load_scenario_from_share_string(user.app.clipboard)[0].interventions) == 1
         assert len(load_scenario(Path("session.toml"))[0].interventions) == 1
         assert "totemviz session.toml" in user.workspace.exit_message
+
+
+async def test_error_in_a_large_capture_is_shown_on_the_start_screen(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(session_opener, "SLOW_CAPTURE_BYTES", 0)
+    capture = find_recording("one-write").directory / "pve1.pcap.gz"
+    Path("without-key.pcap.gz").write_bytes(capture.read_bytes())
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.click_text("Open my own files")
+        await user.submit("without-key.pcap.gz")
+        assert "The traffic is encrypted." in user.text
+        assert "--authkey" in user.text
 
 
 async def test_own_configuration_is_simulated_and_shared_only_after_a_warning() -> None:

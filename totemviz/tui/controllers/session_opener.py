@@ -205,7 +205,9 @@ class SessionOpener:
                 capture_bytes = sum(source.size for source in inputs.sources[FileType.CAPTURE])
                 if capture_bytes > SLOW_CAPTURE_BYTES and sys.platform != "emscripten":  # A browser has no threads.
                     job = run_in_thread(partial(_load_capture, inputs, opener.pop_all()))
-                    return partial(self.workspace.run_job, job, self.open_session, "Reading the capture")
+                    return partial(
+                        self.workspace.run_job, job, self.open_session, "Reading the capture", on_error=self._show_error
+                    )
                 return partial(self.open_session, inputs.open_session())
         except OSError as error:
             raise ValueError(f"Can't read {error.filename}: {error.strerror or error}.") from None
