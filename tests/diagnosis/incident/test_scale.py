@@ -6,6 +6,8 @@ import sys
 from datetime import datetime, timedelta
 from pathlib import Path
 
+import pytest
+
 from totemviz.diagnosis.incident import diagnose
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.replay.logs import read_logs
@@ -36,15 +38,21 @@ kernel: Linux version 6.8.12-4-pve (build@host)
 """
 
 
-def count_calls(file: Path, incidents: int) -> int:
-    """Return the number of function calls needed to diagnose a log with one incident per minute.
+RESET = """\
+kernel: igc nic0: NIC Link is Down
+watchdog-mux[7]: client (PID 3) watchdog expired - disable watchdog updates
+"""
+
+
+def count_calls(file: Path, incident: str, incidents: int, interval_minutes: int) -> int:
+    """Return the number of function calls needed to diagnose a log in which an incident repeats at an interval.
 
     Unlike the elapsed time, this number is the same on every machine.
     """
     with file.open("w") as log:
         for number in range(incidents):
-            stamp = f"{datetime(2026, 3, 1) + timedelta(minutes=number):%b %d %H:%M:%S}"
-            lines = INCIDENT.format(first=8 * number + 4, second=8 * number + 8).splitlines()
+            stamp = f"{datetime(2026, 3, 1) + timedelta(minutes=number * interval_minutes):%b %d %H:%M:%S}"
+            lines = incident.format(first=8 * number + 4, second=8 * number + 8).splitlines()
             log.writelines(f"{stamp} pve1 {line}\n" for line in lines)
     logs = read_logs([file])
     count = 0
@@ -61,5 +69,7 @@ def count_calls(file: Path, incidents: int) -> int:
     return count
 
 
-def test_work_grows_linearly_with_incidents(tmp_path):
-    assert count_calls(tmp_path / "long", 160) < 2.3 * count_calls(tmp_path / "short", 80)
+@pytest.mark.parametrize(("incident", "interval_minutes"), [(INCIDENT, 1), (RESET, 15)], ids=["membership", "reset"])
+def test_work_grows_linearly_with_incidents(tmp_path, incident, interval_minutes):
+    long, short = (count_calls(tmp_path / str(count), incident, count, interval_minutes) for count in (160, 80))
+    assert long < 2.3 * short

@@ -29,9 +29,10 @@ def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
     The rule yields one finding for each reset.
     """
     for host in history.hosts:
+        isolation_lines = _find_isolation_lines(host)
         for reset in find_watchdog_resets(host):
             if reset.entries[0].template not in catalog.WATCHDOG_CLIENT_DIED:
-                yield _make_reset_finding(host, reset)
+                yield _make_reset_finding(host, reset, isolation_lines)
         for entry in host.iter_entries(*catalog.WATCHDOG_CLIENT_DIED):
             pid = int("".join(filter(str.isdecimal, "".join(entry.values))) or 0)
             daemon = next((entry.process for entry in host.entries if pid and entry.pid == pid), None)
@@ -45,10 +46,10 @@ def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
             )
 
 
-def _make_reset_finding(host: HostLog, reset: WatchdogReset) -> Finding:
+def _make_reset_finding(host: HostLog, reset: WatchdogReset, isolation_lines: TimeIndexedList[LogEntry]) -> Finding:
     """Create the finding for a reset after an expiry. Its time is that of the reset, which follows its lines."""
     first, block = reset.entries[0], find_blocked_pmxcfs_evidence(host, reset.time_ns)
-    case = "pmxcfs_blocked" if block is not None else _classify_watchdog_expiry(host, first)
+    case = "pmxcfs_blocked" if block is not None else _classify_watchdog_expiry(host, first, isolation_lines)
     return make_finding(
         [host.name],
         reset.entries,
@@ -96,19 +97,24 @@ def detect_watchdog_warning(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], warnings, "" if is_updated or continues else "at_end_of_log")
 
 
-def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
+def _find_isolation_lines(host: HostLog) -> TimeIndexedList[LogEntry]:
+    """Return the lines which show that a node had lost quorum or its network."""
+    # pmxcfs returns this error without quorum.
+    denied = [entry for entry in host.iter_entries(*catalog.NO_HA_WRITE) if "Permission denied" in entry.text]
+    return TimeIndexedList(
+        [*host.iter_entries(*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM), *find_nic_failures(host), *denied]
+    )
+
+
+def _classify_watchdog_expiry(host: HostLog, expired: LogEntry, isolation_lines: TimeIndexedList[LogEntry]) -> str:
     """Return the case that explains, from the node's own log, why its HA lock wasn't renewed."""
     warned = host.select(*catalog.WATCHDOG_ABOUT_TO_EXPIRE).has_any_within(expired.time_ns, 2, 0)
     # Normally, the warning comes 10 seconds before the expiry.
     if warned and expired.time_ns != NO_TIME and expired.template in catalog.WATCHDOG_EXPIRED:
         return "clock_jumped"
-    # pmxcfs returns this error without quorum.
-    refused = [entry for entry in host.iter_entries(*catalog.NO_HA_WRITE) if "Permission denied" in entry.text]
-    isolation_lines = TimeIndexedList(
-        [*host.iter_entries(*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM), *find_nic_failures(host), *refused]
-    )
     if isolation_lines.has_any_within(expired.time_ns, 2 * WATCHDOG_S, 0):
-        return "without_quorum" if len(isolation_lines) == len(refused) else "isolated"
+        has_only_denied_writes = all(entry.template in catalog.NO_HA_WRITE for entry in isolation_lines)
+        return "without_quorum" if has_only_denied_writes else "isolated"
     stepped = host.select(*catalog.CLOCK_STEPPED).has_any_within(expired.time_ns, 120, 0)
     if host.rings.find_last_before(expired.time_ns) is None or stepped:
         return ""
