@@ -98,8 +98,8 @@ def format_node(state: ClusterState, nodeid: int) -> str:
 
 
 def format_guest(guest: str) -> str:
-    """Format an HA service ID for display. For example, `vm:130` becomes `VM 130`."""
-    return guest.upper().replace(":", " ")
+    """Format an HA service ID for display. For example, `vm:130` becomes `VM 130`. Other text isn't changed."""
+    return guest.upper().replace(":", " ") if ":" in guest else guest
 
 
 def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]:

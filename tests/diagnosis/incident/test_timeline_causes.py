@@ -11,6 +11,7 @@ from tests.diagnosis.incident.test_timeline_events import list_arrows, open_file
 from tests.diagnosis.incident.test_timeline_steps import STARTS, TIMEOUT, format_line, format_membership
 from tests.interop.qdevice_recorder import build_conf
 from tests.replay.recordings import TRACES, needs_lab_recordings
+from totemviz.analysis.history import History
 from totemviz.corosync.conf import parse
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.sim.interventions import CutPower, SetQdevicePower
@@ -203,3 +204,35 @@ def test_the_report_counts_the_votes_of_a_node_that_the_qdevice_rejected() -> No
 def test_a_debug_log_does_not_open_at_the_normal_start_of_corosync(tmp_path: Path) -> None:
     gather = format_line("00:00", "[TOTEM ] entering GATHER state from 15(interface change).")
     assert open_log(tmp_path, gather, format_line("00:40", TIMEOUT)).open_session().cursor_time_ns == 40 * SECOND
+
+
+@pytest.mark.parametrize(("time", "is_cause"), [("29:50", True), ("00:00", False)])
+@pytest.mark.parametrize(
+    ("fault", "effect", "arrow"),
+    [
+        (
+            "watchdog: BUG: soft lockup - CPU#3 stuck for 23s! [kworker/3:1:1234]",
+            "[MAIN  ] Corosync main process was not scheduled for 5200.1 ms (threshold is 2920.0000 ms). "
+            "Consider token timeout increase.",
+            "processor_stuck pve1 > node_stalled pve1",
+        ),
+        (
+            "Out of memory: Killed process 4242 (pmxcfs) total-vm:900000kB",
+            NO_QUORUM,
+            "out_of_memory pve1 > quorum_lost",
+        ),
+    ],
+    ids=["lockup", "memory"],
+)
+def test_a_transient_fault_causes_nothing_long_afterward(
+    tmp_path: Path, fault: str, effect: str, arrow: str, time: str, is_cause: bool
+) -> None:
+    inputs = open_log(tmp_path, format_other(time, "kernel", fault), format_line("30:00", effect))
+    assert any(arrow in each for each in list_arrows(inputs)) == is_cause
+
+
+def test_the_card_of_an_unknown_vm_does_not_look_like_node_a(tmp_path: Path) -> None:
+    inputs = open_log(tmp_path, format_other("00:00", "kernel", "Out of memory: Killed process 42 (kvm) total-vm:9kB"))
+    history = History(inputs.timeline)
+    history.update()
+    assert history.describe(history.dominoes[0])[0] == "a VM"

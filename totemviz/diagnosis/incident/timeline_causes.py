@@ -24,6 +24,7 @@ from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingC
 from totemviz.diagnosis.incident.summary import describe_finding
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
+from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -89,6 +90,10 @@ class FindingEpisodeLinker:
         stated = sorted((draft for draft in self.events.drafts if not isinstance(draft.body, Log)), key=BY_ORDER)
         self._memberships = [draft for draft in stated if isinstance(draft.body, MembershipInstalled)]
         self._links = [draft for draft in stated if isinstance(draft.body, ev.HostLinkChanged)]
+        evidence: dict[str, list[LogEntry]] = {kind: [] for kind in FINDING_TYPES}
+        for finding in diagnosis.findings:
+            evidence[finding.kind] += finding.evidence
+        self._evidence = {kind: TimeIndexedList(lines) for kind, lines in evidence.items()}
         self._timeouts = [draft for draft in stated if _is_token_timeout(draft.body)]
 
     def add_episode(self, kind: str, steps: Iterable[DraftEvent | None]) -> None:
@@ -137,7 +142,8 @@ class FindingEpisodeLinker:
     def _find_cause(self, kind: str, effect: DraftEvent) -> DraftEvent | None:
         """Return the latest event that can explain the first event of an episode, preferring one on the same node."""
         finding_type, nodes = FINDING_TYPES[kind], _get_nodes(effect)
-        since_ns = effect.time_ns - (EPISODE_TYPES[kind].max_delay_s + finding_type.extra_delay_s) * SECOND
+        extra_s = finding_type.extra_delay_s
+        since_ns = effect.time_ns - (EPISODE_TYPES[kind].max_delay_s + extra_s) * SECOND
         if _is_token_timeout(effect.body) or isinstance(effect.body, ev.NodeSilent):
             # A new membership with the node shows that any earlier failure was over for it.
             earlier = select_draft_events_between(self._memberships, since_ns, effect.time_ns - SECOND)
@@ -145,14 +151,29 @@ class FindingEpisodeLinker:
             since_ns = own[-1].time_ns if own else since_ns
         candidates = []
         for cause_kind in finding_type.caused_by:
-            cause_type, drafts = FINDING_TYPES[cause_kind], self.by_kind[cause_kind]
-            is_lasting = cause_type.category is FindingCategory.CAUSE and not cause_type.is_harmless_alone
-            for cause in select_draft_events_between(drafts, NO_TIME if is_lasting else since_ns, effect.time_ns):
+            from_ns = NO_TIME if self._is_in_effect(cause_kind, effect.time_ns, extra_s) else since_ns
+            for cause in reversed(select_draft_events_between(self.by_kind[cause_kind], from_ns, effect.time_ns)):
                 is_same_node = not nodes.isdisjoint(_get_nodes(cause))
                 is_nearby_peer = EPISODE_TYPES[cause_kind].affects_peers and cause.time_ns >= since_ns
                 if cause.order < effect.order and (is_same_node or is_nearby_peer) and _can_cause(cause, effect):
                     candidates.append((is_same_node, cause.order, cause))
+                    if is_same_node:
+                        break
         return max(candidates, key=lambda candidate: candidate[:2])[2] if candidates else None
+
+    def _is_in_effect(self, kind: str, time_ns: int, extra_delay_s: int) -> bool:
+        """Return whether a kind of finding can explain an event at `time_ns`, however long ago the finding began.
+
+        A transient fault, such as a CPU lockup, can do so only if it was logged again within its `window_s`, which is
+        extended by the `extra_delay_s` of the event's finding.
+        """
+        finding_type = FINDING_TYPES[kind]
+        if finding_type.category is not FindingCategory.CAUSE or finding_type.is_harmless_alone:
+            return False
+        if finding_type.window_s is None:
+            return True
+        before_s, after_s = finding_type.window_s
+        return self._evidence[kind].has_any_within(time_ns, before_s + extra_delay_s, after_s)
 
     def find_node_ids(self, finding: Finding) -> tuple[int, ...]:
         """Return the sorted numeric IDs of a finding's nodes, without those whose ID is unknown.
