@@ -22,6 +22,7 @@ from typing import Any, Self, TypeAlias
 
 from msgspec import to_builtins
 
+from totemviz.diagnosis.incident.failure_chain import build_incident_chain
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.diagnosis.report import render_json
 from totemviz.diagnosis.report_from_inputs import DiagnosisInputs
@@ -333,4 +334,16 @@ class Inputs(DiagnosisInputs):
         session.cursor.move_to(find_first_anomaly(self._iter_events_to_search())[0])
         if self.primary_type is not FileType.RUN:
             session.build_report = self.build_report
+        if self.primary_type in (FileType.LOG, FileType.STATUS):
+            self._move_to_main_incident(session)
         return session
+
+    def _move_to_main_incident(self, session: Session) -> None:
+        """If the report is about another incident than the one at the cursor, move the cursor to its first step."""
+        if (chain := build_incident_chain(self.diagnosis)) is None:
+            return
+        history = session.history
+        history.update()
+        main = history.find_incident(chain.worst.began_ns - history.data.start.epoch_ns)
+        if main and not set(main) & set(history.find_incident(session.cursor_time_ns)):
+            session.cursor.move_to(main[0].event_id)

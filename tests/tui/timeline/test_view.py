@@ -7,7 +7,9 @@ from textual import events
 
 from tests.analysis.histories import DEMOS
 from tests.tui.harness import User, drive
+from tests.tui.timeline.situations import CASES
 from totemviz.lessons.recordings import find_recording
+from totemviz.session.input_loading import InputOpener
 from totemviz.session.serialize import restore_session
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
@@ -177,3 +179,10 @@ async def test_an_example_recording_of_an_outage_pauses_at_key_events():
         session.advance(session.now_ns)
         assert session.pause_reason is not None
         assert not session.cursor.at_end
+
+
+def test_logs_with_several_incidents_open_at_the_one_that_the_report_is_about():
+    with InputOpener() as opener:
+        paths = [str(path) for path in (CASES / "post-seven-nodes-at-once").iterdir() if path.name != "case.toml"]
+        session = opener.open_inputs(paths).open_session()
+    assert max(len(domino.nodes) for domino in session.history.find_incident(session.cursor_time_ns)) == 7

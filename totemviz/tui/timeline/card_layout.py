@@ -120,6 +120,8 @@ def _rank_cards(surface: RunCanvas, cards: list[DominoCard]) -> list[DominoCard]
         domino, weight = card.domino, card.domino.type.weight
         if other_kinds and domino.kind not in other_kinds:  # A comparison is about the differences.
             weight *= 2
+        elif effect_counts[domino] and not domino.causes:  # A root cause
+            weight += 4
         elif effect_counts[domino] > 1:  # Two chains begin here.
             weight += 2
         elif not effect_counts[domino] and not domino.type.is_outcome and surface.data.is_simulation:

@@ -209,6 +209,8 @@ class SingleRunRenderer:
             return ["Still simulating…"]
         if surface.scene.explanation is not None and surface.run is surface.scene.runs[0]:
             return ["Only the causes of one event are shown", "Causes only"]
+        if surface.data.source is TimelineSource.LOG and not surface.data.start.epoch_ns:
+            return []  # The log has no timestamps.
         outcomes = [
             f"{' '.join(surface.run.history.describe(domino))} at {self._format_time(domino)}"
             for domino in self._dominoes
