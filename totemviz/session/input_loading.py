@@ -344,6 +344,8 @@ class Inputs(DiagnosisInputs):
             return
         history = session.history
         history.update()
-        main = history.find_incident(chain.worst.began_ns - history.data.start.epoch_ns)
-        if main and not set(main) & set(history.find_incident(session.cursor_time_ns)):
+        findings = (chain.worst, *(group[0] for group in chain.causes))
+        main, *related = (history.find_incident(one.began_ns - history.data.start.epoch_ns) for one in findings)
+        current = set(history.find_incident(session.cursor_time_ns))
+        if main and not any(map(current.intersection, (main, *related))):
             session.cursor.move_to(main[0].event_id)
