@@ -114,7 +114,7 @@ def test_headline_describes_missing_message():
     state.apply(story.timeline[story.last])
     assert render_headline(state) == (
         "B is missing message 39 but doesn't request it yet. "
-        "The message might just be late, so B waits until the token has arrived 5 times (2 so far)."
+        "The message might just be late, so B requests it only after 5 token visits (2 so far)."
     )
     assert (
         describe_event(story.timeline[story.last], state)

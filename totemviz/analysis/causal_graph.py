@@ -128,7 +128,7 @@ class CausalGraph(IncrementalIndex):
     def _find_vote(self, event: Event, body: corosync.QuorumChanged) -> int:
         """Return the ID of the QDevice's vote that applied at a change of quorum, or -1.
 
-        A log doesn't show every vote, so there only a vote at the time of the change applies.
+        In a log, only a vote at the time of the change counts, because logs omit some votes.
         """
         voted = self._find_previous(ev.QdeviceVoted, event.node, event)
         is_logged = body.votes == ev.UNKNOWN and not event.inferred
@@ -273,13 +273,13 @@ class CausalGraph(IncrementalIndex):
         return Cause(edit, "the node missed this change")
 
     def _why_node_booted(self, event: Event, body: ev.NodeBooted) -> Cause | None:
-        """Attribute a boot that follows a clean exit of corosync to the request to reboot the node."""
+        """Attribute a boot that follows a clean exit of corosync to the `shutdown` intervention."""
         if event.cause < 0 or not isinstance(self.timeline[event.cause].body, corosync.DaemonExited):
             return None
         return Cause(self._find_previous(ev.Intervened, ("shutdown", event.node), event))
 
     def _why_write_finished(self, event: Event, body: ev.WriteFinished) -> Cause | None:
-        """Attribute a user's rejected write to the lack of quorum, and a slow write to a block of its own node."""
+        """Attribute a user's rejected write to the lack of quorum, and a slow write to a blocked process."""
         if body.write <= 0 or body.result is None:
             return None
         if -body.result in (Errno.EACCES, Errno.EPERM):

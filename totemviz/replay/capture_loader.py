@@ -138,7 +138,8 @@ class CaptureLoader:
         files: The capture files or pipes.
         keys: The keys for decrypting knet traffic, or None if it isn't encrypted.
         conf: The source of node names and timeouts, or None to use the defaults.
-        on_progress: Called regularly with the completed fraction of the loading, from 0 to 1.
+        on_progress: Called regularly with the completed fraction of the loading, from 0 to 0.9. The rest is left for
+            the diagnosis.
 
     Attributes:
         on_progress: The callback, which can be replaced.

@@ -251,7 +251,7 @@ class Inputs(DiagnosisInputs):
         return merge(self.recording.timeline, self.recording.notable_events, derive_timeline_events(self.diagnosis))
 
     @property
-    def _has_only_captured_events(self) -> bool:
+    def _is_timeline_unmerged(self) -> bool:
         """Whether the timeline is that of the captures, with nothing added from logs or the diagnosis."""
         return self.primary_type is FileType.CAPTURE and self.timeline is self.recording.timeline
 
@@ -273,7 +273,7 @@ class Inputs(DiagnosisInputs):
         )
         notable_events = (
             (event for event in self.recording.notable_events if event.id in within)
-            if self._has_only_captured_events
+            if self._is_timeline_unmerged
             else None
         )
         rings = collect_memberships(notable_events or self.timeline[within.start : within.stop])
@@ -318,7 +318,7 @@ class Inputs(DiagnosisInputs):
 
     def _iter_events_to_search(self) -> Iterable[Event]:
         """Return the events among which the cursor starts. Log lines from before a capture don't count."""
-        if self._has_only_captured_events:
+        if self._is_timeline_unmerged:
             return self.recording.notable_events
         if self.primary_type is not FileType.CAPTURE:
             return self.timeline

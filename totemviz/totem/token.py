@@ -126,8 +126,8 @@ def send_initial_token(node: TotemInstance) -> None:
 def send_hold_cancel(node: TotemInstance) -> None:
     """Multicast a request to release the token, which the ring's lowest node holds back while the ring is idle.
 
-    A node calls this when it has a message to send. Nothing happens unless the ring was idle at the node's last token
-    visit, or if the node has already asked (`token_hold_cancel_send`).
+    A node calls this when it has a message to send. The request is sent only once, and only if the ring was idle at
+    the node's last token visit (`token_hold_cancel_send`).
     """
     if node.token_held:
         node.token_held = False

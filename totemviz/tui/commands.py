@@ -225,7 +225,7 @@ COMMANDS = (
             "model",
             "Switch the simulation model",
             format_action(SimulatorActions.action_switch_host_model),
-            description="Measured model (like real nodes) or article model (a common claim)",
+            description="Whether a slow disk stops the token (article model) or not (measured model)",
         ),
     ),
     Command(

@@ -246,14 +246,14 @@ class Workspace:
     def _offer_comparison(self, beginning: str = "", ending: str = ".") -> str:
         """Return a notice that offers `suggested_model`, or "" if there is none.
 
-        The offer comes between `beginning` and `ending`. It explains the model as fully as one line allows.
+        The offer comes between `beginning` and `ending`. It explains the model as fully as one line allows, and
+        leaves out `ending` if that makes room for a short explanation.
         """
         if not self.suggested_model:
             return ""
-        notices = [
-            f"{beginning}Press {self.keymap.describe('compare.next')} to compare with the {label}{ending}"
-            for label in list_model_labels(self.suggested_model)
-        ]
+        offer = f"{beginning}Press {self.keymap.describe('compare.next')} to compare with the"
+        long, short, name = list_model_labels(self.suggested_model)
+        notices = [f"{offer} {rest}" for rest in (long + ending, short + ending, f"{short}.", name + ending)]
         return next((text for text in notices if len(text) <= self._screen.size.width - NOTICE_MARGIN), notices[-1])
 
     def remove_demo_pauses(self) -> None:

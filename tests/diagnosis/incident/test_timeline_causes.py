@@ -46,9 +46,22 @@ def test_a_lost_qdevice_causes_a_loss_of_quorum_in_the_timeline_and_the_report(
     (loss,) = [arrow for arrow in list_arrows(inputs) if arrow.endswith("> quorum_lost pve1")]
     assert "removed" in loss
     assert ("qdevice_unreachable pve1" in loss) == is_cause
-    assert (
-        "vote of the QDevice had also been missing since 10:09:50" in summarize_incident(inputs.diagnosis)
-    ) == is_cause
+    assert ("QDevice's vote had been missing since 10:09:50" in summarize_incident(inputs.diagnosis)) == is_cause
+
+
+def test_a_cluster_that_has_lost_its_qdevice_is_not_advised_to_add_one(tmp_path: Path) -> None:
+    announcement, *_, members = format_membership("10:04", 9, "left: 2", "1")
+    error = format_other("09:50", "corosync-qdevice[8]", "Connect timeout")
+    report = open_log(tmp_path, error, announcement, format_line("10:04", NO_QUORUM), members).build_report()
+    text = " ".join(item.text for section in report.sections for item in section.items)
+    assert "check that the QDevice votes" in text
+    assert "add a QDevice" not in text
+
+
+@pytest.mark.parametrize(("action", "verb"), [("reboot", "reset"), ("off", "powered off")])
+def test_the_report_says_whether_sbd_reset_the_node_or_powered_it_off(tmp_path: Path, action: str, verb: str) -> None:
+    inputs = open_log(tmp_path, format_other("10:00", "sbd[12]", f"emerg: do_exit: Rebooting system: {action}"))
+    assert f"deliberately {verb} the node" in summarize_incident(inputs.diagnosis)
 
 
 def test_a_lost_qdevice_causes_a_loss_of_quorum_in_a_simulation() -> None:

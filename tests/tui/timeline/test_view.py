@@ -69,7 +69,7 @@ async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
         assert zoomed.column_ns < fitted.column_ns
         assert zoomed.to_column(session.cursor_time_ns) == 20
         await user.press("z")
-        assert "Zoom level: 4× around the cursor." in user.text
+        assert "magnified 4×" in user.text
         await user.press("pageup")
         assert get_axis(user).column_ns < zoomed.column_ns
         assert get_axis(user).to_column(session.cursor_time_ns) > get_axis(user).width - 3

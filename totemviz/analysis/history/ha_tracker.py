@@ -34,7 +34,7 @@ RESET_DELAY_NS = (DEVICE_TIMEOUT_S + 2) * SECOND
 """The time after an expiry by which the node has been reset."""
 
 _AWAITING_FENCING = make_lane_state(
-    LaneSeverity.FAULT, "down: HA waits for the lock", "down: HA waits", "down", mark=SpecialLaneState.FENCING
+    LaneSeverity.FAULT, "down: HA waits for the lock", "awaiting fencing", "down", mark=SpecialLaneState.FENCING
 )
 
 
@@ -241,7 +241,7 @@ class HaTracker:
         else:
             if data.get_state(body.guest, Component.GUEST).severity > LaneSeverity.OFFLINE:
                 domino = self._add_guest_domino("guest_restarted", event, body.guest, [event.node])
-                # A relocation can lie between a crash and the start that ends the outage.
+                # The guest might be relocated between its crash and its restart.
                 if crash is not None and not domino.causes and crash.order < domino.order:
                     domino.causes.append(crash)
             state = make_lane_state(
@@ -254,10 +254,13 @@ class HaTracker:
         """Return why a guest runs twice. If a watchdog expired without a reset, the broken watchdog is a cause."""
         chain = self._data.chain
         causes = chain.find_causes(event)
-        if not any(cause.kind == "watchdog_expired" for cause in causes):
+        expired = {node for cause in causes if cause.kind == "watchdog_expired" for node in cause.nodes}
+        if not expired:
             return causes
+        faults = (domino for domino in chain.dominoes if domino.kind == "break_watchdog")
+        breaks = [domino for domino in faults if not domino.nodes or expired.intersection(domino.nodes)]
         recoveries = [domino for domino in chain.find_recent(["guest_recovered"], 0) if guest in domino.guests]
-        return [*chain.find_recent(["break_watchdog"], 0), *recoveries]
+        return [*breaks[-1:], *recoveries]
 
     def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
         if self._guest_nodes.get(body.guest, event.node) != event.node:  # Only the old copy stopped.

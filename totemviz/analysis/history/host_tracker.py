@@ -28,7 +28,7 @@ PLANNED_STOP_FINDING = "node_left_in_order"
 
 MAX_REBOOT_NS = 600 * SECOND
 _ABSENCE_KINDS = ("node_silent", f"finding:{PLANNED_STOP_FINDING}")
-"""The dominoes that a boot within `MAX_REBOOT_NS` ends, although a recording doesn't show the node as offline."""
+"""The dominoes that mean that a node is absent. A boot within `MAX_REBOOT_NS` ends the absence."""
 
 _DAEMONS = (Component.PMXCFS, Component.COROSYNC)
 _DISK_FAULTS = {
@@ -215,7 +215,7 @@ class HostTracker:
             action.process = body.processes[0] if len(body.processes) == 1 and not action.process else ""
         self._blocks[event.node, body.processes] = event
         if body.disk and self._disk_faults.get(event.node) is _DISK_FAULTS["stuck"]:
-            self._report_block(event, body)  # A wait for a hung disk can't turn out to be routine.
+            self._report_block(event, body)  # The disk is hung, so there is no need to wait and see.
         else:
             self._data.call_at(event.time_ns + BRIEF_NS, lambda: self._report_block(event, body))
 

@@ -133,10 +133,9 @@ class History(IncrementalIndex):
             last += 1
         return dominoes[first : last + 1]
 
-    def count_incidents(self, until: Domino | None = None) -> int:
-        """Return the number of incidents, or, given a domino (a step of an incident), the number of its incident."""
-        dominoes = self.dominoes if until is None else self.dominoes[: self.find_number(until) or 0]
-        return bool(dominoes) + sum(not _are_close(*pair) for pair in pairwise(dominoes))
+    def list_incident_starts(self) -> list[Domino]:
+        """Return the first step (domino) of each incident, in time order."""
+        return [*self.dominoes[:1], *(later for one, later in pairwise(self.dominoes) if not _are_close(one, later))]
 
     def explain(self, event_id: int, description: str) -> list[Domino]:
         """Return the dominoes (steps of an incident) that led to an event, with every cause before its effects.

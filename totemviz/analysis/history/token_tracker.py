@@ -119,6 +119,7 @@ class TokenTracker:
             data.token_waits.open_waits[event.node] = since_ns
 
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        self._captured_requests = ()  # Sequence numbers restart in each membership.
         if body.joined:
             self._settled_ns = event.time_ns + JOIN_SETTLING_NS
         waits = self._data.token_waits

@@ -52,7 +52,7 @@ SHUTDOWN_NS = 120 * SECOND
 """The longest time from the start of a shutdown to the removal of the node."""
 
 _HA_DAEMON_DIED = ev.ProblemReported(
-    "ha_daemon_died", "{node} HA daemon", "dies", "watchdog", description="An HA daemon has died"
+    "ha_daemon_died", "{node} HA daemon", "exits", "watchdog", description="An HA daemon exited unexpectedly"
 )
 
 
@@ -174,7 +174,7 @@ def _add_corosync_exit(episodes: FindingEpisodeLinker, finding: Finding) -> None
 
 
 def _add_unlogged_reboots(episodes: FindingEpisodeLinker, finding: Finding) -> bool:
-    """Show new processes as reboots of their host if watchdog-mux started too, and return whether it did."""
+    """Show new processes as reboots of their host if watchdog-mux started too. Return whether any were added."""
     host = episodes.history.find_host(finding.evidence[0].node)
     assert host is not None
     last_lines = []
@@ -190,7 +190,7 @@ def _add_unlogged_reboots(episodes: FindingEpisodeLinker, finding: Finding) -> b
 
 
 def _add_out_of_memory(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    """Add that a node ran out of memory, and the end of the daemon that the kernel killed."""
+    """Add events for a node that ran out of memory, and for the daemon that the kernel killed."""
     episodes.add_card(finding)
     for process in (COROSYNC, PMXCFS):
         if entry := next((entry for entry in finding.evidence if f"({process})" in entry.text), None):
@@ -415,7 +415,7 @@ def _continues_countdown(episode: list[DraftEvent], step: DraftEvent) -> bool:
 
 
 def _add_sbd_warning(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    """Add that sbd stopped updating the watchdog, preceded by the health check that failed."""
+    """Add events for sbd's failed health check, and for the watchdog that sbd then stopped updating."""
     warning = next(entry for entry in finding.evidence if entry.template in catalog.SBD_NO_LIVENESS)
     spec = EPISODE_TYPES[finding.kind]
     for card in episodes.create_cards(finding, warning):
@@ -427,7 +427,7 @@ def _add_sbd_warning(episodes: FindingEpisodeLinker, finding: Finding) -> None:
 
 
 def _add_self_fencing(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    """Add that Pacemaker or sbd decided to reset its own node, and the reset, which follows immediately."""
+    """Add events for the decision of Pacemaker or sbd to reset its own node, and for the immediate reset."""
     last = finding.evidence[0 if finding.case == "watchdog" else -1]
     time_ns, position = episodes.events.locate(last)
     node = episodes.events.node_ids[last.node]

@@ -44,7 +44,7 @@ def add_guest_events(episodes: FindingEpisodeLinker) -> None:
 
 
 def _add_guest_outages(episodes: FindingEpisodeLinker) -> None:
-    """Add the ends of each guest outage that no line states, which are the times that the report uses."""
+    """Add the start and the end of each guest outage if no line states them, at the times that the report uses."""
     events = episodes.events
     boots = sorted((draft for draft in events.drafts if isinstance(draft.body, ev.NodeBooted)), key=BY_ORDER)
     for outage in find_guest_outages(episodes.history):

@@ -47,7 +47,7 @@ def add_nic_failures(episodes: FindingEpisodeLinker, finding: Finding) -> None:
 def add_packet_loss(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     """Add a period of packet loss as the cause of the lost tokens and retransmissions in it."""
     (card,) = episodes.create_cards(finding)
-    card.time_ns -= 1  # It must precede its first sign, even if a capture shows that.
+    card.time_ns -= 1  # It must precede its first symptom, even if a capture shows that.
     episodes.add_period(finding.kind, card, episodes.events.locate(finding.evidence[-1])[0])
     signs = episodes.events.find_stated(finding.evidence, RetransmitChecked)
     for entry in finding.evidence:
@@ -64,7 +64,7 @@ def _add_lost_token(episodes: FindingEpisodeLinker, entry: LogEntry) -> DraftEve
 
 
 def add_link_failure(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    """Add the failure of a redundant link. knet notices it late, so a token that was lost just before dates it."""
+    """Add the failure of a redundant link. knet notices it late, so use the time of a token loss just before it."""
     delays = episodes.history.iter_entries(TOKEN_DELAYED)
     recent = [entry for entry in delays if 0 <= finding.time_ns - entry.time_ns <= DETECTION_NS]
     if len(recent) != 1 or recent[0].values[0] != "lost":
@@ -77,7 +77,7 @@ def add_link_failure(episodes: FindingEpisodeLinker, finding: Finding) -> None:
 
 
 def add_unreachable_node(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    """Add that no link to a node works, unless the timeline already shows why the node dropped out."""
+    """Add an event for a node with no working link, unless the timeline already shows why the node dropped out."""
     time_ns = episodes.events.locate(finding.first_entry)[0]
     since_ns, until_ns = time_ns - SAME_ONSET_NS, time_ns + SAME_ONSET_NS
     nodes = episodes.find_node_ids(finding)
@@ -94,7 +94,7 @@ def add_unreachable_node(episodes: FindingEpisodeLinker, finding: Finding) -> No
 
 
 def add_link_flapping(episodes: FindingEpisodeLinker, finding: Finding) -> None:
-    """Add a flapping link, unless it only went down once with the node at each of its ends."""
+    """Add a flapping link, unless it went down only twice, once when each of its two nodes failed."""
     events, failed_ends = episodes.events, set[int]()
     downs = [entry for entry in finding.evidence if entry.template in catalog.LINK_DOWN]
     for entry in downs if len(downs) == 2 else ():

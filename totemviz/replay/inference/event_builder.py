@@ -35,7 +35,7 @@ from totemviz.replay.inference.token_delay import (
     CAPTURE_GAP_NS,
     FOREVER_NS,
     CaptureAnomaly,
-    FlowEndpointNodes,
+    FlowRoute,
     TokenDelayDetector,
     Viewpoint,
     find_route_at,
@@ -131,7 +131,7 @@ class EventBuilder:
         self._token_ms, self._hold_ns = token_ms, hold_ns
         self._links: dict[int, LinkObserver] = {}
         self._announced_nodes = set(nodes)
-        self._routes: list[list[FlowEndpointNodes]] = []
+        self._routes: list[list[FlowRoute]] = []
         self._capturing_node = UNKNOWN
         self._flow_senders: list[int] = []
         self._in_transit: dict[tuple[int, int, bytes], list[_MessageInTransit]] = {}
@@ -180,7 +180,7 @@ class EventBuilder:
             self._observers[node].set_visibility(is_captured, cluster.last_sent_ns.get(node, -1))
         self._quorum.captured_nodes = {node for node, observer in self._observers.items() if observer.is_captured}
 
-    def _get_fixed_sender(self, routes: Sequence[FlowEndpointNodes]) -> int:
+    def _get_fixed_sender(self, routes: Sequence[FlowRoute]) -> int:
         """Return a flow's sender if it never changes and the flow involves the capturing node.
 
         Otherwise, return `UNKNOWN`.
@@ -190,7 +190,7 @@ class EventBuilder:
         return route.source if is_fixed and route.target != UNKNOWN else UNKNOWN
 
     @staticmethod
-    def _build_route(cluster: NodeIdentities, flow: Flow, since_ns: int) -> FlowEndpointNodes:
+    def _build_route(cluster: NodeIdentities, flow: Flow, since_ns: int) -> FlowRoute:
         source, target = (cluster.node_at(address, since_ns) for address in (flow.source_ip, flow.target_ip))
         capturing_nodes = cluster.capturing_nodes[flow.capture_point]
         watched = capturing_nodes or set(cluster.nodes)
@@ -214,7 +214,7 @@ class EventBuilder:
             captured_at_target,
             viewpoints,
         )
-        return FlowEndpointNodes(since_ns, source, target, flow.target_ip, *visibility)
+        return FlowRoute(since_ns, source, target, flow.target_ip, *visibility)
 
     def process(self, traffic: TrafficCollector, until_ns: int | None, on_progress: Callable[[float], object]) -> int:
         """Convert the collected messages to events, and append the events that are final to the timeline.
@@ -357,9 +357,7 @@ class EventBuilder:
         messages.data[index:end] = [b""] * (end - index)
         return end
 
-    def _is_steady_state(
-        self, ring_id: RingId, routes: list[FlowEndpointNodes], messages: Iterable[tuple[int, bytes]]
-    ) -> bool:
+    def _is_steady_state(self, ring_id: RingId, routes: list[FlowRoute], messages: Iterable[tuple[int, bytes]]) -> bool:
         """Return whether all senders and links are already known, and the senders are in the ring."""
         senders = {source for source, data in messages if data[3] == wire.MCAST}
         return (
@@ -395,7 +393,7 @@ class EventBuilder:
         self._complete_until_ns = max(self._complete_until_ns, until_ns)
         self.pending.flush(self._complete_until_ns)
 
-    def _handle_heartbeat(self, time_ns: int, data: bytes, route: FlowEndpointNodes) -> None:
+    def _handle_heartbeat(self, time_ns: int, data: bytes, route: FlowRoute) -> None:
         """Handle a ping that a node sent, or a pong that a node received."""
         if data[1] != knet.PING:
             for node in route.reached:
@@ -403,9 +401,7 @@ class EventBuilder:
         elif route.shows_departure and route.target != UNKNOWN:
             self._links[route.source].handle_ping(time_ns, route.target, data[knet.LINK_ID_OFFSET])
 
-    def _handle_departure(
-        self, time_ns: int, key: _MessageKey, message: wire.TotemMessage, route: FlowEndpointNodes
-    ) -> None:
+    def _handle_departure(self, time_ns: int, key: _MessageKey, message: wire.TotemMessage, route: FlowRoute) -> None:
         if UNKNOWN not in (route.link, route.target):
             self._links[route.source].handle_data(time_ns, route.target, route.link)
         for sent in self._find_matching_sends(time_ns, key):
@@ -419,7 +415,7 @@ class EventBuilder:
         self._add_send(time_ns, key, message, route, {route.target_ip}, inferred=False)
 
     def _handle_arrival(
-        self, time_ns: int, key: _MessageKey, message: wire.TotemMessage, route: FlowEndpointNodes, node: int
+        self, time_ns: int, key: _MessageKey, message: wire.TotemMessage, route: FlowRoute, node: int
     ) -> None:
         for sent in self._find_matching_sends(time_ns, key):
             if node not in sent.reached:
@@ -453,7 +449,7 @@ class EventBuilder:
         time_ns: int,
         key: _MessageKey,
         message: wire.TotemMessage,
-        route: FlowEndpointNodes,
+        route: FlowRoute,
         sent_to: set[str],
         inferred: bool,
     ) -> _MessageInTransit:

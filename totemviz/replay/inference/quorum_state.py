@@ -179,7 +179,7 @@ class QuorumObserver:
                 self._handle_removed_node(node, membership.ring_id, installed)
 
     def _handle_removed_node(self, node: int, ring_id: RingId, installed: PendingEvent) -> None:
-        """Add a loss of quorum if an isolated node returns without quorum from a ring that formed at the same time.
+        """Add a loss of quorum for an isolated node if it later reports that its own partition had none.
 
         Both sides of a partition have the same timeouts, so they form their rings at about the same moment.
         """

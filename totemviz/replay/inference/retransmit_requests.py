@@ -7,7 +7,7 @@ import msgspec
 from totemviz.totem import wire
 from totemviz.units import MS
 
-SERIES_NS = 200 * MS
+MAX_SERIES_NS = 200 * MS
 """The longest time that one `RetransmitRequests` covers. A busy ring passes thousands of tokens in a second."""
 
 
@@ -42,7 +42,7 @@ class RetransmitRequestLog:
         token_seq, latest = self._latest.get(node, (None, None))
         if token_seq == token.token_seq:
             return  # The token itself was resent.
-        if latest is not None and latest.seqs[0] == token.rtr[0][1] and time_ns - latest.time_ns < SERIES_NS:
+        if latest is not None and latest.seqs[0] == token.rtr[0][1] and time_ns - latest.time_ns < MAX_SERIES_NS:
             latest.count += 1
         else:
             latest = RetransmitRequests(time_ns, node, tuple(seq for _, seq in token.rtr))

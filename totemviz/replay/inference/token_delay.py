@@ -4,7 +4,7 @@ A capture shows the hops of the token and the replies to knet's pings. Between t
 of a few consecutive nodes, and the node that answered nothing in that time was holding it. When that node is heard
 again, its packets reveal what happened:
 
-- If it answers pings that were queued, or carries on in a ring that its peers have given up, its process was hung.
+- If it answers pings that were queued, or keeps using a ring that its peers have left, its process was hung.
 - If its knet sequence numbers start over, corosync was restarted.
 - If it comes from a ring of its own, it was isolated.
 
@@ -54,7 +54,7 @@ None for the packets that it receives.
 """
 
 
-class FlowEndpointNodes(msgspec.Struct, frozen=True):
+class FlowRoute(msgspec.Struct, frozen=True):
     """The nodes that send and receive the packets between two IP addresses, and what the capture proves about them.
 
     A flow is the UDP traffic from one address to another in one capture. It has one route for each period in which the
@@ -87,7 +87,7 @@ class FlowEndpointNodes(msgspec.Struct, frozen=True):
     viewpoints: tuple[Viewpoint, ...]
 
 
-def find_route_at(routes: Sequence[FlowEndpointNodes], time_ns: int) -> FlowEndpointNodes:
+def find_route_at(routes: Sequence[FlowRoute], time_ns: int) -> FlowRoute:
     """Return the route (the sending and the receiving node) that applied to a flow at the Unix time `time_ns`.
 
     A flow is the traffic from one IP address to another. `routes` has its routes, sorted by `since_ns`. The first one
@@ -170,7 +170,7 @@ class TokenDelayDetector:
         self._declared_failed_ns: dict[tuple[int, int], int] = {}
         """When another node first listed a node as failed, by (node ID, ring sequence number)."""
 
-    def scan(self, messages: MessageTable, routes: Sequence[Sequence[FlowEndpointNodes]]) -> None:
+    def scan(self, messages: MessageTable, routes: Sequence[Sequence[FlowRoute]]) -> None:
         """Read the messages that are newer than those of the last scan, for `collect_anomalies` to evaluate.
 
         Args:
@@ -196,7 +196,7 @@ class TokenDelayDetector:
             elif data[3] != wire.MCAST:
                 self._handle_membership_message(time_ns, route, wire.decode(data))
 
-    def _handle_heartbeat(self, time_ns: int, route: FlowEndpointNodes, data: bytes) -> None:
+    def _handle_heartbeat(self, time_ns: int, route: FlowRoute, data: bytes) -> None:
         """Process a ping or pong.
 
         A pong echoes the timestamp of its ping, and a ping carries the sender's latest knet sequence number.
@@ -219,7 +219,7 @@ class TokenDelayDetector:
         elif sent <= MAX_PACKETS_WHILE_HUNG and route.captured_at_source and pinged_ns <= self._gap_candidates[-1][0]:
             self._gap_candidates.pop()  # The node sent nothing in that time, so it was hung and the capture has no gap.
 
-    def _handle_token(self, time_ns: int, route: FlowEndpointNodes, data: bytes) -> None:
+    def _handle_token(self, time_ns: int, route: FlowRoute, data: bytes) -> None:
         token_seq, ring = wire.peek_token_identity(data)
         last = self._last_hops.get(ring)
         if last is None:
@@ -251,12 +251,12 @@ class TokenDelayDetector:
                 )
         self._last_hops[ring] = _TokenHop(ring, token_seq, time_ns, route.target, route.captured_at_target)
 
-    def _expect_reply(self, time_ns: int, route: FlowEndpointNodes) -> None:
+    def _expect_reply(self, time_ns: int, route: FlowRoute) -> None:
         self._asked.setdefault((route.target, route.captured_at_target), time_ns)
         if route.captured_at_source:
             self._asked.setdefault((route.source, None), time_ns)
 
-    def _handle_membership_message(self, time_ns: int, route: FlowEndpointNodes, message: wire.TotemMessage) -> None:
+    def _handle_membership_message(self, time_ns: int, route: FlowRoute, message: wire.TotemMessage) -> None:
         """Process a join, merge detect, commit token, or hold cancel message.
 
         These messages name previous rings, and a join can mark the end of a ring.
@@ -290,7 +290,7 @@ class TokenDelayDetector:
                     self._waits.append(_TokenWait(last, time_ns))
 
     def _check_for_resume(self, time_ns: int, node: int, ring_seq: int) -> None:
-        """Record the end of a pause if a node still trusts a ring that its peers gave up long ago.
+        """Record the end of a pause if a node keeps using a ring that its peers left long ago.
 
         Call this for a token, or for a join message that lists no failed nodes. If the node had been running, its own
         token and consensus timeouts would have expired at about the same time as those of its peers.

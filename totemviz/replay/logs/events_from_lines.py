@@ -96,7 +96,7 @@ class LogEvents:
             time_ns = max(now_ns, boot_times_ns.get(id(entry), NO_TIME))
             self._places[id(entry)] = time_ns, position
             if entry.template in (*CAPTURE_ONLY_TEMPLATES, CAPTURE_GAP):
-                continue  # No daemon logs these, so they state none of the events of a log.
+                continue  # No daemon logs these entries.
             node, is_captured = self.node_ids[entry.node], entry.channel == CAPTURE_CHANNEL
             drafts = self._by_entry[id(entry)] = [
                 DraftEvent(time_ns, position, node, body, inferred, is_captured=is_captured)

@@ -93,7 +93,7 @@ def convert_capture_to_logs(recording: Recording, history: LogHistory | None = N
     for requests in recording.retransmit_requests:
         numbers = "".join(f"{seq:x} " for seq in requests.seqs)
         missing = format_count(len(requests.seqs), "message")
-        text = f"the token for {format_node(state, requests.node)} requests the retransmission of {missing}"
+        text = f"the token sent to {format_node(state, requests.node)} requests retransmission of {missing}"
         add_entry(requests.time_ns, text, (requests.node, catalog.RETRANSMIT[0], (numbers,)), requests.count)
     for write in recording.writes:
         path = f"{PVE_PATH_PREFIX}{write.path}"

@@ -41,7 +41,7 @@ _MAX_DISTANCE_TO_CAPTURE_NS = 600 * SECOND
 _SAME_EVENT_NS = 3 * SECOND
 """The time by which a log and a capture can disagree about the same event."""
 _SAME_VOTE_CHANGE_NS = 30 * SECOND
-"""The same time for quorum and the QDevice's vote. corosync waits this long for the QDevice before it logs either."""
+"""How far a log can lag behind a capture for quorum or the QDevice's vote, because corosync waits for the QDevice."""
 _QDEVICE_FINDING = "qdevice_unreachable"
 
 

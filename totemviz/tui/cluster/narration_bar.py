@@ -91,7 +91,10 @@ class NarrationBar(FastRenderWidget):
 
     @property
     def sentences(self) -> list[str]:
-        """All sentences of the narration, even if they don't fit. With a `notice`, the first one and the notice."""
+        """All sentences of the narration, even if they don't fit.
+
+        If `self.notice` is set, the list has only the first sentence, followed by the notice.
+        """
         sentences = narrate(self.render_context, self.revealed) if self.render_context else []
         return [escape_controls(sentence) for sentence in ([*sentences[:1], self.notice] if self.notice else sentences)]
 

@@ -163,7 +163,7 @@ class ComparisonRunController:
         session = self.workspace.session
         items = [MenuItem(option, option.title) for option in self._list_options()]
         if not isinstance(session, Simulation):
-            items.append(MenuItem(None, "Simulated demos, aligned so that their fault happens at the cursor"))
+            items.append(MenuItem(None, "Demos (the fault starts at the cursor)"))
             for scenario, conf in map(load_scenario, list_demo_paths()):
                 create = partial(compare.compare_with_scenario, scenario, conf, session.cursor_time_ns)
                 items.append(MenuItem(_Option(f"The demo “{scenario.title}”", create), scenario.title))

@@ -25,7 +25,7 @@ ADVICE = (
 
 NOTES = (
     f"Each result is one run of three HA nodes (up to {TRIAL_DURATION_NS // SECOND} s, with {WRITE_COUNT} writes of "
-    f"{WRITE_BYTES // 1024} KiB). Other runs can end differently, and the model ignores flash wear. "
+    f"{WRITE_BYTES // 1024} KiB). Results might vary between runs. The model ignores flash wear. "
     "PLP is the power-loss protection of enterprise SSDs."
 )
 
@@ -48,15 +48,15 @@ BENCHMARK_HEADINGS = {
 MODEL_HEADINGS = {
     HostModel.MEASURED: (
         "Measured model",
-        "What real nodes do: how long a write to /etc/pve takes, and what happens to the cluster.",
-        "What real nodes do: the slowest write to /etc/pve.",
-        "Slowest write on real nodes",
+        "How long a write to /etc/pve takes, and how the cluster is affected, in a model of real nodes.",
+        "The slowest write, in a model of real nodes.",
+        "Slowest write (simulated)",
     ),
     HostModel.ARTICLE: (
         "Article model",
-        "What popular articles claim: the same test, but the whole cluster waits for every fsync.",
-        "What articles claim: the cluster waits for every fsync.",
-        "What articles claim",
+        "The same test, assuming that the cluster waits for every fsync, as some articles claim.",
+        "Assumes that the cluster waits for every fsync.",
+        "If fsync stopped the token",
     ),
 }
 """The name of each host model, followed by its explanations from the longest to the shortest."""
@@ -70,7 +70,7 @@ VERDICT_LABELS = {
 
 _VERDICT_CLAUSES = {
     Verdict.GOOD: "good enough as a system disk",
-    Verdict.USABLE: "usable as a system disk, if you keep backups off it",
+    Verdict.USABLE: "usable as a system disk if backups don't read from it or write to it",
     Verdict.UNFIT: "not good enough as a system disk",
 }
 
@@ -78,7 +78,7 @@ OUTCOME_LABELS = {
     TrialOutcome.HEALTHY: ("✓ healthy", "healthy"),
     TrialOutcome.SLOW_WRITES: ("writes stall", "stalls"),
     TrialOutcome.TOKEN_TIMEOUT: ("token timeout", "timeout"),
-    TrialOutcome.WATCHDOG_WARNING: ("almost fenced", "near fencing", "at risk"),
+    TrialOutcome.WATCHDOG_WARNING: ("almost fenced", "at risk"),
     TrialOutcome.NODE_REMOVED: ("node removed", "removed"),
     TrialOutcome.NODE_FENCED: ("node fenced", "fenced"),
 }

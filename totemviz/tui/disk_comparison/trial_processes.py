@@ -1,4 +1,4 @@
-"""Runs disk trials in child processes, so that the comparison can use every CPU.
+"""Runs disk trials in child processes, so that the comparison can use several CPUs.
 
 The processes only make the comparison faster. Whatever they don't finish, `DiskComparison.advance_trials` computes.
 """

@@ -197,7 +197,7 @@ class SequenceDiagramView(ScrollablePanel):
         return Drawing([renderer.draw_heading(), *renderer.draw_rows()], tuple(renderer.iter_click_regions()))
 
     def zoom(self) -> str:
-        """Cycle to the next level of detail (notable events only, token rotations, or all packets), and redraw."""
+        """Cycle to the next level of detail (notable events only, token rotations, or all packets), and return ""."""
         self.zoom_level = (self.zoom_level + 1) % len((ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS))
         self.redraw()
         return ""

@@ -133,8 +133,8 @@ def _draw_text(surface: RunCanvas, steps: list[TimedTextLine], top: int, bottom:
     # Without scrolling, the last visible step is the one at the cursor.
     reached = [index for index, step in enumerate(steps) if 0 <= step.event_id <= scene.cursor_event_id]
     start = max(0, max(reached, default=0) + 1 - count)
-    while start and start < max(reached) and (steps[start].event_id < 0 or steps[start].is_continuation):
-        start += 1  # The rest of a step that has scrolled off would be confusing.
+    while start and start < max(reached, default=0) and (steps[start].event_id < 0 or steps[start].is_continuation):
+        start += 1  # Don't begin in the middle of a step.
     scroll_range = range(-start, max(0, len(steps) - count - start) + 1)
     first = start + min(max(scene.scroll, scroll_range[0]), scroll_range[-1])
     draw_text_lines(surface, top, steps[first : first + count])

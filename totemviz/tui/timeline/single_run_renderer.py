@@ -192,11 +192,12 @@ class SingleRunRenderer:
         return models == MODEL_EXPLANATIONS.keys()
 
     def _describe_incident(self) -> str:
-        """Return a text such as `incident 1 of 2` if the run has other incidents than the visible one, or else ""."""
-        history = self.surface.run.history
-        first = next((domino for domino in self._dominoes if history.find_number(domino)), None)
-        total = 0 if first is None else history.count_incidents()
-        return f"incident {history.count_incidents(first)} of {total}" if total > 1 else ""
+        """Return a text such as `incident 1 of 2` if the run has more than one incident, and otherwise ""."""
+        starts = self.surface.run.history.list_incident_starts()
+        first = next((domino for domino in self._dominoes if self.surface.run.history.find_number(domino)), None)
+        if first is None or len(starts) < 2:
+            return ""
+        return f"incident {sum(start.order <= first.order for start in starts)} of {len(starts)}"
 
     def _summarize(self) -> list[str]:
         """Return summaries of the outcomes up to the cursor, from the longest to the shortest.

@@ -239,9 +239,9 @@ class TimelineView(FastRenderWidget, Navigable):
         """
         if self.picture is None or self._scene is None:
             return ""
-        level = self._viewport.cycle_zoom(self._scene)
+        period = self._viewport.cycle_zoom(self._scene)
         self._request_redraw()
-        return f"Zoom level: {level}."
+        return f"Showing {period}."
 
     def _seek(self, time_ns: int, event_id: int = -1) -> None:
         """Ask to move the cursor to an event if it happened at the given time, or else to that time."""

@@ -67,7 +67,7 @@ class Viewport:
             self._axis, self._is_manual = axis, True
 
     def cycle_zoom(self, scene: TimelineScene) -> str:
-        """Switch to the next zoom level, and return its description.
+        """Switch to the next zoom level, and return a phrase for the period that it shows.
 
         The levels are 4× and 16× around the cursor, then the whole run, and then the incident.
         """
@@ -82,7 +82,9 @@ class Viewport:
             axis = axis.zoom(ZOOM_FACTOR, scene.cursor_ns)
             axis = axis.scroll(axis.to_column(scene.cursor_ns) - axis.width // 2)
         self._axis, self._is_manual = axis, True
-        return "the whole run" if self._zoom_step > ZOOM_STEPS else f"{ZOOM_FACTOR**self._zoom_step}× around the cursor"
+        if self._zoom_step > ZOOM_STEPS:
+            return "the whole run"
+        return f"the time around the cursor, magnified {ZOOM_FACTOR**self._zoom_step}×"
 
 
 def _shows_everything(axis: TimeAxis, scene: TimelineScene) -> bool:

@@ -70,7 +70,7 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
 
 
 def _explain_model(name: str, title: str, width: int) -> str:
-    """Add a few words to the name of a host model if they fit. For the unrealistic model, the title gives way."""
+    """Add a few words to the name of a host model if they fit. For the article model, they can replace the title."""
     host_model = name.removesuffix(" model")
     room = width - WIDTH_WITHOUT_RUN - (0 if host_model == "article" else len(title))
     explained = list_model_labels(host_model)[-2]

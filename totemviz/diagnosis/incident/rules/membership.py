@@ -12,7 +12,7 @@ from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL,
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, parse_number
 from totemviz.trace.events import STALLED
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 PARTITION_WINDOW_S = 90.0
 MAX_DAEMON_RESTART_S = 60
@@ -129,10 +129,15 @@ def _estimate_detection_delay_ms(history: LogHistory, host: HostLog, ring: RingC
     return (ring.time_ns - lost.time_ns) / 1e6 + parse_number(lost.values[0])
 
 
+MAX_REJOIN_DELAY_NS = 30 * SECOND
+"""The longest time from the end of a pause to the membership that the node forms because of the pause."""
+
+
 def _has_just_resumed(host: HostLog, ring: RingChange) -> bool:
     """Return whether a capture shows that a pause of the node ended shortly before the node formed a membership."""
     pauses = (entry for entry in host.iter_entries(TOKEN_DELAYED) if entry.values[0] == STALLED)
-    return any(-1000 <= (ring.time_ns - pause.time_ns) / 1e6 - float(pause.values[3]) < 30_000 for pause in pauses)
+    resumes_ns = (pause.time_ns + float(pause.values[3]) * MS for pause in pauses)
+    return any(-SECOND <= ring.time_ns - resume_ns < MAX_REJOIN_DELAY_NS for resume_ns in resumes_ns)
 
 
 def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> bool:

@@ -1,4 +1,4 @@
-"""Rules for nodes that Pacemaker or sbd resets. These programs use corosync in place of the Proxmox VE HA stack."""
+"""Rules for nodes that Pacemaker or sbd resets. These programs run on corosync and replace Proxmox VE HA."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def detect_self_fencing(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         for lines in _group_lines(host, *catalog.PACEMAKER_PANICS, *catalog.SBD_RESETS):
             if lines[0].template in catalog.SBD_RESETS:
-                yield make_finding([host.name], lines, "sbd")
+                yield make_finding([host.name], lines, "sbd", is_power_off=lines[0].values[0] == "off")
             else:
                 reason = lines[0].values[-1] if lines[0].template.endswith(": {}") else None
                 yield make_finding([host.name], lines, is_explained=reason is not None, reason=reason)

@@ -53,7 +53,7 @@ def _find_common_node(outages: Sequence[_BriefOutage]) -> frozenset[str]:
     return common if len(common) == 1 else frozenset()
 
 
-def _get_numbers(retransmit: LogEntry) -> set[str]:
+def _get_requested_seqs(retransmit: LogEntry) -> set[str]:
     return set(retransmit.values[0].split())
 
 
@@ -86,13 +86,15 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
     joins = TimeIndexedList(ring for host in history.hosts for ring in host.rings if ring.joined)
     # A message that never arrives has a finding of its own, because its path is blocked and not lossy.
     stuck = [lines for host in history.hosts if (lines := find_stuck_retransmit(host))]
-    stuck_numbers = {number for first, last in stuck for number in _get_numbers(first) & _get_numbers(last)}
+    stuck_numbers = {
+        number for first, last in stuck for number in _get_requested_seqs(first) & _get_requested_seqs(last)
+    }
     retransmits = [
         entry
         for entry in history.iter_entries(*catalog.RETRANSMIT)
         if entry.time_ns != NO_TIME
         and not joins.has_any_within(entry.time_ns, JOIN_SETTLING_S, JOIN_SETTLING_S)
-        and stuck_numbers.isdisjoint(_get_numbers(entry))
+        and stuck_numbers.isdisjoint(_get_requested_seqs(entry))
     ]
     if not (lost_tokens or retransmits):
         return

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from totemviz.corosync.vote_table import NodeFlag
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
@@ -17,8 +18,6 @@ QDEVICE_TIMEOUT_MS = 20_000
 QDEVICE_SLOW_MS = 3000
 """The delay at which the QDevice's vote counts as late. It normally arrives within a second."""
 QDEVICE_LOST_MESSAGES = (*catalog.QDEVICE_VOTE_LOST, *catalog.NO_QNETD, *catalog.QDEVICE_EXITED)
-_QDEVICE_ALIVE, _QDEVICE_CAST_VOTE = 32, 64
-"""Bits in the flags that a node reports with its votes (`votequorum.c: NODE_FLAGS_QDEVICE_*`)."""
 _QDEVICE_DECISION_S = 5
 """Within this time of a membership change, the QDevice can take its vote away because it chose another partition."""
 _NO_QDEVICE_VOTE_FLAGS = re.compile(r"\bN?A,NV,|\bNA,")
@@ -71,12 +70,12 @@ def _iter_stopped_votes(host: HostLog) -> Iterator[LogEntry]:
         if entry.values[0] != host.local_id:
             continue
         flags = round(parse_number(entry.values[3]))
-        if had_vote and flags & _QDEVICE_ALIVE and not flags & _QDEVICE_CAST_VOTE:
+        if had_vote and flags & NodeFlag.QDEVICE_ALIVE and not flags & NodeFlag.QDEVICE_CAST_VOTE:
             ring = host.rings.find_last_before(entry.time_ns)
             is_changing = host.rings.has_any_within(entry.time_ns, _QDEVICE_DECISION_S, _QDEVICE_DECISION_S)
             if ring is not None and not (ring.gone or is_changing or host.is_stopping(entry.time_ns)):
                 yield entry
-        had_vote = bool(flags & _QDEVICE_CAST_VOTE)
+        had_vote = bool(flags & NodeFlag.QDEVICE_CAST_VOTE)
 
 
 def is_qdevice_connected(history: LogHistory) -> bool:
@@ -124,7 +123,9 @@ def find_qdevice_loss(host: HostLog, time_ns: int) -> LogEntry | None:
     start = host.starts.find_last_before(time_ns)
     since_ns = start.time_ns if start is not None else 0
     for entry in host.iter_entries(*catalog.NODE_VOTES):
-        has_vote = entry.values[0] == host.local_id and round(parse_number(entry.values[3])) & _QDEVICE_CAST_VOTE
+        has_vote = (
+            entry.values[0] == host.local_id and round(parse_number(entry.values[3])) & NodeFlag.QDEVICE_CAST_VOTE
+        )
         if has_vote and entry.time_ns <= time_ns:
             since_ns = max(since_ns, entry.time_ns)
     errors = [entry for entry in host.select(*QDEVICE_LOST_MESSAGES).iter_since(since_ns) if entry.time_ns <= time_ns]
