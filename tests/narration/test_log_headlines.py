@@ -7,7 +7,9 @@ import pytest
 from tests.tui.timeline.situations import CASES, read_files
 from totemviz.analysis.causal_chain import explain_event
 from totemviz.debugger.cursor import Cursor, StepUnit
+from totemviz.narration.formatting import format_time_ago
 from totemviz.narration.headline import render_headline
+from totemviz.units import SECOND
 
 
 @pytest.mark.parametrize(
@@ -44,3 +46,18 @@ def test_why_says_how_a_network_failure_leads_to_the_watchdog():
     assert "can't renew its HA lock without the other nodes" in " ".join(
         explain_event(history.timeline, fenced.event_id)
     )
+
+
+def test_a_few_steps_lead_from_a_failed_nic_to_the_token_timeout():
+    history = read_files([CASES / "log-nic-hang-both-links" / "journal.txt"])
+    nic, _, timeout, *_ = history.dominoes
+    cursor, steps = Cursor(history.timeline), 0
+    cursor.move_to(nic.event_id)
+    while cursor.position < timeout.event_id:
+        cursor.move_to(cursor.find_step(StepUnit.WRITE_STAGE))
+        steps += 1
+    assert steps <= 3
+
+
+def test_a_long_time_is_given_in_minutes():
+    assert [format_time_ago(time_s * SECOND) for time_s in (122, 3002)] == ["122.0 s ago", "50 min ago"]

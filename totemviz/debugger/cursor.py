@@ -174,10 +174,11 @@ class Cursor:
 
         The function is stateful. Call it with every event after the cursor in order, or, if `backward` is true, with
         every event before the cursor in reverse order. A rotation ends at the node where it began, or when a new
-        membership is installed. Logs don't show the token, so a stage ends at each change that they report.
+        membership is installed. Logs don't show the token, so a stage ends at each change that they report,
+        except for the changes of individual links.
         """
         if self.state.is_from_logs and step in (StepUnit.STAGE, StepUnit.WRITE_STAGE, StepUnit.EVENTFUL):
-            return lambda event: not isinstance(event.body, totem.Log)
+            return lambda event: not isinstance(event.body, totem.Log | ev.HostLinkChanged | ev.LinkChanged)
         if step is StepUnit.DELIVERED:
             return self._is_delivered
         if step in (StepUnit.WRITE_STAGE, StepUnit.EVENTFUL):

@@ -47,7 +47,9 @@ def format_duration(time_ns: int) -> str:
 
 
 def format_time_ago(time_ns: int) -> str:
-    """Format an elapsed time as `62 ms ago`, or as `just now` if it is zero or negative."""
+    """Format an elapsed time as `62 ms ago` or `50 min ago`, or as `just now` if it is zero or negative."""
+    if time_ns >= 600 * SECOND:
+        return f"{time_ns // (60 * SECOND)} min ago"
     return f"{format_duration(time_ns)} ago" if time_ns > 0 else "just now"
 
 

@@ -259,6 +259,8 @@ class MembershipQuorumTracker:
                 data.call_at(started_ns + STARTUP_NS, lambda: self._report_quorum_loss(event))
             else:
                 self._report_quorum_loss(event)
+        elif (loss := data.chain.get_latest("quorum_lost")) is not None and node in loss.nodes:
+            data.chain.by_event[event.id] = loss  # Both corosync and pmxcfs log the loss.
 
     def _report_quorum_loss(self, event: ev.Event) -> None:
         data, node = self._data, event.node
