@@ -24,7 +24,7 @@ async def test_eight_keys_that_the_screen_offers_show_the_cascade_in_both_models
         await user.settle()
         assert "Scenario: hang the disk on C" in user.text
         assert "hung" in user.lines[user.find("disk             nvme")[1]]
-        assert "Press c to compare with the article model (fsync stops the token)" in user.text
+        assert "Press c to compare with the article model (claim: fsync stops token)" in user.text
         assert "c article model" in user.lines[-1]
         assert not user.workspace.autosaver.has_changes
 
@@ -81,7 +81,7 @@ async def test_escape_closes_the_causes_and_the_comparison_and_returns_to_the_pr
 
 async def test_header_explains_the_article_model() -> None:
     async with drive(TotemvizApp(simulate(1, host_model=HostModel.ARTICLE)), (120, 40)) as user:
-        assert "article model (fsync stops the token)" in user.lines[0]
+        assert "article model (claim: fsync stops token)" in user.lines[0]
         await user.pilot.hover(offset=user.find("article model"))
         assert "popular articles" in str(user.simulator.query_one(Header).tooltip)
 

@@ -82,8 +82,8 @@ def add_svg_options(command: CommandT) -> CommandT:
         click.option(
             "--compare",
             is_flag=True,
-            help="Add a second run to the Timeline view in the image. A simulation is compared with the other host "
-            "model, and a bundled recording with a simulation of the same fault.",
+            help="Add a second run to the Timeline view in the image. For a simulation, the second run uses the other "
+            "host model. For an example recording, it simulates the same fault.",
         ),
         click.option(
             "--size",

@@ -17,7 +17,7 @@ from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import Report
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
-from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning
+from totemviz.fileio.input_streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, ignore_progress
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.replay.logs import LogError, MergedLogs, read_logs
@@ -83,7 +83,7 @@ class DiagnosisInputs:
     def __init__(self) -> None:
         self.sources: defaultdict[FileType, list[InputSource]] = defaultdict(list)
         self.conf_errors: list[str] = []
-        self.on_capture_progress: Callable[[float], object] = float
+        self.on_capture_progress: Callable[[float], object] = ignore_progress
 
     @property
     def primary_type(self) -> FileType:

@@ -151,6 +151,10 @@ class _PrefixedReader(io.RawIOBase):
         return len(data)
 
 
+def ignore_progress(_amount: float) -> None:
+    """Do nothing. This is the default for every callback that reports progress."""
+
+
 class InputSource:
     """An input file, pipe, or byte string that is decompressed as it is read.
 
@@ -171,7 +175,7 @@ class InputSource:
         warnings: The damage that was found while this input was read as text or unpacked.
     """
 
-    progress: Callable[[int], object] = int
+    progress: Callable[[int], object] = staticmethod(ignore_progress)
 
     def __init__(self, path: Path | str, name: str = "", mtime_s: float = 0.0, content: bytes | None = None) -> None:
         self.path = path

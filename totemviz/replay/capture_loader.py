@@ -24,7 +24,7 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.export.summary import InstalledMembership, collect_memberships
-from totemviz.fileio.input_streams import STDIN, InputSource, InputWarning
+from totemviz.fileio.input_streams import STDIN, InputSource, InputWarning, ignore_progress
 from totemviz.narration.formatting import format_count, format_time_of_day
 from totemviz.replay.capture.clock_sync import synchronize_clocks
 from totemviz.replay.capture.crypto import Keyring
@@ -105,7 +105,7 @@ def load_recording(
     paths: Sequence[Path | str | InputSource],
     keys: Keyring | None = None,
     conf: CorosyncConf | None = None,
-    on_progress: Callable[[float], object] = float,
+    on_progress: Callable[[float], object] = ignore_progress,
 ) -> Recording:
     """Load the captures from one or more nodes of a cluster into one timeline.
 
@@ -152,7 +152,7 @@ class CaptureLoader:
         files: Sequence[Path | str | InputSource],
         keys: Keyring | None = None,
         conf: CorosyncConf | None = None,
-        on_progress: Callable[[float], object] = float,
+        on_progress: Callable[[float], object] = ignore_progress,
     ) -> None:
         self.on_progress = on_progress
         self._sources = [file for file in files if isinstance(file, InputSource)]

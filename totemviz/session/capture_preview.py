@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from threading import Thread
 
 from totemviz.errors import UserError
-from totemviz.fileio.input_streams import InputSource
+from totemviz.fileio.input_streams import InputSource, ignore_progress
 from totemviz.replay.capture_loader import CaptureLoader, Recording
 from totemviz.replay.logs.to_timeline import find_first_anomaly
 from totemviz.session.session import Session
@@ -52,7 +52,7 @@ class CapturePreviewSession(Session):
         self._error, self._is_complete = "", False
         self.cursor.move_to(find_first_anomaly(partial.notable_events)[0])
         self._opened_at = self.cursor.position
-        loader.on_progress = float  # Disable progress reports, because the progress bar is gone.
+        loader.on_progress = ignore_progress  # Disable progress reports, because the progress bar is gone.
         self._reader = Thread(target=self._read_rest, name="reading", daemon=True)
 
     def _read_rest(self) -> None:

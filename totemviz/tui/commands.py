@@ -225,7 +225,7 @@ COMMANDS = (
             "model",
             "Switch the simulation model",
             format_action(SimulatorActions.action_switch_host_model),
-            description="Whether a slow disk stops the token (article model) or not (measured model)",
+            description="A slow disk blocks the token only in the article model",
         ),
     ),
     Command(

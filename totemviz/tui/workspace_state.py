@@ -24,6 +24,7 @@ from totemviz.tui.render.node_glyphs import replace_node_ids
 from totemviz.tui.screens import dialogs
 from totemviz.tui.screens.dialogs import JobRunner, ProgressDialog, TextDialog
 from totemviz.tui.settings import Settings
+from totemviz.tui.view_names import Page
 from totemviz.units import MS
 
 if TYPE_CHECKING:
@@ -209,7 +210,7 @@ class Workspace:
             if not session.is_growing:
                 timer.stop()
                 if self.session is session:
-                    self.show_report(docked=True)
+                    self.show_report(docked=session.panel == Page.TIMELINE)
             if self.session is session and not self.clock.playing:
                 self.refresh()
 

@@ -54,7 +54,7 @@ def test_a_cluster_that_has_lost_its_qdevice_is_not_advised_to_add_one(tmp_path:
     error = format_other("09:50", "corosync-qdevice[8]", "Connect timeout")
     report = open_log(tmp_path, error, announcement, format_line("10:04", NO_QUORUM), members).build_report()
     text = " ".join(item.text for section in report.sections for item in section.items)
-    assert "check that the QDevice votes" in text
+    assert "check that the QDevice is providing a vote" in text
     assert "add a QDevice" not in text
 
 

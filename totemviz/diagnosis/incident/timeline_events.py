@@ -34,9 +34,7 @@ from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
-from totemviz.replay.logs.guest_outages import (
-    find_last_contact_ns,
-)
+from totemviz.replay.logs.guest_outages import find_last_contact_ns
 from totemviz.replay.logs.node_history import HostLog
 from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
 from totemviz.replay.logs.time_index import split_at_gaps

@@ -49,12 +49,12 @@ def add_packet_loss(episodes: FindingEpisodeLinker, finding: Finding) -> None:
     (card,) = episodes.create_cards(finding)
     card.time_ns -= 1  # It must precede its first symptom, even if a capture shows that.
     episodes.add_period(finding.kind, card, episodes.events.locate(finding.evidence[-1])[0])
-    signs = episodes.events.find_stated(finding.evidence, RetransmitChecked)
+    symptoms = episodes.events.find_stated(finding.evidence, RetransmitChecked)
     for entry in finding.evidence:
         if entry.template == TOKEN_DELAYED:
-            signs.append(_add_lost_token(episodes, entry))
-    for sign in signs:
-        sign.cause = card
+            symptoms.append(_add_lost_token(episodes, entry))
+    for symptom in symptoms:
+        symptom.cause = card
 
 
 def _add_lost_token(episodes: FindingEpisodeLinker, entry: LogEntry) -> DraftEvent:

@@ -98,10 +98,10 @@ class _RecoveryTracker:
             if node in body.joined:
                 self._absences.pop(node, None)
 
-    def _add_missing_boot(self, node: int, sign: DraftEvent) -> None:
+    def _add_missing_boot(self, node: int, evidence: DraftEvent) -> None:
         """Add a boot just before an event that shows that a node is running, if the node had gone down."""
-        if node in self._offline or self._has_rebooted(node, sign.time_ns):
-            self._note_boot(self._events.add_at(sign.time_ns, sign.position - 0.75, node, ev.NodeBooted()))
+        if node in self._offline or self._has_rebooted(node, evidence.time_ns):
+            self._note_boot(self._events.add_at(evidence.time_ns, evidence.position - 0.75, node, ev.NodeBooted()))
 
     def _has_rebooted(self, node: int, time_ns: int) -> bool:
         """Return whether the log of an absent node shows a shutdown of the host, or a start of watchdog-mux."""

@@ -14,7 +14,7 @@ from itertools import pairwise
 from typing import NamedTuple
 from zlib import crc32
 
-from totemviz.fileio.input_streams import InputSource, InputWarning
+from totemviz.fileio.input_streams import InputSource, InputWarning, ignore_progress
 from totemviz.narration.formatting import format_time_of_day
 from totemviz.replay.capture.pcap import Capture, ClockOffset
 from totemviz.units import MS, SECOND, US
@@ -58,7 +58,7 @@ class _CaptureIndex:
         self,
         capture: Capture,
         offsets: Sequence[ClockOffset] = (ClockOffset(0, 0),),
-        on_read: Callable[[int], object] = int,
+        on_read: Callable[[int], object] = ignore_progress,
     ) -> None:
         self.capture = capture
         self.times_ns = array("q")
@@ -154,7 +154,9 @@ class _CaptureIndex:
                 self.times_ns[frame] -= step.ahead_ns
 
 
-def synchronize_clocks(captures: Sequence[Capture], on_read: Callable[[int], object] = int) -> Iterator[InputWarning]:
+def synchronize_clocks(
+    captures: Sequence[Capture], on_read: Callable[[int], object] = ignore_progress
+) -> Iterator[InputWarning]:
     """Align the captures to the clock that most of them share, and yield a warning for each bad clock.
 
     This sets `clock_offsets` and `local_address` on the captures, so call it before you read their datagrams. Nothing

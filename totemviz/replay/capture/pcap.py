@@ -15,6 +15,7 @@ import struct
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from heapq import merge
+from itertools import repeat
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, TypeAlias
 
@@ -186,7 +187,7 @@ def merge_captures(captures: Sequence[Capture]) -> Iterator[tuple[int, CapturedD
 
     def tag_with_capture_point(capture: Capture) -> Iterator[tuple[int, CapturedDatagram]]:
         point_number = point_numbers.setdefault(capture.capture_point, len(point_numbers))
-        return ((point_number, datagram) for datagram in capture.iter_datagrams())
+        return zip(repeat(point_number), capture.iter_datagrams())
 
     return merge(*map(tag_with_capture_point, captures), key=lambda item: item[1].time_ns)
 

@@ -396,5 +396,5 @@ def _is_bare_totem_message(data: bytes) -> bool:
 
     The magic number alone isn't enough, because 1 in 32,768 encrypted datagrams starts with it.
     """
-    has_header = data[:3] in _TOTEM_MAGIC_PREFIXES and data[4:5] != b""
+    has_header = data[:3] in _TOTEM_MAGIC_PREFIXES and len(data) > 4
     return has_header and data[3] < len(wire.TYPE_NAMES) and data[4] <= wire.ORDINARY

@@ -24,9 +24,9 @@ ADVICE = (
 )
 
 NOTES = (
-    f"Each result is one run of three HA nodes (up to {TRIAL_DURATION_NS // SECOND} s, with {WRITE_COUNT} writes of "
-    f"{WRITE_BYTES // 1024} KiB). Results might vary between runs. The model ignores flash wear. "
-    "PLP is the power-loss protection of enterprise SSDs."
+    f"Each result comes from one simulation of a three-node HA cluster (up to {TRIAL_DURATION_NS // SECOND} s, "
+    f"with {WRITE_COUNT} writes of {WRITE_BYTES // 1024} KiB). Results might vary between runs. "
+    "The model ignores flash wear. PLP means power-loss protection."
 )
 
 BENCHMARK_HEADINGS = {
@@ -49,14 +49,14 @@ MODEL_HEADINGS = {
     HostModel.MEASURED: (
         "Measured model",
         "How long a write to /etc/pve takes, and how the cluster is affected, in a model of real nodes.",
-        "The slowest write, in a model of real nodes.",
+        "Slowest write (modeled on real nodes).",
         "Slowest write (simulated)",
     ),
     HostModel.ARTICLE: (
         "Article model",
         "The same test, assuming that the cluster waits for every fsync, as some articles claim.",
         "Assumes that the cluster waits for every fsync.",
-        "If fsync stopped the token",
+        "Assumes fsync blocks token",
     ),
 }
 """The name of each host model, followed by its explanations from the longest to the shortest."""
