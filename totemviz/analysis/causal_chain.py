@@ -10,7 +10,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph, is_random_loss
+from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
+from totemviz.analysis.causal_rules import is_random_loss
 from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event, is_milestone

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import msgspec
 
-from totemviz.analysis.causal_graph import CausalGraph, is_random_loss
+from totemviz.analysis.causal_graph import CausalGraph
+from totemviz.analysis.causal_rules import is_random_loss
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 

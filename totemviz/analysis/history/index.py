@@ -8,7 +8,8 @@ from collections.abc import Callable
 from itertools import pairwise
 from typing import Any
 
-from totemviz.analysis.causal_graph import INDEXED_EVENTS, CausalGraph
+from totemviz.analysis.causal_graph import CausalGraph
+from totemviz.analysis.causal_index import INDEXED_EVENTS
 from totemviz.analysis.history.history_data import HistoryData
 from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep
 from totemviz.analysis.history.lane_wording import describe_change

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from totemviz.analysis.causal_graph import PLANNED_STOP_FINDING, is_random_loss
+from totemviz.analysis.causal_rules import PLANNED_STOP_FINDING, is_random_loss
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, STEP_TYPES, IncidentStep, StepRole, StepType
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES

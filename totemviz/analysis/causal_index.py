@@ -1,0 +1,168 @@
+"""The index in which the rules for causes look up earlier events, by their type and a key such as a node or link."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from totemviz.corosync import effects as corosync
+from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.state.fact_log import BRIEF_NS
+from totemviz.state.facts import CLEAN_EXIT_REASONS
+from totemviz.totem import effects as totem
+from totemviz.totem.states import GatherReason
+from totemviz.totem.wire import Mcast, WireError, decode
+from totemviz.trace import events as ev
+from totemviz.trace.events import Event
+from totemviz.trace.incremental_index import IncrementalIndex
+from totemviz.trace.timeline import Timeline
+
+FOREIGN_NODE_REASONS = (
+    GatherReason.FOREIGN_MESSAGE_OPERATIONAL,
+    GatherReason.FOREIGN_MESSAGE_GATHER,
+    GatherReason.MERGE_OPERATIONAL,
+    GatherReason.MERGE_GATHER,
+)
+"""The reasons for entering GATHER that mean that a node outside the ring was detected."""
+
+FENCED_NODE_KEY = ("the lock of a failed node was taken",)
+"""The index key of the events in which any node leaves the HA state `fence`."""
+
+
+class CausalIndex(IncrementalIndex):
+    """The IDs of the events in an append-only timeline, by body type and by the keys that `_INDEX_KEYS` returns.
+
+    Create it with the timeline. It reads new events itself, unless `is_fed` is true. Then the owner passes each event
+    whose body type is in `INDEXED_EVENTS` to `add`.
+    """
+
+    routine = False
+
+    def __init__(self, timeline: Timeline, *, is_fed: bool = False) -> None:
+        self.timeline, self._is_fed = timeline, is_fed
+        super().__init__()
+
+    def _reset(self) -> None:
+        self._event_ids: dict[tuple[type, object], list[int]] = {}
+        self._node_ids: dict[str, int] = {}
+        """The node IDs by host name."""
+
+    def _catch_up(self) -> None:
+        if not self._is_fed:
+            self.sync(self.timeline, len(self.timeline))
+
+    def _add_event(self, event: Event) -> None:
+        self.add(event, event.body)
+
+    def add(self, event: Event, body: ev.Body) -> None:
+        """Index the next event whose body type is in `INDEXED_EVENTS`."""
+        body_type = type(body)
+        if isinstance(body, (ev.RunStarted, ev.NodeAdded)):
+            infos = body.nodes if isinstance(body, ev.RunStarted) else (body.info,)
+            self._node_ids |= {info.name: info.nodeid for info in infos}
+        for key in _INDEX_KEYS[body_type](event, body, self.timeline):
+            self._event_ids.setdefault((body_type, key), []).append(event.id)
+
+    @property
+    def _is_simulated(self) -> bool:
+        return getattr(self.timeline[0].body, "world", "") == "simulated"
+
+    def _find_previous(self, kind: type | tuple[type, ...], key: object, before: Event) -> int:
+        """Return the ID of the latest event of this type and key that precedes `before`, or -1."""
+        kinds = kind if isinstance(kind, tuple) else (kind,)
+        id_lists = (self._event_ids.get((body_type, key), ()) for body_type in kinds)
+        return max((ids[index - 1] for ids in id_lists if (index := bisect_left(ids, before.id))), default=-1)
+
+    def _find_latest(self, kind: type | tuple[type, ...], keys: Iterable[object], before: Event, window_ns: int) -> int:
+        """Return the ID of the latest event with one of the keys, at most `window_ns` before `before`, or -1."""
+        found = max((self._find_previous(kind, key, before) for key in keys), default=-1)
+        return found if found >= 0 and before.time_ns - self.timeline[found].time_ns <= window_ns else -1
+
+
+def decode_mcast(body: ev.Body) -> Mcast | None:
+    """Return the multicast in a `DatagramSent` body, or None for any other body or message."""
+    try:
+        message = decode(body.data) if isinstance(body, ev.DatagramSent) else None
+    except WireError:
+        return None
+    return message if isinstance(message, Mcast) else None
+
+
+def _get_dropped_keys(event: Event, body: ev.DatagramDropped, timeline: Timeline) -> tuple[object, ...]:
+    """Return the index keys of a dropped packet: `token`, or a message's sequence number."""
+    if body.kind == "orf_token":
+        return ("token",)
+    message = decode_mcast(timeline[body.sent].body) if body.kind == "mcast" and 0 <= body.sent < event.id else None
+    return (message.seq,) if message is not None else ()
+
+
+def _get_state_keys(event: Event, body: totem.StateEntered, _timeline: Timeline) -> tuple[object, ...]:
+    """Return the index keys of a change of state: its node if a capture implies it, and its reason if it has a rule."""
+    keys: tuple[object, ...] = (event.node,) if event.inferred else ()
+    if body.state == "GATHER":
+        keys += (("gather", event.node),)
+    if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL:
+        return (*keys, "timeout")
+    return (*keys, "discovery") if body.reason in FOREIGN_NODE_REASONS else keys
+
+
+_INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = {
+    **dict.fromkeys(
+        (
+            *(ev.TimeoutsChanged, ev.DiskFaulted, ev.DiskLoadStarted, ev.DiskRepaired),
+            *(ev.NodeFenced, ev.WatchdogExpired, ev.QdeviceVoted, corosync.ConfigReloaded),
+        ),
+        lambda event, body, _: (event.node,),
+    ),
+    **dict.fromkeys((ev.RunStarted, ev.NodeAdded), lambda event, body, _: ()),
+    ev.DiskChanged: lambda event, body, _: (event.node,) if body.stall_ns else (event.node, ("replaced", event.node)),
+    ev.ProcessResumed: lambda event, body, _: (
+        event.node,
+        *((process, event.node) for process in body.processes),
+        *([("stall", event.node)] if body.blocked_ns >= BRIEF_NS else []),
+    ),
+    corosync.QuorumChanged: lambda event, body, _: (
+        (event.node,) if body.quorate else (event.node, ("lost", event.node))
+    ),
+    ev.NodeSilent: lambda event, body, _: (body.silence_kind, *((body.silence_kind, node) for node in body.nodes)),
+    ev.ProblemReported: lambda event, body, _: (body.finding, (body.finding, event.node), body.guest),
+    ev.HostLinkChanged: lambda event, body, _: ((event.node, body.host, body.change),),
+    ev.LinkChanged: lambda event, body, _: ((body.source, body.target),),
+    **dict.fromkeys((ev.ProcessKilled, ev.ProcessStarted), lambda event, body, _: ((body.process, event.node),)),
+    ev.ProcessBlocked: lambda event, body, _: (
+        (event.node, body.processes),
+        *((process, event.node) for process in body.processes),
+    ),
+    corosync.DaemonExited: lambda event, body, _: (
+        ("corosync", event.node),
+        ("clean" if body.reason in CLEAN_EXIT_REASONS else "error", event.node),
+    ),
+    pmxcfs.PmxcfsExited: lambda event, body, _: (("pmxcfs", event.node),),
+    ev.DatagramQueued: lambda event, body, _: ((body.sent, event.node),),
+    ev.DatagramDropped: _get_dropped_keys,
+    ev.HaStateChanged: lambda event, body, _: (
+        (body.name, FENCED_NODE_KEY)
+        if (body.subject, body.old) == ("node", "fence")
+        else (body.name, (body.name, body.new))
+    ),
+    **dict.fromkeys((ev.GuestStarted, ev.GuestStopped), lambda event, body, _: (body.guest,)),
+    ev.LrmStateChanged: lambda event, body, _: (event.node,) if body.new == "lost_agent_lock" else (),
+    ev.Intervened: lambda event, body, _: ("", body.action, (body.action, event.node)),
+    totem.MembershipInstalled: lambda event, body, _: (
+        event.node,
+        (event.node, body.ring_id),
+        "joined" if body.joined else "",
+    ),
+    totem.StateEntered: _get_state_keys,
+    totem.MessageSubmitted: lambda event, body, _: ((event.node, body.number),),
+    totem.MessageOrdered: lambda event, body, _: ((event.node, body.seq),),
+    pmxcfs.DfsmModeChanged: lambda event, body, _: ((body.machine, body.mode, event.node),),
+    pmxcfs.LockExpired: lambda event, body, _: (body.path,),
+}
+"""For each body type that rules look up, a function that returns the event's index keys."""
+
+INDEXED_EVENTS = frozenset(_INDEX_KEYS)
+"""The body types of the events that `CausalIndex` indexes."""
+
+CausalIndex.kinds = INDEXED_EVENTS

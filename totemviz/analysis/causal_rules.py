@@ -1,0 +1,550 @@
+"""The rules that find a meaningful cause for an event.
+
+Every event records the event that directly triggered it. That cause is often uninformative: a token arrives because
+another node passed it on. Rules therefore find a more meaningful cause for some kinds of events. For example, a node
+detects another ring only because a link was repaired or a process resumed, quorum changes because the membership
+changed, and a message is retransmitted because it was lost.
+"""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+from itertools import groupby, pairwise
+from typing import NamedTuple
+
+from totemviz.analysis.causal_index import FENCED_NODE_KEY, FOREIGN_NODE_REASONS, CausalIndex, decode_mcast
+from totemviz.corosync import effects as corosync
+from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
+from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.state.fact_log import BRIEF_NS
+from totemviz.totem import effects as totem
+from totemviz.totem.states import GatherReason
+from totemviz.trace import events as ev
+from totemviz.trace.events import Event
+from totemviz.units import MS, SECOND
+
+MEMBERSHIP_REASONS = (corosync.ConfchgReason.NODEDOWN, corosync.ConfchgReason.NODEUP)
+
+_HA_REQUEST_STATES = ("request_start", "request_start_balance", "request_stop", "migrate", "relocate")
+"""The HA states of a guest in which the master waits for a node to carry out its request."""
+
+_HA_ROUTINE = (ev.WatchdogFed, ev.WriteStarted, ev.WriteFinished, ev.HaStateChanged)
+"""The kinds of event that an HA daemon reports last before a call to pmxcfs that doesn't return."""
+
+PLANNED_STOP_FINDING = "node_left_in_order"
+_RETRANSMIT_FINDINGS = ("packet_loss", "message_never_arrived")
+
+STOP_DELAY_NS = 30 * SECOND
+"""The longest time from the start of a clean stop to the new membership, in a recording."""
+
+HA_DELAY_NS = 30 * SECOND
+"""The longest time that the HA daemons need to notice a change. Each of them looks once in 10 seconds."""
+
+LOSS_PERIOD_NS = 30 * SECOND
+"""For this long, a finding of packet loss explains the retransmits in a recording."""
+
+
+class Cause(NamedTuple):
+    """An earlier event that led to another event.
+
+    Attributes:
+        event_id: The ID of the earlier event.
+        relation: A phrase that connects the two events, such as `it was lost`. The default, `because`, is for a cause
+            that needs no explanation.
+    """
+
+    event_id: int
+    relation: str = "because"
+
+
+class CausalRules(CausalIndex):
+    """The rules for the causes of events, which `CausalGraph` applies.
+
+    The rules are the methods named `_why_KIND`, where KIND is an event kind. Each rule returns the best explanation, or
+    None. The methods named `_also_KIND` return the IDs of further causes, which rank below the event's own `cause`.
+    """
+
+    def _find_vote(self, event: Event, body: corosync.QuorumChanged) -> int:
+        """Return the ID of the QDevice's vote that applied at a change of quorum, or -1.
+
+        In a log, only a vote at the time of the change counts, because logs omit some votes.
+        """
+        voted = self._find_previous(ev.QdeviceVoted, event.node, event)
+        is_logged = body.votes == ev.UNKNOWN and not event.inferred
+        return -1 if is_logged and voted >= 0 and self.timeline[voted].time_ns < event.time_ns else voted
+
+    def _resolve_to_reset(self, event_id: int) -> int:
+        """Return the ID of the watchdog reset that caused an event, or `event_id` if no reset did."""
+        cause = self.timeline[event_id].cause if event_id >= 0 else -1
+        return cause if cause >= 0 and isinstance(self.timeline[cause].body, ev.NodeFenced) else event_id
+
+    def _why_datagram_received(self, event: Event, body: ev.DatagramReceived) -> Cause | None:
+        queued = self._find_previous(ev.DatagramQueued, (body.sent, event.node), event)
+        if queued < 0 or not isinstance(self.timeline[self.timeline[queued].cause].body, ev.ProcessBlocked):
+            return None  # The wait was too short to be worth reporting.
+        return Cause(
+            max(queued, self._find_previous(ev.ProcessResumed, event.node, event)), "the packet was queued there"
+        )
+
+    def _why_datagram_sent(self, event: Event, body: ev.DatagramSent) -> Cause | None:
+        """Attribute a retransmitted message to the loss of the original."""
+        message = decode_mcast(body) if body.kind == "mcast" else None
+        lost = self._find_previous(ev.DatagramDropped, message.seq, event) if message is not None else -1
+        first = decode_mcast(self.timeline[self.timeline[lost].body.sent].body) if lost >= 0 else None
+        is_same = first is not None and message is not None and first.ring_id == message.ring_id
+        return Cause(lost, "it was lost") if is_same else None
+
+    def _why_message_ordered(self, event: Event, body: totem.MessageOrdered) -> Cause | None:
+        """Attribute an ordered message to its submission instead of the token's arrival."""
+        return Cause(self._find_previous(totem.MessageSubmitted, (event.node, *body.numbers[-1:]), event))
+
+    def _why_packet_delivered(self, event: Event, body: totem.PacketDelivered | corosync.CpgDelivered) -> Cause | None:
+        """Attribute the delivery of a node's own message to its sending instead of the token."""
+        sent = self._find_previous(totem.MessageOrdered, (event.node, body.seq), event)
+        return Cause(sent) if sent > event.cause else None
+
+    _why_cpg_delivered = _why_packet_delivered
+
+    def _why_tree_loaded(self, event: Event, body: pmxcfs.TreeLoaded) -> Cause | None:
+        """Attribute the tree that pmxcfs loads at startup to the kill of the previous process."""
+        return Cause(
+            self._find_previous(ev.ProcessKilled, ("pmxcfs", event.node), event), "data that wasn't on the disk is lost"
+        )
+
+    def _why_state_entered(self, event: Event, body: totem.StateEntered) -> Cause | None:
+        """Attribute the detection of another ring to the latest repaired link, knet link that came up, or resume.
+
+        A recording shows only the messages of a node, so there each state after GATHER is attributed to the previous
+        state.
+        """
+        if event.inferred:
+            if body.state != "GATHER":
+                return Cause(self._find_previous(totem.StateEntered, event.node, event))
+            return (
+                Cause(event.cause, "no node answered") if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL else None
+            )
+        if body.reason not in FOREIGN_NODE_REASONS or event.cause < 0:
+            return None
+        trigger = self.timeline[event.cause].body
+        if not isinstance(trigger, ev.DatagramReceived):
+            return None
+        return Cause(self._find_reconnection(event, trigger.source), "the node can now reach the other ring")
+
+    def _find_reconnection(self, event: Event, peer: int) -> int:
+        """Return the ID of the latest event that reconnected two nodes since their last shared membership, or -1."""
+        pairs = (event.node, peer), (peer, event.node)
+        links_up = (self._find_previous(ev.HostLinkChanged, (*pair, "up"), event) for pair in pairs)
+        latest = max(self._find_end_of_fault(event, peer), *links_up)
+        shared = self._find_membership(event, lambda body: peer in body.members)
+        return latest if latest > shared else -1
+
+    def _find_membership(self, event: Event, is_match: Callable[[totem.MembershipInstalled], bool]) -> int:
+        """Return the ID of the latest earlier membership of the event's node that matches, or -1."""
+        installed = self._event_ids.get((totem.MembershipInstalled, event.node), [])
+        earlier = reversed(installed[: bisect_left(installed, event.id)])
+        return next((index for index in earlier if is_match(self.timeline[index].body)), -1)
+
+    def _find_end_of_fault(self, event: Event, peer: int) -> int:
+        """Return the ID of the latest repair of the links between two nodes, or end of a stall on either, or -1."""
+        pairs = (event.node, peer), (peer, event.node)
+        resumes = (self._find_previous(ev.ProcessResumed, ("stall", node), event) for node in (event.node, peer))
+        return max(*resumes, *(self._find_last_repair(pair, event) for pair in pairs))
+
+    def _why_host_link_changed(self, event: Event, body: ev.HostLinkChanged) -> Cause | None:
+        """Attribute a simulated knet link that goes down to lost pings, and one that comes up to a fault's end."""
+        if body.change not in ("up", "down") or event.cause < 0 or event.inferred:
+            return None
+        if body.change == "down":
+            # The recorded cause is the last change of either host, even if that change was harmless.
+            change = self.timeline[event.cause]
+            is_harmless = isinstance(change.body, ev.ProcessStarted) and change.time_ns < event.time_ns
+            pairs = ((event.node, body.host), (body.host, event.node)) if is_harmless else ()
+            return Cause(max((self._find_start_of_loss(pair, event) for pair in pairs), default=-1), "pings are lost")
+        down = self._find_previous(ev.HostLinkChanged, (event.node, body.host, "down"), event)
+        ended = self._find_end_of_fault(event, body.host)
+        return Cause(ended, "knet's pings get through again") if ended > max(down, event.cause) else None
+
+    def _also_state_entered(self, event: Event, body: totem.StateEntered) -> Iterator[int]:
+        """Find a stall that only a log reports, and that explains the token timeout in a capture."""
+        start = self.timeline[0].body
+        if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL and event.inferred and isinstance(start, ev.RunStarted):
+            window_ns = start.timeouts_ms.get("token", 0) * MS + SECOND
+            yield self._find_latest(ev.NodeSilent, [ev.STALLED], event, window_ns)
+
+    def _find_last_repair(self, pair: tuple[int, int], before: Event) -> int:
+        """Return the ID of the latest event that ended the cut or the packet loss of a (source, target) link, or -1."""
+        changes = [
+            self.timeline[index] for index in self._event_ids.get((ev.LinkChanged, pair), ()) if index < before.id
+        ]
+        repairs = (
+            later.id
+            for earlier, later in pairwise(changes)
+            if earlier.body.cut > later.body.cut or (earlier.body.loss_percent and not later.body.loss_percent)
+        )
+        return max(repairs, default=-1)
+
+    def _why_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Cause | None:
+        """Attribute a clean departure to the node's stop, and a simulated merge to what reconnected the nodes.
+
+        If the same membership also removes a node that has failed, that failure is the better explanation.
+        """
+        if self._is_simulated and (failure := self._find_masked_failure(event, body)) >= 0:
+            return Cause(failure, "the node no longer answers")
+        if left := _list_clean_departures(body):
+            return Cause(self._find_stop(left, event), "the node sends a leave message")
+        peers = set(body.joined) - {event.node} if self._is_simulated else ()
+        reconnection = max((self._find_reconnection(event, peer) for peer in peers), default=-1)
+        if reconnection < 0 and peers:  # No fault had to end, so the merge only undoes the split.
+            split = self._find_membership(event, lambda earlier: not set(peers).isdisjoint(earlier.left))
+            return Cause(split, "the rings detect each other")
+        discovery = self._find_previous(totem.StateEntered, "discovery", event)
+        if 0 <= reconnection < discovery and self.timeline[discovery].node in body.members:
+            return Cause(discovery, "the nodes agree on a membership")
+        return Cause(reconnection, "the nodes can reach each other again")
+
+    def _find_masked_failure(self, event: Event, body: totem.MembershipInstalled) -> int:
+        """Return the ID of the token timeout or crash behind a removal that coincides with another change, or -1."""
+        if not (failed := set(body.unannounced) - set(body.members)):
+            return -1
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > installed:
+            return timeout if _list_clean_departures(body) else -1
+        killed = max(self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in failed)
+        return killed if killed > installed else -1
+
+    def _also_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Iterator[int]:
+        """Find a clean stop, and what led to a removal in a recording, which doesn't show every step toward it."""
+        yield self._find_stop(_list_clean_departures(body), event)
+        failed = set(body.unannounced) - set(body.members)
+        if not failed or self._is_simulated:
+            return
+        timeout = self._find_previous(totem.StateEntered, "timeout", event)
+        if timeout > self._find_previous(totem.MembershipInstalled, event.node, event):
+            yield timeout
+            return
+        # A node that gives up after FAILED TO RECEIVE is removed immediately, without a token timeout.
+        keys = [(kind, node) for kind in ("cut off", "failed_to_receive") for node in (*failed, *body.members)]
+        isolation = self._find_latest((ev.NodeSilent, ev.ProblemReported), keys, event, SECOND)
+        yield isolation if isolation >= 0 else self._find_stop(failed, event)
+
+    def _find_stop(self, nodes: set[int], before: Event) -> int:
+        """Return the ID of the event that began a recent stop of corosync on one of the nodes, or -1."""
+        kinds = ev.Intervened, ev.ProblemReported, corosync.DaemonExited
+        names = "stop_services", "shutdown", PLANNED_STOP_FINDING, "error"
+        # A shutdown can wait for minutes, but only a simulation is sure to show whether corosync has started since.
+        window_ns = before.time_ns if self._is_simulated else STOP_DELAY_NS
+        stops = {node: self._find_latest(kinds, [(name, node) for name in names], before, window_ns) for node in nodes}
+        starts = {node: self._find_previous(ev.ProcessStarted, ("corosync", node), before) for node in nodes}
+        return max((stop for node, stop in stops.items() if stop > starts[node]), default=-1)
+
+    def _why_token_released(self, event: Event, body: totem.TokenReleased) -> Cause | None:
+        """Attribute a recorded token retransmission to the lack of a response."""
+        return Cause(event.cause, "no node answered") if event.inferred and body.reason == RETRANSMIT_TIMEOUT else None
+
+    def _why_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Cause | None:
+        """Attribute a change of quorum to the latest change of the membership, the votes, or the expected votes."""
+        membership = self._why_sync_completed(event, body)
+        if not body.quorate and membership.event_id >= 0 and (cut := self._find_cut_at_startup(event, body)) >= 0:
+            return Cause(cut, "the node still can't reach the others")
+        voted = self._find_vote(event, body)
+        changes = [Cause(voted, "with its vote")] if body.quorate else []
+        # Votes can also change within a membership. Only changes since the previous report can be the cause.
+        reported = self._find_previous(corosync.QuorumChanged, event.node, event)
+        if reported > membership.event_id:
+            reloaded = self._find_previous(corosync.ConfigReloaded, event.node, event)
+            commands = (self._find_previous(ev.Intervened, ("expected_votes", node), event) for node in body.members)
+            others = [
+                Cause(reloaded, "with these votes"),
+                Cause(max(commands, default=-1), "with these expected votes"),
+            ]
+            changes += [cause for cause in (Cause(voted, "without its vote"), *others) if cause.event_id > reported]
+        return max((membership, *changes), key=lambda cause: cause.event_id)
+
+    def _find_cut_at_startup(self, event: Event, body: corosync.QuorumChanged) -> int:
+        """Return the ID of the cut that keeps a node alone that hasn't had quorum since it started, or -1."""
+        started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
+        if self._find_previous(corosync.QuorumChanged, event.node, event) > started or body.votes == ev.UNKNOWN:
+            return -1
+        links = (self._find_previous(ev.LinkChanged, (event.node, peer), event) for peer in self._node_ids.values())
+        return max((link for link in links if link >= 0 and self.timeline[link].body.cut), default=-1)
+
+    def _also_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Iterator[int]:
+        """Find the missing vote of the QDevice that contributed to a loss of quorum."""
+        if not body.quorate and (voted := self._find_vote(event, body)) >= 0 and not self.timeline[voted].body.votes:
+            yield voted
+
+    def _why_sync_completed(self, event: Event, body: corosync.QuorumChanged | corosync.SyncCompleted) -> Cause:
+        return Cause(
+            self._find_previous(totem.MembershipInstalled, (event.node, body.ring_id), event), "in this membership"
+        )
+
+    def _why_datagram_dropped(self, event: Event, body: ev.DatagramDropped) -> Cause | None:
+        """Attribute a random packet loss to the change that made the link lossy."""
+        if body.reason != ev.RANDOM_LOSS_REASON:
+            return None
+        return Cause(self._find_start_of_loss((body.source, body.target), event), "at random")
+
+    def _find_start_of_loss(self, pair: tuple[int, int], before: Event) -> int:
+        """Return the ID of the event that gave a (source, target) link its loss rate, or -1 if it loses nothing."""
+        changes = self._event_ids.get((ev.LinkChanged, pair), [])
+        earlier = map(self.timeline.__getitem__, changes[: bisect_left(changes, before.id)])
+        # A later change of the delay keeps the loss rate, so the cause is the first event with the current rate.
+        firsts = [next(same) for _, same in groupby(earlier, key=lambda change: change.body.loss_percent)]
+        return firsts[-1].id if firsts and firsts[-1].body.loss_percent else -1
+
+    def _why_boot_stalled(self, event: Event, body: ev.BootStalled) -> Cause | None:
+        fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged), event.node, event)
+        return Cause(fault, "the disk still doesn't respond")
+
+    def _why_cpg_confchg(self, event: Event, body: corosync.CpgConfchg) -> Cause | None:
+        if not any(member.reason in MEMBERSHIP_REASONS for member in (*body.left, *body.joined)):
+            return None
+        return Cause(self._find_previous(totem.MembershipInstalled, event.node, event), "in this membership")
+
+    def _why_process_blocked(self, event: Event, body: ev.ProcessBlocked) -> Cause | None:
+        """Attribute a block on a failing disk to the fault, and a long block on a replaced disk to the replacement."""
+        if body.disk == "works":
+            return Cause(self._find_slow_replacement(event, body), "the new disk is slow")
+        if body.disk != "fails":
+            return None
+        fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged, ev.DiskLoadStarted), event.node, event)
+        return Cause(fault, "the process has been waiting for the disk")
+
+    def _find_slow_replacement(self, event: Event, body: ev.ProcessBlocked) -> int:
+        """Return the ID of the replacement of a disk that blocks a process for long without any fault, or -1."""
+        changes = self._event_ids.get((ev.DiskChanged, ("replaced", event.node)), [])
+        if not changes or event.cause < 0:
+            return -1
+        request = self.timeline[event.cause]
+        causes = (self.timeline[index].body for index in (request.id, request.cause) if index >= 0)
+        if any(isinstance(cause, ev.DiskFaulted | ev.DiskChanged | ev.DiskLoadStarted) for cause in causes):
+            return -1
+        resumes = self._event_ids.get((ev.ProcessResumed, (body.processes[0], event.node)), [])
+        end = bisect_left(resumes, event.id)
+        is_long = end == len(resumes) or self.timeline[resumes[end]].body.blocked_ns >= BRIEF_NS
+        return self._find_previous(ev.DiskChanged, ("replaced", event.node), event) if is_long else -1
+
+    def _why_process_resumed(self, event: Event, body: ev.ProcessResumed) -> Cause | None:
+        """Attribute the end of a block to a repair of the disk during the block."""
+        repaired = self._find_previous(ev.DiskRepaired, event.node, event)
+        is_during_block = repaired >= 0 and self.timeline[repaired].time_ns > event.time_ns - body.blocked_ns
+        return Cause(repaired, "the disk responds again") if is_during_block else None
+
+    def _why_daemon_exited(self, event: Event, body: corosync.DaemonExited) -> Cause | None:
+        """Attribute an exit because of an outdated corosync.conf to the edit that the node missed."""
+        edit = self._find_previous(ev.Intervened, "edit_conf", event) if body.old_conf else -1
+        return Cause(edit, "the node missed this change")
+
+    def _why_node_booted(self, event: Event, body: ev.NodeBooted) -> Cause | None:
+        """Attribute a boot that follows a clean exit of corosync to the `shutdown` intervention."""
+        if event.cause < 0 or not isinstance(self.timeline[event.cause].body, corosync.DaemonExited):
+            return None
+        return Cause(self._find_previous(ev.Intervened, ("shutdown", event.node), event))
+
+    def _why_write_finished(self, event: Event, body: ev.WriteFinished) -> Cause | None:
+        """Attribute a failed write to the lack of pmxcfs or quorum, and a slow write to a block or a new membership."""
+        if body.write <= 0 or body.result is None:
+            return None
+        if -body.result == Errno.ENOTCONN:
+            ended = self._find_previous((ev.ProcessKilled, pmxcfs.PmxcfsExited), ("pmxcfs", event.node), event)
+            return Cause(ended, "pmxcfs isn't running") if ended >= 0 else None
+        if -body.result in (Errno.EACCES, Errno.EPERM):
+            quorum = self._find_previous(corosync.QuorumChanged, event.node, event)
+            lacks_quorum = quorum >= 0 and not self.timeline[quorum].body.quorate
+            return Cause(quorum, "/etc/pve is read-only without quorum") if lacks_quorum else None
+        started_ns, resume = event.time_ns - body.took_ns, event
+        while (resumed := self._find_previous(ev.ProcessResumed, event.node, resume)) >= 0:
+            resume = self.timeline[resumed]
+            if resume.time_ns < started_ns:
+                break
+            if 2 * min(resume.body.blocked_ns, resume.time_ns - started_ns) > body.took_ns:
+                blocked = self._find_previous(ev.ProcessBlocked, (event.node, resume.body.processes), resume)
+                return Cause(blocked, "the write has to wait")
+        installed = self._find_latest(totem.MembershipInstalled, [event.node], event, body.took_ns)
+        return Cause(installed, "the write had to wait for it")
+
+    def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
+        """Attribute a lost HA lock to a daemon that has ended and not started again, or to a fault of the ring."""
+        if body.new != "lost_agent_lock":
+            return None
+        for daemon, exited in (("pmxcfs", pmxcfs.PmxcfsExited), ("corosync", corosync.DaemonExited)):
+            ended = self._find_previous((ev.ProcessKilled, exited), (daemon, event.node), event)
+            if ended > self._find_previous(ev.ProcessStarted, (daemon, event.node), event):
+                return Cause(ended, f"the lock can't be renewed without {daemon}")
+        if not self._is_simulated:
+            return None
+        cause, write = self._find_ring_fault(event), self.timeline[event.cause].body
+        if cause is None and isinstance(write, ev.WriteFinished) and write.result == -Errno.EBUSY:
+            during = self._find_obstacle_to_writes(event, write.took_ns)
+            return during or self._find_obstacle_to_writes(event, write.took_ns + HA_DELAY_NS)
+        return cause
+
+    def _find_ring_fault(self, event: Event) -> Cause | None:
+        """Find a membership that is still forming on a quorate node, or a brief loss of quorum that is already over."""
+        verdict = self._find_previous(corosync.QuorumChanged, event.node, event)
+        if verdict < 0 or not self.timeline[verdict].body.quorate:
+            return None
+        if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > verdict:
+            return Cause(timeout, "the lock can't be renewed without a membership")
+        if (lost := self._find_latest(corosync.QuorumChanged, [("lost", event.node)], event, HA_DELAY_NS)) < 0:
+            return None
+        before = self._find_previous(corosync.QuorumChanged, event.node, self.timeline[lost])
+        had_quorum = before >= 0 and self.timeline[before].body.quorate
+        return Cause(lost, "the lock can't be renewed without quorum") if had_quorum else None
+
+    def _why_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Cause | None:
+        """Attribute a watchdog warning to what keeps an HA daemon waiting for the renewal of its lock."""
+        trigger = self.timeline[event.cause].body if event.cause >= 0 else None
+        if isinstance(trigger, ev.ProcessBlocked):
+            return Cause(event.cause, "so its HA lock is not renewed")
+        if not self._is_simulated or not isinstance(trigger, _HA_ROUTINE):
+            return None
+        silent_ns = (body.silent_s + 1) * SECOND
+        if (lost := self._find_latest(ev.LrmStateChanged, [event.node], event, silent_ns)) >= 0:
+            return Cause(lost, "so the LRM stops updating the watchdog")
+        return self._find_obstacle_to_writes(event, silent_ns)
+
+    def _find_obstacle_to_writes(self, event: Event, window_ns: int) -> Cause | None:
+        """Find a member that holds up a synchronization, or else the node's first GATHER in the last `window_ns`."""
+        if (blocked := self._find_blocked_member(event)) >= 0:
+            return Cause(blocked, "the other nodes wait for it, and can't renew their HA locks")
+        gathers = self._event_ids.get((totem.StateEntered, ("gather", event.node)), [])
+        first = bisect_left(gathers, event.time_ns - window_ns, key=lambda index: self.timeline[index].time_ns)
+        return Cause(gathers[first], "the lock can't be renewed without a membership") if gathers[first:] else None
+
+    def _find_blocked_member(self, event: Event) -> int:
+        """Return the ID of a lasting block of pmxcfs in the node's stable membership, or -1.
+
+        After a change of the membership, no node completes a write until every pmxcfs has sent its state.
+        """
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        if installed <= self._find_previous(totem.StateEntered, ("gather", event.node), event):
+            return -1
+        for member in self.timeline[installed].body.members:
+            key = "pmxcfs", member
+            blocked = self._find_previous(ev.ProcessBlocked, key, event)
+            ended = self._find_previous((ev.ProcessResumed, ev.ProcessStarted, ev.ProcessKilled), key, event)
+            if blocked > ended and event.time_ns - self.timeline[blocked].time_ns > HA_DELAY_NS:
+                return blocked
+        return -1
+
+    def _why_retransmit_checked(self, event: Event, body: totem.RetransmitChecked) -> Cause | None:
+        """Attribute a retransmit to the lost packet. In a recording, only a finding about the same period shows it."""
+        seqs = (*body.resent, *body.requested, *(seq for seq, _ in body.missing))
+        lost = max((self._find_previous(ev.DatagramDropped, seq, event) for seq in seqs), default=-1)
+        if lost < 0 and (seqs or not event.inferred):
+            lost = self._find_latest(ev.ProblemReported, _RETRANSMIT_FINDINGS, event, LOSS_PERIOD_NS)
+            lost = lost if lost > self._find_previous(totem.MembershipInstalled, "joined", event) else -1
+        return Cause(lost, "a node is missing the message")
+
+    def _why_timer_expired(self, event: Event, body: ev.TimerExpired) -> Cause | None:
+        """Attribute a token retransmit to the loss of the token, and an early token timeout to the lower setting."""
+        if body.timer == totem.TotemTimer.TOKEN_LOSS.value:
+            changed = max(self._find_previous(ev.TimeoutsChanged, node, event) for node in (ev.WORLD, event.node))
+            timeouts_ms = self.timeline[changed].body.timeouts_ms if changed >= 0 else {}
+            is_too_low = timeouts_ms.get("token", 0) <= timeouts_ms.get("hold", -1)
+            return Cause(changed, "an idle ring holds the token for longer") if is_too_low else None
+        if body.timer != totem.TotemTimer.TOKEN_RETRANSMIT.value:
+            return None
+        lost = self._find_previous(ev.DatagramDropped, "token", event)
+        return Cause(lost, "no node has the message") if lost > event.cause else None
+
+    def _why_change_applied(self, event: Event, body: pmxcfs.ChangeApplied) -> Cause | None:
+        """Attribute the forced release of a lock to the decision that the lock had expired."""
+        expired = self._find_previous(pmxcfs.LockExpired, body.path, event) if body.operation == "unlock" else -1
+        return Cause(expired, "so it notifies all nodes")
+
+    def _why_change_committed(self, event: Event, body: pmxcfs.ChangeCommitted) -> Cause | None:
+        """Attribute the adoption of another node's tree to the start of the synchronization."""
+        started = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "START_SYNC", event.node), event)
+        return Cause(started, "the leader has another tree") if body.rows else None
+
+    def _why_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Cause | None:
+        """Attribute an expired HA agent lock to the failure of its LRM or node.
+
+        The request of another node for the lock is only the trigger.
+        """
+        node = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
+        if node is None or (event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ClockSet)):
+            return None
+        nodeid = self._node_ids.get(node[1], 0)
+        killed = self._resolve_to_reset(self._find_previous(ev.ProcessKilled, ("corosync", nodeid), event))
+        silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
+        return Cause(max(killed, silent), "the lock is no longer renewed")
+
+    def _why_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
+        """Find why the HA master changed the state of a node or guest."""
+        if body.subject == "node" and body.old == "fence":
+            expired = self._find_previous(pmxcfs.LockExpired, f"priv/lock/ha_agent_{body.name}_lock", event)
+            shutdown = self._find_previous(ev.Intervened, ("shutdown", self._node_ids.get(body.name)), event)
+            if shutdown > expired:
+                return Cause(shutdown, "the node has released its HA lock")
+            return Cause(expired, "so it can be taken")
+        if body.subject == "service" and body.old == "fence":
+            return Cause(self._find_previous(ev.HaStateChanged, FENCED_NODE_KEY, event), "so")
+        if body.subject == "service" and body.old == "recovery":
+            return Cause(
+                self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.name, event), "a node was found for it"
+            )
+        if body.subject != "service" or body.new in ("fence", "freeze"):
+            return None
+        previous = self._find_previous(ev.HaStateChanged, body.name, event)
+        if body.old == "request_start" and (stop := self._find_previous(ev.GuestStopped, body.name, event)) > previous:
+            return Cause(stop, "the guest should be running")  # A power loss has rolled the master's status back.
+        if body.old in _HA_REQUEST_STATES:
+            if previous >= 0 and self.timeline[previous].body.new != body.old:  # The master has read an older status.
+                return Cause(self._find_previous(ev.GuestStopped, body.name, event), "so")
+            return Cause(previous, "so")
+        command = self._find_latest(ev.Intervened, ["ha_manager"], event, HA_DELAY_NS)
+        return Cause(command, "the HA master reads the request") if command > previous else None
+
+    def _why_guest_started(self, event: Event, body: ev.GuestStarted) -> Cause | None:
+        """Attribute a guest start to the HA master's decision, or to a stop that its node detected.
+
+        If the guest still runs on its old node, the cause is the watchdog that didn't reset that node.
+        """
+        if event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ProblemReported | ev.NodeBooted):
+            return None  # The diagnosis of the logs has already found the cause.
+        old = self._find_previous(ev.GuestStarted, body.guest, event)
+        if body.twice and (expired := self._find_previous(ev.WatchdogExpired, self.timeline[old].node, event)) > old:
+            return Cause(expired, "its old node wasn't reset")
+        before = self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.guest, event)
+        if body.source:
+            request = self._find_previous(ev.HaStateChanged, (body.guest, "migrate"), event)
+            return (
+                Cause(request, "so its node migrates it")
+                if request == self._find_previous(ev.HaStateChanged, body.guest, event)
+                else None
+            )
+        return Cause(before, "so its node starts it")
+
+    def _also_guest_started(self, event: Event, body: ev.GuestStarted) -> Iterator[int]:
+        """Find the broken watchdog and the recovery behind a second instance, or the crash that a start follows."""
+        if body.twice:
+            nodes = ev.WORLD, self.timeline[self._find_previous(ev.GuestStarted, body.guest, event)].node
+            yield max(self._find_previous(ev.Intervened, ("break_watchdog", node), event) for node in nodes)
+            yield self._find_previous(ev.HaStateChanged, (body.guest, "recovery"), event)
+        elif (stop := self._find_previous(ev.GuestStopped, body.guest, event)) >= 0:
+            since = self._find_previous((ev.GuestStarted, ev.ProblemReported), body.guest, event)
+            if stop > since and self.timeline[stop].body.reason == "crashed":
+                yield stop
+
+    def _why_log(self, event: Event, body: totem.Log) -> Cause | None:
+        """Attribute an LRM log line about a guest to the guest's latest state change or stop."""
+        guest = re.search(r"\b(vm|ct):\d+", body.text) if body.subsystem == "pve-ha-lrm" else None
+        return (
+            Cause(self._find_previous((ev.HaStateChanged, ev.GuestStopped), guest[0], event), "so") if guest else None
+        )
+
+
+def is_random_loss(event: Event) -> bool:
+    """Return whether the event is a packet that a lossy link dropped at random."""
+    return isinstance(event.body, ev.DatagramDropped) and event.body.reason == ev.RANDOM_LOSS_REASON
+
+
+def _list_clean_departures(body: totem.MembershipInstalled) -> set[int]:
+    """Return the IDs of the nodes that have left a membership with a leave message."""
+    return set(body.left) - set(body.unannounced) - set(body.members)
