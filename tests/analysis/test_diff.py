@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from totemviz.analysis.diff import compare_nodes, compare_runs, find_first_difference
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import CutPower, WriteFile
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.trace import events as ev

@@ -12,7 +12,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import KillProcess, WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.units import MS, SECOND, Duration

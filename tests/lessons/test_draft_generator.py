@@ -10,7 +10,7 @@ from totemviz.lessons.schema import parse_lesson
 from totemviz.lessons.task_solver import complete_phase
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import serialize_session
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import CutLinks, CutPower, DropPacket, WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf, make_default_scenario
 from totemviz.sim.world import build_node_infos

@@ -23,7 +23,8 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
 from totemviz.session.disk_comparison import DiskTrial, TrialResult
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos

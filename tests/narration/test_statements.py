@@ -11,7 +11,7 @@ from totemviz.debugger.conditions import compile_condition
 from totemviz.narration.headline import render_statements, select_statements
 from totemviz.narration.statements import nodes, ring
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.state.guest_recovery import Obstacle, find_guest_wait

@@ -13,7 +13,7 @@ from tests.oracle import checks
 from tests.oracle.runs import Action, Run
 from tests.oracle.sample import Check, Sample
 from totemviz.debugger.idle_rotations import is_idle_rotation_event
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import resolve_scenario
 from totemviz.units import MS, SECOND
 

@@ -13,7 +13,7 @@ from tests.oracle.actual import Actual
 from totemviz.analysis.history import History
 from totemviz.narration.headline import select_statements
 from totemviz.narration.statements import Statement
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.world import World
 from totemviz.state.cluster import ClusterState
 from totemviz.state.writes import WriteProgress

@@ -8,7 +8,7 @@ import pytest
 
 from totemviz.session.autosave import MAX_AUTOSAVES, Autosaver, list_autosaves
 from totemviz.session.serialize import restore_session
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.session.storage_paths import list_autosave_paths
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario

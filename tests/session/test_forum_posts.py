@@ -15,7 +15,7 @@ import pytest
 
 from tests.commands import run_totemviz
 from totemviz.cli.file_dispatch import is_stdin_redirected
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import CutLinks
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.tui.drawing.context import RenderContext

@@ -18,7 +18,7 @@ from totemviz.session.serialize import (
     restore_session,
     serialize_session,
 )
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile
 from totemviz.sim.scenario import Scenario, ScenarioError, build_cluster_conf, dump_scenario, load_scenario

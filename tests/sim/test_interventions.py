@@ -14,7 +14,7 @@ from totemviz.session.serialize import (
     restore_session,
     serialize_session,
 )
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.interventions.config import RELOADABLE_KEYS
 from totemviz.sim.scenario import (

@@ -6,7 +6,7 @@ import pytest
 
 from totemviz.corosync.conf import CorosyncConf, parse
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, make_default_scenario

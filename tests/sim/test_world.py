@@ -14,7 +14,7 @@ import pytest
 from tests.sim.runs import SCENARIOS, find_events, run_cluster, run_file, seconds
 from totemviz.corosync.conf import parse
 from totemviz.debugger.cursor import StepUnit
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import (

@@ -10,7 +10,7 @@ import pytest
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.cursor import Cursor, StepUnit
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World

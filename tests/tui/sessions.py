@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from totemviz.debugger.conditions import compile_condition
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf

@@ -13,7 +13,7 @@ from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.narration.headline import render_headline
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene

@@ -8,7 +8,7 @@ from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.pmxcfs.corosync_conf import HOST_PATH
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention

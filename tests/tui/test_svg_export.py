@@ -11,7 +11,7 @@ from tests.tui.sessions import started
 from tests.tui.test_svg_renderer import read_visible_text
 from totemviz.cli.svg_export import VIEWS
 from totemviz.lessons.catalog import find_lesson
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.svg.frame_capture import MAX_FRAMES, choose_keyframes

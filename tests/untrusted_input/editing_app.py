@@ -15,7 +15,7 @@ import signal
 import sys
 from pathlib import Path
 
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.tui.app import TotemvizApp

@@ -183,7 +183,7 @@ async def _send_ui_input(keys: str) -> None:
     """Send keys, clicks, resizes, and pastes to an app that shows a running cluster."""
     from textual import events
 
-    from totemviz.session.session import Simulation
+    from totemviz.session.simulation import Simulation
     from totemviz.sim.scenario import Scenario, build_cluster_conf
     from totemviz.tui.app import TotemvizApp
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.untrusted_input.pty_process import ESCAPE, PtyProcess
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.units import SECOND

@@ -6,7 +6,7 @@ import pytest
 from textual.widgets import Input, Label
 
 from tests.tui.harness import drive
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.base_app import MAX_PASTE_CHARS

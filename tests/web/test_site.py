@@ -21,7 +21,7 @@ from tests.tui.sessions import started
 from tests.web.browser import SITE_URL, serve
 from totemviz.lessons.catalog import find_lesson, find_level, load_all_lessons
 from totemviz.lessons.tracks import PUZZLE_TRACK
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.tui.app import TotemvizApp

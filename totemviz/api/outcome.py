@@ -11,7 +11,8 @@ import msgspec
 from totemviz.api.outcome_text import format_outcome, summarize_outcome
 from totemviz.api.scenario_builder import READY_TIME
 from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
-from totemviz.session.session import Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.state.fact_log import NEVER_NS, FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, Component, Status
 from totemviz.state.guarantees import check_guarantees

@@ -26,7 +26,7 @@ from totemviz.fileio.atomic import write_atomic
 from totemviz.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.session.jobs import Job
 from totemviz.session.serialize import describe_private_data, extract_current_branch, serialize_session
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, dump_scenario
 from totemviz.sim.scenario_limits import MIB
 from totemviz.sim.world import World

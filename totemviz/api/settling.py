@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.analysis.history.incident_steps import StepRole
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention
 from totemviz.state.watchdog import read_watchdog
 from totemviz.units import MS, SECOND

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from totemviz.api.run import Run
     from totemviz.api.scenario_builder import ClusterOptions
     from totemviz.corosync.conf import CorosyncConf
-    from totemviz.session.session import Simulation
+    from totemviz.session.simulation import Simulation
     from totemviz.units import Duration
 
 CHUNKS_PER_UPDATE = 10

@@ -23,7 +23,7 @@ from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.session.jobs import Job, ProgressReportThrottle
 from totemviz.session.serialize import extract_current_branch
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.scenario import Scenario, dump_scenario, resolve_scenario
 from totemviz.sim.strict_toml import TomlError, find_line_number, parse_toml

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from totemviz.session.branches import Branch
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 
 
 class Bookmark(NamedTuple):

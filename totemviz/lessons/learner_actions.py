@@ -15,7 +15,8 @@ from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.units import Duration
 

@@ -10,7 +10,7 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.session.jobs import Job
 from totemviz.session.serialize import prepare_session
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, switch_off
 from totemviz.totem.config import Quirks
 

@@ -21,7 +21,7 @@ from totemviz.lessons.task_solver import (
     wait_for_task_job,
 )
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention
 from totemviz.trace.events import WORLD, Intervened
 from totemviz.units import SECOND, Duration

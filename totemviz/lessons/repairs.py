@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.session.jobs import Job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf, generate_proxmox_conf
 from totemviz.trace import events as ev

@@ -19,7 +19,8 @@ from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, LessonStep
 from totemviz.lessons.step_explanation import format_step_explanation
 from totemviz.lessons.task_tracker import TaskTracker
 from totemviz.session.jobs import Job, run_job
-from totemviz.session.session import Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.scenario import Scenario

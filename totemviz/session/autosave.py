@@ -19,7 +19,7 @@ import msgspec
 from totemviz.errors import UserError
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.session.serialize import serialize_session
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.session.storage_paths import get_autosave_dir, list_autosave_paths, write_private_file
 from totemviz.sim.scenario import SavedSession, Scenario, build_cluster_conf, dump_scenario, parse_scenario
 from totemviz.sim.world import build_node_infos

@@ -16,7 +16,7 @@ from totemviz.sim.world import World
 if TYPE_CHECKING:
     from totemviz.corosync.conf import CorosyncConf
     from totemviz.session.branches import Branch
-    from totemviz.session.session import Simulation
+    from totemviz.session.simulation import Simulation
     from totemviz.sim.scenario import Scenario
 
 

@@ -22,7 +22,7 @@ from totemviz.debugger.breakpoints import PauseReason
 from totemviz.debugger.conditions import ConditionError
 from totemviz.session.branches import Branch
 from totemviz.session.jobs import Job, run_job, run_world_job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import (
     SavedBranch,
     SavedSession,

@@ -14,7 +14,8 @@ from textual.timer import Timer
 
 from totemviz.narration.formatting import format_sentence, format_thousands
 from totemviz.session.jobs import Job
-from totemviz.session.session import WARM_UP_NS, Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import WARM_UP_NS, Simulation
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.commands.table import Keymap

@@ -8,7 +8,7 @@ from string import Template
 
 from totemviz.lessons.catalog import load_all_lessons, load_all_levels
 from totemviz.lessons.tracks import TRACKS
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import CutLinks
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.units import SECOND, Duration

@@ -11,7 +11,8 @@ from tests.interop.qdevice_recorder import build_conf
 from totemviz.corosync.conf import parse
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.input_loading import InputOpener
-from totemviz.session.session import Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, StartSpec, build_cluster_conf

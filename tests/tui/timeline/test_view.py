@@ -11,7 +11,7 @@ from tests.tui.timeline.situations import CASES
 from totemviz.lessons.recordings import find_recording
 from totemviz.session.input_loading import InputOpener
 from totemviz.session.serialize import restore_session
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp

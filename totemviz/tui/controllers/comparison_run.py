@@ -7,7 +7,8 @@ from functools import partial
 from typing import NamedTuple
 
 from totemviz.session import comparison_runs as compare
-from totemviz.session.session import Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, load_scenario
 from totemviz.tui.controllers.branches import HOST_MODEL_DESCRIPTIONS

@@ -19,7 +19,8 @@ from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import solve_task_job
 from totemviz.lessons.tracks import COURSE_ORDER
-from totemviz.session.session import Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention, WriteFile
 from totemviz.sim.scenario import build_cluster_conf, make_default_scenario
 from totemviz.tui.controllers.paper_differences import PaperDifferenceController

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 
 from totemviz.lessons.paper_scenarios import load_quirk_scenarios, simulate_difference_job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace_state import Workspace
 

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from totemviz.narration.formatting import RULE_NAMES
 from totemviz.session.comparison_runs import make_time_based_scenario
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem
 from totemviz.tui.workspace_state import Workspace
 

@@ -20,7 +20,8 @@ from totemviz.fileio.filetypes import FileType
 from totemviz.session.autosave import AutosaveSummary, list_autosaves
 from totemviz.session.jobs import Job
 from totemviz.session.serialize import prepare_session, restore_session
-from totemviz.session.session import WARM_UP_NS, Session, Simulation
+from totemviz.session.session import Session
+from totemviz.session.simulation import WARM_UP_NS, Simulation
 from totemviz.session.thread_job import run_in_thread
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
 from totemviz.state.node import NodeSnapshot

@@ -10,7 +10,7 @@ from pathlib import Path
 from totemviz.fileio.atomic import write_atomic
 from totemviz.session.live_capture import LiveSession
 from totemviz.session.serialize import SHARE_URL_FRAGMENT, describe_private_data, encode_share_string, serialize_session
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, dump_scenario
 from totemviz.tui.screens.dialogs import PromptDialog, PromptField
 from totemviz.tui.workspace_state import Workspace

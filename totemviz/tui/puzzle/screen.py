@@ -20,7 +20,7 @@ from totemviz.lessons.puzzles.moves import NODE_IDS, CueKind, Target, Verb
 from totemviz.lessons.puzzles.sharing import encode_solution
 from totemviz.lessons.puzzles.story import MomentKind
 from totemviz.lessons.tracks import PUZZLE_TRACK
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Palette, create_palette
 from totemviz.tui.drawing.theme import DARK

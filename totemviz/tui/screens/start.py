@@ -17,7 +17,7 @@ from textual.widgets import OptionList, Static
 
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.jobs import Job
-from totemviz.session.session import Simulation
+from totemviz.session.simulation import Simulation
 from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.drawing.context import RenderContext

@@ -1,0 +1,384 @@
+"""The session that simulates a cluster on demand and accepts interventions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from totemviz.debugger.breakpoints import PauseReason
+from totemviz.debugger.cursor import StepUnit
+from totemviz.session.branches import Branch, BranchTree
+from totemviz.session.jobs import Job, ProgressReportThrottle, run_world_job
+from totemviz.session.session import LONG_STEPS, Session
+from totemviz.sim.net.links import NetworkSpec
+from totemviz.totem.effects import TokenReceived
+from totemviz.trace.events import Event
+from totemviz.trace.timeline import Timeline
+from totemviz.units import MS, SECOND
+
+if TYPE_CHECKING:
+    from totemviz.corosync.conf import CorosyncConf
+    from totemviz.sim.host.threads import HostModel
+    from totemviz.sim.interventions import AnyIntervention
+    from totemviz.sim.scenario import Scenario
+    from totemviz.sim.world import World
+
+STEP_SEARCH_LIMIT_NS = 120 * SECOND
+"""Maximum virtual time to simulate while searching for the end of a step."""
+
+WARM_UP_NS = 2 * SECOND
+"""The time by which three nodes have booted and synchronized pmxcfs."""
+
+WARM_UP_HA_NS = 4200 * MS
+"""The time by which nodes with HA-managed guests hold their locks, and can therefore be fenced."""
+
+WARM_UP_SLICE_NS = MS
+"""The virtual time per warm-up slice. A slice takes a few milliseconds, even with 16 nodes."""
+
+IDLE_ROTATION_NS = SECOND
+"""The token rotation time of five idle nodes. Warm-up reserves this time to find a token visit."""
+
+DISK_FAULT_ACTIONS = ("disk_fault", "stall_disk", "disk_load")
+"""The interventions that can make a disk block the daemons, by their `action` in a scenario file."""
+
+
+class Simulation(Session):
+    """A session that simulates a cluster on demand and accepts interventions.
+
+    An intervention in the past creates a branch by replaying the run up to the cursor. The original branch is
+    unchanged.
+
+    The constructor takes a scenario, its corosync.conf, and optionally an empty timeline to fill. Nothing is simulated
+    until the cursor moves or `warm_up` is called.
+    """
+
+    can_intervene = True
+
+    should_pause: Callable[[], bool] | None = None
+    """A callback that is asked before each event whether to pause. Lessons use it during questions."""
+
+    undo_limit: Callable[[], int] | None = None
+    """A callback that returns the ID of the earliest event after which interventions can be undone."""
+
+    autosave_path: Path | None = None
+    """The path of this session's autosave file, if it has one."""
+
+    restore_warning = ""
+    """A warning if the saved session couldn't be reproduced exactly, otherwise ""."""
+
+    def __init__(self, scenario: Scenario, conf: CorosyncConf, timeline: Timeline | None = None) -> None:
+        self.conf = conf
+        self._redo_stack: list[tuple[Branch, int]] = []
+        self.branch_tree = BranchTree(Branch("main", self.conf, scenario, timeline=timeline))
+        super().__init__(self.branch_tree.current.timeline)
+        self.cursor = self.branch_tree.current.cursor
+
+    @property
+    def network(self) -> NetworkSpec:
+        return self.scenario.network
+
+    @property
+    def link_numbers(self) -> tuple[int, ...]:
+        return self.conf.links
+
+    @property
+    def warning(self) -> str:
+        return self.restore_warning
+
+    @property
+    def branch(self) -> Branch:
+        return self.branch_tree.current
+
+    @property
+    def branches(self) -> list[Branch]:
+        return [branch for _, branch in self.branch_tree.walk()]
+
+    @property
+    def scenario(self) -> Scenario:
+        """The scenario that the current branch started with."""
+        return self.branch_tree.current.scenario
+
+    @property
+    def world(self) -> World:
+        """The simulated cluster of the current branch, in its state at the end of the timeline (not at the cursor)."""
+        return self.branch_tree.current.world
+
+    @property
+    def has_disk_fault(self) -> bool:
+        """Whether the run so far has a disk fault, stall, or load, which are the cases where the host models differ."""
+        actions = (applied.intervention.__struct_config__.tag for applied in self.world.applied)
+        return any(action in DISK_FAULT_ACTIONS for action in actions)
+
+    def warm_up(self) -> None:
+        """Simulate the first seconds, until the cluster has booted, and stop when a node next receives the token.
+
+        If the scenario schedules an intervention before then, this stops before that intervention. Nothing is simulated
+        past the cursor, so that the user's first intervention doesn't create a branch.
+        """
+        for _ in self.iter_warm_up():
+            pass
+
+    def iter_warm_up(self) -> Iterator[int]:
+        """Simulate the boot of the cluster in short slices, and yield the virtual time in nanoseconds after each slice.
+
+        This is `warm_up` for callers that must stay responsive. A caller that stops iterating early must call
+        `seek_to_simulated_end`.
+        """
+        scheduled_ns = [int(action.at) for action in self.scenario.interventions if action.after_event < 0]
+        up_ns = WARM_UP_HA_NS if self.world.has_ha else WARM_UP_NS
+        limit_ns = min(scheduled_ns, default=up_ns + STEP_SEARCH_LIMIT_NS) - 1
+        yield from self.iter_run_until(min(up_ns, limit_ns - IDLE_ROTATION_NS))
+        while (event := self._next_event(limit_ns)) is not None:
+            self.cursor.move_to(event.id)
+            if isinstance(event.body, TokenReceived):
+                break
+        else:
+            self.world.run_until(limit_ns)
+        self._cursor_clock = (self.cursor.position, self.world.now_ns)
+        self._check_paused()
+
+    def iter_run_until(self, until_ns: int) -> Iterator[int]:
+        """Simulate up to and including the virtual time `until_ns`, and then move the cursor there.
+
+        This ignores breakpoints. Like `iter_warm_up`, it yields the virtual time in nanoseconds after each short slice.
+        """
+        world = self.world
+        while world.now_ns < until_ns and not world.run_until(min(until_ns, world.now_ns + WARM_UP_SLICE_NS)):
+            yield world.now_ns
+        self.seek_to_simulated_end()
+
+    # Navigation
+
+    def step_forward_job(self, step: StepUnit) -> Job[bool]:
+        if self.should_pause is None and (yield from super().step_forward_job(step)):
+            return True
+        self.pause_reason = None
+        ends_step, position = self.cursor.make_step_predicate(step), self.cursor.position
+        chunks, begin_ns = ProgressReportThrottle(self.world), self.world.now_ns
+        while not self._check_paused() and (event := self._next_event(begin_ns + STEP_SEARCH_LIMIT_NS)) is not None:
+            if self._move_forward(event.id, check_breakpoints=step in LONG_STEPS) or ends_step(event):
+                self._check_paused()
+                return True
+            if chunks.is_chunk_complete():
+                yield (self.world.now_ns - begin_ns) / STEP_SEARCH_LIMIT_NS
+        if self.pause_reason is None:
+            self.cursor.move_to(position)
+        return self.pause_reason is not None
+
+    def advance_job(self, duration_ns: int) -> Job[bool]:
+        self.pause_reason = None
+        chunks, begin_ns = ProgressReportThrottle(self.world), self.cursor_time_ns
+        until_ns = begin_ns + duration_ns
+        # Nothing can pause the run, so skip the slower check of each event.
+        if self.should_pause is None and not self.breakpoints:
+            yield from run_world_job(self.world, until_ns)
+            self.cursor.move_to(self.timeline.position_at(until_ns))
+        while (
+            not self._check_paused() and (event := self._next_event(until_ns)) is not None and event.time_ns <= until_ns
+        ):
+            if self._move_forward(event.id, check_breakpoints=True):
+                return False
+            if chunks.is_chunk_complete():
+                yield (self.world.now_ns - begin_ns) / max(1, duration_ns)
+        if self.pause_reason is not None or self._move_forward(self.cursor.position, until_ns, check_breakpoints=True):
+            return False
+        if self.cursor.at_end:
+            self.world.run_until(until_ns)
+        self._cursor_clock = (self.cursor.position, until_ns)
+        return not self._check_paused()
+
+    def _next_event(self, limit_ns: int) -> Event | None:
+        """Return the event after the cursor, simulating up to `limit_ns` if needed, or None."""
+        index = self.cursor.position + 1
+        while index >= len(self.timeline):
+            if (next_ns := self.world.next_ns) is None or next_ns > limit_ns or not self.world.step():
+                return None
+        event: Event = self.timeline[index]
+        return event
+
+    def _check_paused(self) -> bool:
+        """Set `pause_reason` if an event storm or a lesson stops the run, and return whether it is set."""
+        if self.world.storm_message and self.cursor.at_end:
+            self.pause_reason = PauseReason(self.world.storm_message, self.world.now_ns)
+            self._cursor_clock = (self.cursor.position, self.world.now_ns)
+        elif self.should_pause is not None and self.should_pause():
+            self.pause_reason = PauseReason("the lesson is waiting for you", self.cursor_time_ns)
+        return self.pause_reason is not None
+
+    def seek_to_simulated_end(self) -> None:
+        self.pause_reason = None
+        self.cursor.move_to(len(self.timeline) - 1)
+        self._cursor_clock = (self.cursor.position, self.world.now_ns)
+
+    # Branches
+
+    def switch_branch(self, branch: Branch) -> None:
+        """Make a branch current, at its last cursor position. A new branch is added to the tree."""
+        if branch not in self.branch_tree.branches:
+            self.branch_tree.add(branch)
+        self.branch_tree.current = branch
+        self.timeline, self.cursor = branch.timeline, branch.cursor
+        self._cursor_clock = (self.cursor.position, self.cursor.state.time_ns)
+        self.pause_reason = None
+
+    def fork_job(self, name: str) -> Job[Branch]:
+        """Return a job that creates a branch at the cursor and switches to it.
+
+        The job returns the new branch, which gets the name `name`, with a number added if that name is already in use.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
+        """
+        position, now_ns = self.cursor.position, self.cursor_time_ns
+        parent = self.branch_tree.current
+        branch = yield from Branch.fork_job(name, parent, self.world.get_scenario_until(position), position)
+        if now_ns > branch.cursor.state.time_ns and branch.cursor.at_end:
+            branch.world.run_until(now_ns)
+        self.switch_branch(branch)
+        return branch
+
+    def find_intervention_error(self, intervention: AnyIntervention) -> str:
+        world = self.world
+        problem = intervention.validate(world.conf)
+        if problem is not None:
+            return problem[1]
+        return intervention.explain_no_effect(world) if self.cursor.at_end else ""
+
+    def intervene_job(self, intervention: AnyIntervention) -> Job[None]:
+        """Return a job that applies an intervention at the cursor.
+
+        If the cursor is in the past, the job first creates a branch that is named after the intervention. An earlier
+        event with the current timestamp doesn't count as the past. The job raises `ValueError` if the intervention
+        isn't possible.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
+        """
+        world = self.world
+        if problem := self.find_intervention_error(intervention):
+            raise ValueError(problem)
+        if not self.cursor.at_end and world.now_ns > self.cursor.state.time_ns:
+            branch = yield from self.fork_job(intervention.text)
+            branch.created_by_intervention = True
+        self._redo_stack.clear()
+        self.world.intervene(intervention)
+        self.cursor.move_to(len(self.timeline) - 1)
+
+    def undo_job(self) -> Job[str]:
+        """Return a job that undoes the user's last intervention before the cursor.
+
+        The job switches to a branch without the intervention, and returns a description of what it undid. It raises
+        `ValueError` if there is nothing to undo.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
+        """
+        world = self.world
+        since = self.undo_limit() if self.undo_limit is not None else -1
+        done = [done.intervention for done in reversed(world.applied) if not done.intervention.scripted]
+        done = [intervention for intervention in done if since <= intervention.after_event < self.cursor.position]
+        if not done:
+            raise ValueError("There is nothing to undo.")
+        count = next((index for index, intervention in enumerate(done) if not intervention.with_previous), 0)
+        last, more = done[count], f", and {count} more" if count else ""
+        current, position = self.branch_tree.current, self.cursor.position
+        if current.created_by_intervention and current.parent is not None and current.forked_at == last.after_event:
+            self.switch_branch(current.parent)
+            self.cursor.move_to(last.after_event)
+        else:
+            yield from self._fork_without_job(f"without: {last.text}", last.after_event)
+        self._redo_stack.append((current, position))
+        self._cursor_clock = (self.cursor.position, self.cursor.state.time_ns)
+        return last.text + more
+
+    def redo(self) -> None:
+        """Return to the position before the last undo or what-if run. Raise `ValueError` if there is none."""
+        if not self._redo_stack:
+            raise ValueError("There is nothing to redo.")
+        branch, position = self._redo_stack.pop()
+        self.switch_branch(branch)
+        self.cursor.move_to(position)
+
+    def what_if_job(self, event_id: int) -> Job[Branch]:
+        """Return a job that reruns the simulation without one intervention, given the ID of its `Intervened` event.
+
+        The job switches to a new branch that runs to the cursor's time and includes all later interventions, and it
+        returns that branch. `redo` switches back. The job raises `ValueError` if the event isn't an intervention.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
+        """
+        current, position, end_ns = self.branch_tree.current, self.cursor.position, self.cursor_time_ns
+        applied = next(
+            (candidate for candidate in self.world.applied if candidate.intervention.after_event == event_id - 1), None
+        )
+        if applied is None:
+            raise ValueError(f"Event {event_id} isn't an intervention.")
+        name = f"without: {applied.intervention.text}"
+        branch = yield from self._fork_without_job(name, event_id - 1, end_ns)
+        self._redo_stack.append((current, position))
+        self.seek(self.timeline.position_at(end_ns), end_ns)
+        return branch
+
+    def _fork_without_job(self, name: str, position: int, until_ns: int | None = None) -> Job[Branch]:
+        """Return a job that forks at the event ID `position` and omits the intervention that follows.
+
+        If `until_ns` is given, the branch runs to that time and includes the user's later interventions.
+        """
+        world = self.world
+        index = next(i for i, applied in enumerate(world.applied) if applied.intervention.after_event == position)
+        scripted = sum(applied.scripted for applied in world.applied[: index + 1])
+        user_interventions = [
+            applied.intervention
+            for applied in world.applied[index + 1 :]
+            if until_ns is not None and not applied.scripted
+        ]
+        later = tuple(action.without_position() for action in (*user_interventions, *world.script[scripted:]))
+        before = tuple(applied.intervention for applied in world.applied[:index])
+        scenario = msgspec.structs.replace(self.scenario, interventions=(*before, *later))
+        branch = yield from Branch.fork_job(name, self.branch_tree.current, scenario, position)
+        if until_ns is not None:
+            yield from run_world_job(branch.world, until_ns)
+        self.switch_branch(branch)
+        return branch
+
+    def to_scenario(self) -> Scenario:
+        """Return a scenario that reproduces the current branch."""
+        return self.branch_tree.current.to_scenario()
+
+    def with_host_model(self, model: HostModel) -> Simulation:
+        """Return a new simulation with the same cluster and interventions, but another host model.
+
+        The host model decides how disk stalls affect corosync. The new simulation hasn't started, and this one is
+        unchanged.
+        """
+        return Simulation(self._make_scenario_for_model(model), self.conf)
+
+    def switch_host_model_job(self, model: HostModel) -> Job[Branch]:
+        """Return a job that reruns the current branch in another host model, up to the cursor's time.
+
+        The host model decides how disk stalls affect corosync. The job switches to the resulting branch, and returns
+        it. It reuses a matching branch if one exists.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
+        """
+        end_ns, scenario = self.cursor_time_ns, self._make_scenario_for_model(model)
+
+        def matches(branch: Branch) -> bool:
+            interventions = tuple(action.without_position() for action in branch.to_scenario().interventions)
+            return branch.scenario.host_model is model and interventions == scenario.interventions
+
+        existing = next(filter(matches, self.branch_tree.branches), None)
+        branch = existing or Branch(f"{model.value} model", self.conf, scenario, self.branch_tree.current)
+        yield from run_world_job(branch.world, end_ns)
+        self.switch_branch(branch)
+        self.seek(self.timeline.position_at(end_ns), end_ns)
+        return branch
+
+    def _make_scenario_for_model(self, model: HostModel) -> Scenario:
+        interventions = tuple(action.without_position() for action in self.to_scenario().interventions)
+        return msgspec.structs.replace(self.scenario, host_model=model, interventions=interventions)
