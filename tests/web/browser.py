@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import importlib.util
 import shutil
 import time
 from collections.abc import Iterator
@@ -14,8 +15,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Thread
 from typing import Any
+from urllib.parse import urljoin, urlsplit
 
 import click
+import pytest
 
 from totemviz.lessons.catalog import find_lesson
 from totemviz.web.build import build_site
@@ -25,6 +28,29 @@ CHROMIUM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", 
 TIMEOUT_S = 90
 LESSON_TIMEOUT_S = 300
 SITE_URL = "https://example.org/sub/"
+SOURCE_URL = "https://github.com/example/totemviz"
+
+CHROMIUM_OPTIONS = (
+    "--no-sandbox",
+    "--use-angle=swiftshader",
+    "--enable-unsafe-swiftshader",
+    "--disable-gpu-compositing",
+)
+"""Visitors have WebGL, which changes the terminal's elements. Only WebGL uses the slow emulation of a GPU."""
+
+_REQUIREMENTS = {
+    "chromium": CHROMIUM,
+    "node": shutil.which("node"),
+    "npm": shutil.which("npm"),
+    "pip install '.[browser-test]'": all(map(importlib.util.find_spec, ("pip", "playwright", "zensical"))),
+}
+_MISSING_REQUIREMENTS = [name for name, is_available in _REQUIREMENTS.items() if not is_available]
+BROWSER_TEST = [
+    pytest.mark.browser,
+    pytest.mark.slow,
+    pytest.mark.skipif(bool(_MISSING_REQUIREMENTS), reason=f"needs {', '.join(_MISSING_REQUIREMENTS)}"),
+]
+"""The `pytestmark` of a module that uses the `site` fixture."""
 
 READ_TERMINAL_JS = """(() => {
     const buffer = globalThis.totemviz?.terminal.buffer.active;
@@ -152,12 +178,12 @@ class BrowserUser:
 
 
 @contextmanager
-def serve(directory: Path) -> Iterator[str]:
-    """Serve a directory in a background thread, and yield its URL."""
-    with create_server(directory) as server:
+def serve(directory: Path, root: str = "/") -> Iterator[str]:
+    """Serve a directory below the URL path `root` in a background thread, and yield its URL."""
+    with create_server(directory, root=root) as server:
         Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         try:
-            yield f"http://127.0.0.1:{server.server_port}/"
+            yield f"http://127.0.0.1:{server.server_port}{root}"
         finally:
             server.shutdown()
 
@@ -166,7 +192,7 @@ def serve(directory: Path) -> Iterator[str]:
 def open_site(
     directory: Path, size: tuple[int, int] = (390, 844), *, uses_keyboard: bool = False, firefox: str = ""
 ) -> Iterator[BrowserUser]:
-    """Open the site in a browser, and check afterward that no request went to another host.
+    """Open the site in a browser, and check afterward that no request left the site.
 
     If `directory` doesn't exist, the site is built there first. `firefox` is the path of a Firefox executable to use
     instead of Chromium.
@@ -174,9 +200,10 @@ def open_site(
     from playwright.sync_api import sync_playwright
 
     if not directory.exists():
-        build_site(directory, SITE_URL)
+        build_site(directory, SITE_URL, SOURCE_URL)
     device = {"viewport": {"width": size[0], "height": size[1]}, "has_touch": not uses_keyboard}
-    with serve(directory) as url, sync_playwright() as playwright, TemporaryDirectory() as profile:
+    root = urlsplit(SITE_URL).path
+    with serve(directory, root) as url, sync_playwright() as playwright, TemporaryDirectory() as profile:
         if firefox:
             browser = playwright.firefox.launch(executable_path=firefox, channel="moz-firefox")
             context = browser.new_context(base_url=url, **device)
@@ -184,7 +211,7 @@ def open_site(
             context = playwright.chromium.launch_persistent_context(
                 profile,
                 executable_path=CHROMIUM,
-                args=["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer"],
+                args=CHROMIUM_OPTIONS,
                 permissions=["clipboard-read", "clipboard-write"],
                 base_url=url,
                 **device,
@@ -192,7 +219,8 @@ def open_site(
         user = BrowserUser((context.pages or [context.new_page()])[0], uses_keyboard=uses_keyboard)
         yield user
         context.close()
-    assert [request for request in user.requested_urls if not request.startswith((url, f"blob:{url}", "about:"))] == []
+    own_prefixes = (url, f"blob:{urljoin(url, '/')}", "about:")
+    assert [request for request in user.requested_urls if not request.startswith(own_prefixes)] == []
 
 
 @click.command()

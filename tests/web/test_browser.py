@@ -7,27 +7,19 @@ its tools, which aren't part of the `test` extra, are missing.
 from __future__ import annotations
 
 import hashlib
-import importlib.util
 import re
 import shutil
 import time
 from pathlib import Path
 
-import pytest
-
 from tests.commands import run_totemviz
 from tests.replay.test_crypto import write_encrypted_capture
-from tests.web.browser import CHROMIUM, TIMEOUT_S, BrowserUser, open_site, serve
+from tests.web.browser import BROWSER_TEST, TIMEOUT_S, BrowserUser, open_site, serve
 from totemviz.lessons.catalog import find_lesson
 from totemviz.web.build import RELEASE_GLOB
 
-REQUIREMENTS = {
-    "chromium": CHROMIUM,
-    "node": shutil.which("node"),
-    "npm": shutil.which("npm"),
-    "pip install '.[browser-test]'": all(map(importlib.util.find_spec, ("pip", "playwright", "zensical"))),
-}
-MISSING_REQUIREMENTS = [name for name, is_available in REQUIREMENTS.items() if not is_available]
+pytestmark = BROWSER_TEST
+
 EXAMPLE_LOGS = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden"
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
 
@@ -46,8 +38,8 @@ FETCH_CACHED_RELEASE_JS = """async () => {
 }"""
 
 
-@pytest.mark.skipif(bool(MISSING_REQUIREMENTS), reason=f"needs {', '.join(MISSING_REQUIREMENTS)}")
-def test_site_works_in_chromium(tmp_path: Path) -> None:
+def test_site_works_in_chromium(site: Path, tmp_path: Path) -> None:
+    shutil.copytree(site, tmp_path / "site")  # The last check changes the files.
     with open_site(tmp_path / "site") as user:
         check_lesson_on_a_phone(user)
         check_puzzle_on_a_phone(user)
@@ -224,7 +216,7 @@ def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:
 
     request_count = len(user.requested_urls)
     page.goto(".")
-    assert {url.split("/")[3] for url in user.requested_urls[request_count:] if "/totemviz-" in url} == {new_name}
+    assert {url.split("/")[4] for url in user.requested_urls[request_count:] if "/totemviz-" in url} == {new_name}
     page.context.set_offline(True)
     assert page.evaluate(FETCH_CACHED_RELEASE_JS)
     page.goto("analyze.html")

@@ -9,32 +9,46 @@ from http import HTTPStatus
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from io import BytesIO
 from pathlib import Path
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 from totemviz.errors import UserError
 
-COMPRESSIBLE_SUFFIXES = {".css", ".html", ".js", ".json", ".txt", ".wasm", ".xml"}
+COMPRESSIBLE_SUFFIXES = {".css", ".html", ".js", ".json", ".svg", ".txt", ".wasm", ".xml"}
 """The file types that are sent with gzip encoding. Bundles and fonts are already compressed."""
 
 
-def create_server(directory: Path, port: int = 0) -> ThreadingHTTPServer:
+def create_server(directory: Path, port: int = 0, root: str = "/") -> ThreadingHTTPServer:
     """Return a server for the directory that listens on 127.0.0.1. Port 0 selects a free port.
 
-    The caller starts the server with `serve_forever`.
+    The site is served below the URL path `root`, which ends with a slash. The caller starts the server with
+    `serve_forever`.
 
     Raises:
         UserError: The port isn't available.
     """
     try:
-        return ThreadingHTTPServer(("127.0.0.1", port), partial(_GzipFileHandler, directory=str(directory)))
+        return ThreadingHTTPServer(("127.0.0.1", port), partial(_SiteHandler, directory=str(directory), root=root))
     except OSError as error:
         raise UserError(f"Can't listen on port {port}: {error.strerror}. Select another port with --port.") from None
 
 
-class _GzipFileHandler(SimpleHTTPRequestHandler):
-    """Serves static files, with gzip encoding if the client accepts it."""
+class _SiteHandler(SimpleHTTPRequestHandler):
+    """Serves static files as GitHub Pages does: with gzip encoding, and with the site's own page for a missing file."""
 
     extensions_map = SimpleHTTPRequestHandler.extensions_map | {".js": "text/javascript", ".wasm": "application/wasm"}
+
+    def __init__(self, *arguments: Any, root: str, **options: Any) -> None:
+        self._root = root  # The base class handles the request in its constructor.
+        super().__init__(*arguments, **options)
+
+    def translate_path(self, path: str) -> str:
+        """Return the file for a URL path, or "" if the path is outside of the site."""
+        return super().translate_path(path[len(self._root) - 1 :]) if path.startswith(self._root) else ""
+
+    def send_error(self, code: int, message: str | None = None, explain: str | None = None) -> None:
+        if code == HTTPStatus.NOT_FOUND and (page := Path(self.directory, "404.html")).is_file():
+            self.error_message_format = page.read_text(encoding="utf-8").replace("%", "%%")
+        super().send_error(code, message, explain)
 
     def send_head(self) -> BinaryIO | None:
         """Send the response headers, and return the response body."""
