@@ -8,13 +8,15 @@ this graph. Its rules are in `causal_rules`, and they look up earlier events in 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 from itertools import islice
+from typing import Any
 
-from totemviz.analysis.causal_rules import CausalRules, Cause
+from totemviz.analysis.causal_rules import BECAUSE, CausalRules, Cause
 from totemviz.narration.event_text import is_milestone
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.trace.events import Event, get_event_kind
+from totemviz.trace.events import Body, Event
 
 MAX_CHAIN_STEPS = 100_000
 
@@ -32,32 +34,32 @@ class CausalGraph(CausalRules):
     def find_causes(self, event: Event) -> list[Cause]:
         """Return all causes of an event, with the best explanation first. A root cause has none."""
         self._catch_up()
-        kind = get_event_kind(event.body)
-        why, also = getattr(self, f"_why_{kind}", None), getattr(self, f"_also_{kind}", None)
-        candidates = [
-            why and why(event, event.body),
-            Cause(event.cause),
-            Cause(getattr(event.body, "sent", -1), "sent"),
-        ]
-        candidates += map(Cause, also(event, event.body) if also else ())
-        causes: dict[int, Cause] = {}
-        for cause in candidates:
-            if cause is not None and 0 <= cause.event_id < event.id:
-                causes.setdefault(cause.event_id, cause)
+        body = event.body
+        why, also = _get_rules(type(body))
+        best = why and why(self, event, body)
+        causes = {best.event_id: best} if best and 0 <= best.event_id < event.id else {}
+        candidates = [(event.cause, BECAUSE), (getattr(body, "sent", -1), "sent")]
+        if also:
+            candidates += [(event_id, BECAUSE) for event_id in also(self, event, body)]
+        for event_id, relation in candidates:
+            if 0 <= event_id < event.id and event_id not in causes:
+                causes[event_id] = Cause(event_id, relation)
         return list(causes.values())
 
-    def iter_best_causes(self, event: Event) -> Iterator[tuple[Event, str]]:
+    def iter_best_causes(self, event: Event, causes: list[Cause] | None = None) -> Iterator[tuple[Event, str]]:
         """Yield the best explanation of an event, then the best explanation of that, and so on, with their relations.
 
-        The path ends at a root cause, or where the cluster was only doing its routine work.
+        The path ends at a root cause, or where the cluster was only doing its routine work. A caller that
+        already has the result of `find_causes` for the event can pass it as `causes`.
         """
         visits = 0
-        while visits <= MAX_ROUTINE_LAPS * len(self._node_ids) and (causes := self.find_causes(event)):
+        while visits <= MAX_ROUTINE_LAPS * len(self._node_ids) and (causes := causes or self.find_causes(event)):
             event = self.timeline[causes[0].event_id]
             yield event, causes[0].relation
             if _is_idle(event):
                 return
             visits = 0 if is_milestone(event) else visits + isinstance(event.body, totem.TokenReceived)
+            causes = None
 
     def trace_back(self, event_id: int, max_steps: int = MAX_CHAIN_STEPS) -> list[tuple[Event, str]]:
         """Follow the best explanation of each event, from the given event back to its root cause.
@@ -84,3 +86,10 @@ def _is_idle(event: Event) -> bool:
     return isinstance(body, ev.WatchdogFed) or (
         isinstance(body, totem.TokenReleased) and body.reason == totem.HOLD_TIME_OVER
     )
+
+
+@cache
+def _get_rules(body_type: type[Body]) -> tuple[Any, Any]:
+    """Return the methods `_why_KIND` and `_also_KIND` for a type of event. Each is None if it doesn't exist."""
+    kind = body_type.__struct_config__.tag
+    return getattr(CausalRules, f"_why_{kind}", None), getattr(CausalRules, f"_also_{kind}", None)

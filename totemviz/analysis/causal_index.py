@@ -47,6 +47,8 @@ class CausalIndex(IncrementalIndex):
         self._event_ids: dict[tuple[type, object], list[int]] = {}
         self._node_ids: dict[str, int] = {}
         """The node IDs by host name."""
+        self._postponed_ids: dict[type, list[int]] = {totem.MessageSubmitted: [], totem.MessageOrdered: []}
+        """The events that get their keys only when a rule asks, because they are frequent and rarely looked up."""
 
     def _catch_up(self) -> None:
         if not self._is_fed:
@@ -58,10 +60,16 @@ class CausalIndex(IncrementalIndex):
     def add(self, event: Event, body: ev.Body) -> None:
         """Index the next event whose body type is in `INDEXED_EVENTS`."""
         body_type = type(body)
+        if body_type in self._postponed_ids:
+            self._postponed_ids[body_type].append(event.id)
+            return
         if isinstance(body, (ev.RunStarted, ev.NodeAdded)):
             infos = body.nodes if isinstance(body, ev.RunStarted) else (body.info,)
             self._node_ids |= {info.name: info.nodeid for info in infos}
-        for key in _INDEX_KEYS[body_type](event, body, self.timeline):
+        self._add_keys(event, body_type)
+
+    def _add_keys(self, event: Event, body_type: type) -> None:
+        for key in _INDEX_KEYS[body_type](event, event.body, self.timeline):
             self._event_ids.setdefault((body_type, key), []).append(event.id)
 
     @property
@@ -71,6 +79,10 @@ class CausalIndex(IncrementalIndex):
     def _find_previous(self, kind: type | tuple[type, ...], key: object, before: Event) -> int:
         """Return the ID of the latest event of this type and key that precedes `before`, or -1."""
         kinds = kind if isinstance(kind, tuple) else (kind,)
+        if not isinstance(kind, tuple) and (postponed_ids := self._postponed_ids.get(kind)):
+            for event_id in postponed_ids:
+                self._add_keys(self.timeline[event_id], kind)
+            postponed_ids.clear()
         id_lists = (self._event_ids.get((body_type, key), ()) for body_type in kinds)
         return max((ids[index - 1] for ids in id_lists if (index := bisect_left(ids, before.id))), default=-1)
 

@@ -47,6 +47,9 @@ LOSS_PERIOD_NS = 30 * SECOND
 """For this long, a finding of packet loss explains the retransmits in a recording."""
 
 
+BECAUSE = "because"
+
+
 class Cause(NamedTuple):
     """An earlier event that led to another event.
 
@@ -57,7 +60,7 @@ class Cause(NamedTuple):
     """
 
     event_id: int
-    relation: str = "because"
+    relation: str = BECAUSE
 
 
 class CausalRules(CausalIndex):

@@ -1,7 +1,7 @@
 """Sessions, which let the user navigate a simulated or recorded timeline.
 
 The TUI and the lessons work only with `session.Session`, which holds a timeline, a cursor, and breakpoints.
-`session.Simulation` adds a simulated cluster that extends the timeline and accepts interventions. An intervention in
+`simulation.Simulation` adds a simulated cluster that extends the timeline and accepts interventions. An intervention in
 the past creates a branch (`branches`). `live_capture` and `capture_preview` provide sessions whose timelines grow as
 packets are read.
 

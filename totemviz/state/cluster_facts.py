@@ -8,7 +8,7 @@ from typing import TypeAlias
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import UNKNOWN_FACT, Component, Fact, FactKey, Status, read_corosync, read_power_off
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings
+from totemviz.state.rings import FORMING_STATES, RingGroup, find_rings
 from totemviz.state.votes import count_votes
 from totemviz.trace import events as ev
 from totemviz.units import MS
@@ -18,6 +18,8 @@ HIGH_LATENCY_NS = 5 * MS
 
 MEMBERSHIP_KEY = FactKey(ev.WORLD, Component.MEMBERSHIP)
 QDEVICE_KEY = FactKey(ev.WORLD, Component.QDEVICE)
+
+_LINKS_UP = Fact(Status.LINKS_UP)
 
 _ALL_LINKS = -1
 """The link number of a report that a node has no working link to a peer."""
@@ -39,7 +41,7 @@ def read_membership_facts(state: ClusterState, now_ns: int) -> dict[FactKey, Fac
 
 def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     nodes = state.nodes
-    groups = [group for group in group_rings(state, now_ns) if group.status is not RingStatus.NONE]
+    groups = find_rings(state, now_ns)
     # A node that has just started is alone until its links come up, which is no split.
     settled = [group for group in groups if not all(nodes[nodeid].is_starting(now_ns) for nodeid in group.nodeids)]
     if settled and _is_forming(state, settled):
@@ -62,6 +64,8 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
 
 def _is_forming(state: ClusterState, groups: list[RingGroup]) -> bool:
     """Return whether the group with the most votes is forming a membership. A recording has only the latest view."""
+    if len(groups) == 1:
+        return state.nodes[groups[0].witness].state in FORMING_STATES
 
     def rank(group: RingGroup) -> tuple[int, bool]:
         witness = state.nodes[group.witness]
@@ -106,6 +110,8 @@ class _Network:
                 self._add_report(source, target, _ALL_LINKS, is_down=link.cut)
                 continue
             delay_ns = link.delay_ns if link.delay_ns >= HIGH_LATENCY_NS else 0
+            if not (link.cut or link.loss_percent or delay_ns):
+                continue
             for faults, amount in ((self._cuts, link.cut), (self._losses, link.loss_percent), (self._delays, delay_ns)):
                 if amount:
                     faults[source][target] = faults[target][source] = max(amount, faults[source].get(target, 0))
@@ -142,6 +148,8 @@ class _Network:
         return self._read_links(nodeid)
 
     def _read_links(self, nodeid: int) -> Fact:
+        if not (self._cuts[nodeid] or self._losses[nodeid] or self._delays[nodeid] or self._reports[nodeid]):
+            return _LINKS_UP
         if peers := self._find_own_faults(self._cuts, nodeid):
             return Fact(Status.LINKS_CUT, peers)
         for status, faults in ((Status.PACKET_LOSS, self._losses), (Status.HIGH_LATENCY, self._delays)):
@@ -152,7 +160,7 @@ class _Network:
             return self._describe_reports(nodeid, peers)
         if peers := tuple(sorted({*self._cuts[nodeid], *self._reports[nodeid]})):
             return Fact(Status.OTHER_LINKS_UP, peers)
-        return Fact(Status.LINKS_UP)
+        return _LINKS_UP
 
     def _describe_reports(self, nodeid: int, peers: tuple[int, ...]) -> Fact:
         number, *others = {self._reports[nodeid][peer] for peer in peers}

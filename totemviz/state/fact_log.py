@@ -26,6 +26,7 @@ from totemviz.state.facts import (
 )
 from totemviz.state.membership_changes import MembershipChange, MembershipChanges
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
+from totemviz.state.rings import FORMING_STATES
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.state.watchdog import find_next_watchdog_change_ns
 from totemviz.totem import effects as totem
@@ -79,8 +80,19 @@ SLOW_EVENTS = frozenset(
 """The types of the event bodies that a slow fact can depend on."""
 
 _FSYNC_EVENTS = ev.FsyncStarted, ev.FsyncFinished
-_SHARED_COMPONENTS = (Component.HOST, Component.COROSYNC, Component.QUORUM)
-"""The components of a node on which the facts about the network and the membership depend."""
+_EVENTS_WITHOUT_NODE_FACTS = frozenset(
+    {
+        *(ev.LinkChanged, ev.HostLinkChanged, totem.MembershipInstalled),
+        *(ev.HaStateChanged, ev.GuestConfigPlaced, ev.GuestStarted, ev.GuestStopped),
+    }
+)
+_CLUSTER_READERS = (read_network_facts, read_membership_facts)
+_READERS_BY_COMPONENT: dict[Component, tuple[_Reader, ...]] = {
+    Component.HOST: _CLUSTER_READERS,
+    Component.COROSYNC: _CLUSTER_READERS,
+    Component.QUORUM: (read_membership_facts,),
+}
+"""The facts of several nodes that depend on each component of a node."""
 
 _NO_PROBLEM = (Status.UNKNOWN, Status.UNUSED, Status.RUNNING, Status.ARMED)
 _ROUTINE_IF_BRIEF = BLOCKED_STATUSES | {Status.RESYNCING, Status.KNET_LINK_DOWN, Status.AWAITING_VOTE}
@@ -116,7 +128,7 @@ class FactLog:
         state: The cluster after the slow events. It knows nothing about tokens, messages, and writes.
         changes: All changes in the order in which they were recorded. Those of one key are in time order.
         membership_change: What was new about the latest `MembershipInstalled` event.
-        due_ns: The earliest virtual time at which `advance` can record a change.
+        due_ns: A virtual time before which `advance` has nothing to record.
     """
 
     def __init__(self) -> None:
@@ -143,19 +155,21 @@ class FactLog:
     def add(self, event: ev.Event) -> None:
         """Apply the next slow event, and record the facts that it changes."""
         state, body, time_ns = self.state, event.body, event.time_ns
-        self.advance(time_ns - 1)
+        if self.due_ns < time_ns:
+            self.advance(time_ns - 1)
         if not state.is_simulated:
             self._add_what_a_recording_omits(event)
         if isinstance(body, totem.MembershipInstalled):
             self.membership_change = self._memberships.add(state, event, body) if body.members else MembershipChange()
+        is_node_affected = self._can_change_node_facts(event)
         state.apply(event)
         if isinstance(body, _FSYNC_EVENTS):  # These only say what the next block waits for.
             return
         reader = _READERS_BY_EVENT.get(type(body)) if state.is_simulated else None
-        if reader is not None:
-            self._readers[reader] = time_ns
+        if reader is not None and not _keeps_sets(body):
+            self._readers[reader] = self.due_ns = time_ns
         if state.is_simulated and event.node in state.nodes:
-            if reader is not read_network_facts:
+            if is_node_affected:
                 self._read_node(state.nodes[event.node], time_ns, event)
         elif reader is None:  # In a recording, the event of one node also tells about its peers.
             for node in state.nodes.values():
@@ -163,7 +177,6 @@ class FactLog:
             self._request_cluster_facts(time_ns)
         if state.guests != self._guests:
             self._read_guests(event)
-        self._update_due_time()
 
     def advance(self, now_ns: int) -> None:
         """Record what changes without an event, up to and including the virtual time `now_ns`."""
@@ -181,8 +194,19 @@ class FactLog:
                     self._observe(key, fact, time_ns)
             self._update_due_time()
 
-    def _request_cluster_facts(self, now_ns: int) -> None:
-        self._readers = dict.fromkeys((read_network_facts, read_membership_facts), now_ns)
+    def _can_change_node_facts(self, event: ev.Event) -> bool:
+        """Return whether a simulated event that isn't applied yet can change a result of `read_node_facts`."""
+        if isinstance(event.body, totem.StateEntered) and event.node in self._node_facts:
+            # A ring that keeps failing to form has many such steps. They can only interrupt a countdown.
+            is_step = event.body.state in FORMING_STATES and self.state.nodes[event.node].state in FORMING_STATES
+            return not is_step or self._node_facts[event.node][Component.WATCHDOG].status is Status.COUNTING_DOWN
+        if isinstance(event.body, pmxcfs.DfsmModeChanged):
+            return event.body.machine == "dcdb"
+        return type(event.body) not in _EVENTS_WITHOUT_NODE_FACTS
+
+    def _request_cluster_facts(self, now_ns: int, readers: tuple[_Reader, ...] = _CLUSTER_READERS) -> None:
+        self._readers |= dict.fromkeys(readers, now_ns)
+        self.due_ns = min(self.due_ns, now_ns)
 
     def _update_due_time(self) -> None:
         pending_ns = [due_ns for due_ns, _ in self._pending.values()]
@@ -211,16 +235,19 @@ class FactLog:
 
     def _read_node(self, node: NodeSnapshot, now_ns: int, event: ev.Event | None) -> None:
         nodeid, facts = node.info.nodeid, read_node_facts(self.state, node, now_ns)
-        self._wake_ups_ns[nodeid] = _find_wake_up_ns(node, now_ns)
+        self._wake_ups_ns[nodeid] = wake_up_ns = _find_wake_up_ns(node, now_ns)
+        self.due_ns = min(self.due_ns, wake_up_ns)
         previous, self._node_facts[nodeid] = self._node_facts.get(nodeid, {}), facts
-        for component, fact in facts.items() if facts != previous else ():
+        if facts == previous:
+            return
+        for component, fact in facts.items():
             is_new = fact != previous.get(component)
             if (
                 is_new
                 and self._observe(FactKey(nodeid, component), fact, now_ns, event)
-                and component in _SHARED_COMPONENTS
+                and component in _READERS_BY_COMPONENT
             ):
-                self._request_cluster_facts(now_ns)
+                self._request_cluster_facts(now_ns, _READERS_BY_COMPONENT[component])
 
     def _read_guests(self, event: ev.Event) -> None:
         for name, guest in self.state.guests.items():
@@ -244,6 +271,7 @@ class FactLog:
         change = FactChange(key, fact, time_ns, event)
         if (due_ns := min(latest_ns, self._find_end_of_routine_ns(change))) > change.time_ns:
             self._pending[key] = due_ns, change
+            self.due_ns = min(self.due_ns, due_ns)
             return False
         self._record(change)
         return True
@@ -268,13 +296,18 @@ class FactLog:
         self.changes.append(change)
 
 
+def _keeps_sets(body: ev.Body) -> bool:
+    """Return whether a node only proceeds to install the membership that it has already proposed."""
+    return isinstance(body, totem.StateEntered) and body.state in ("COMMIT", "RECOVERY")
+
+
 def _find_wake_up_ns(node: NodeSnapshot, now_ns: int) -> int:
     """Return the first time after `now_ns` at which a fact that depends on a node can change without an event."""
     times_ns = (
         find_next_watchdog_change_ns(node, now_ns) or NEVER_NS,
         node.stalled_until_ns,
         node.loaded_until_ns,
-        node.startup_end_ns if node.is_starting(now_ns) else NEVER_NS,
+        node.startup_end_ns if node.corosync_alive and node.corosync_started_ns >= 0 else NEVER_NS,
         NEVER_NS if node.silence is None else node.silence.until_ns,
         node.waits["corosync"].since_ns + STALL_NS + 1 if "corosync" in node.waits else NEVER_NS,
     )

@@ -162,7 +162,9 @@ class Fact(NamedTuple):
 
 
 UNKNOWN_FACT = Fact(Status.UNKNOWN)
-_UNUSED, _RUNNING = Fact(Status.UNUSED), Fact(Status.RUNNING)
+# The facts of a healthy node are read so often that creating them each time would slow down the Timeline's index.
+_UNUSED, _RUNNING, _ONLINE = Fact(Status.UNUSED), Fact(Status.RUNNING), Fact(Status.ONLINE)
+_DISK_RESPONDS, _QUORATE = Fact(Status.DISK_RESPONDS), Fact(Status.QUORATE)
 
 _DISK_FAULTS = {
     "stuck": Status.DISK_HUNG,
@@ -191,7 +193,7 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
     has_booted = node.booted_ns >= 0 and not node.state_text
     is_online = state.is_simulated or corosync.status is Status.RUNNING or has_booted
     return {
-        Component.HOST: Fact(Status.ONLINE) if is_online else UNKNOWN_FACT,
+        Component.HOST: _ONLINE if is_online else UNKNOWN_FACT,
         Component.DISK: _read_disk(state, node, now_ns),
         Component.PMXCFS: _read_pmxcfs(state, node),
         Component.COROSYNC: corosync,
@@ -226,7 +228,7 @@ def _read_disk(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
         return Fact(Status.DISK_SATURATED)
     if node.disk != node.info.disk:
         return Fact(Status.DISK_REPLACED, name=node.disk)
-    return Fact(Status.DISK_RESPONDS) if state.is_simulated else UNKNOWN_FACT
+    return _DISK_RESPONDS if state.is_simulated else UNKNOWN_FACT
 
 
 def _describe_wait(state: ClusterState, process: str, wait: ProcessWait) -> Fact:
@@ -274,7 +276,7 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
 def _read_quorum(node: NodeSnapshot) -> Fact:
     if node.quorate is None:
         return _UNUSED if node.state == "DOWN" else UNKNOWN_FACT
-    return Fact(Status.QUORATE if node.quorate else Status.NO_QUORUM)
+    return _QUORATE if node.quorate else Fact(Status.NO_QUORUM)
 
 
 def read_guest_fact(state: ClusterState, guest: GuestSnapshot) -> Fact:

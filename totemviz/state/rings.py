@@ -7,7 +7,6 @@ from enum import StrEnum
 import msgspec
 
 from totemviz.state.cluster import ClusterState
-from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall, is_token_on_slow_link, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
@@ -49,34 +48,42 @@ class RingGroup(msgspec.Struct, frozen=True):
 def group_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
     """Return all nodes grouped by ring, ordered by the lowest node ID of each group.
 
+    Nodes without a ring form one group with the status `NONE`. `now_ns` is the current virtual time.
+    """
+    groups = [_locate_token(state, group, now_ns) for group in find_rings(state, now_ns)]
+    if ringless := sorted(set(state.nodes).difference(*(group.nodeids for group in groups))):
+        groups.append(RingGroup(tuple(ringless), RingStatus.NONE, ringless[0]))
+    return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
+    """Return the rings at the virtual time `now_ns`, without their tokens, ordered by their lowest node IDs.
+
     Nodes learn of a membership change at different times, so their views can disagree. The most recent view wins, and
     the view of a stalled corosync counts only if no other view includes the node or its members.
-
-    Nodes without a ring form one group with the status `NONE`. `now_ns` is the current virtual time.
     """
     unassigned = set(state.nodes)
     running = [node for node in state.nodes.values() if node.state in ("OPERATIONAL", *FORMING_STATES)]
     stalled = {node.info.nodeid for node in running if find_process_stall(node, "corosync", now_ns)}
     groups = []
     for node in sorted(running, key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns)):
-        nodeid = node.info.nodeid
+        if (nodeid := node.info.nodeid) not in unassigned:
+            continue
         members = set(node.proc) - set(node.failed) if node.state in FORMING_STATES else set(node.members)
         members = (members or set(node.members) or set(state.nodes)) & state.nodes.keys()
-        if nodeid in unassigned and not (nodeid in stalled and members - unassigned):
+        if not (nodeid in stalled and members - unassigned):
             nodeids = tuple(sorted(members & unassigned | {nodeid}))
             unassigned -= set(nodeids)
-            groups.append(_describe_group(state, nodeids, node, now_ns))
-    if unassigned:
-        groups.append(RingGroup(tuple(sorted(unassigned)), RingStatus.NONE, min(unassigned)))
+            is_forming = any(state.nodes[member].state in FORMING_STATES for member in nodeids)
+            groups.append(RingGroup(nodeids, RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL, nodeid))
     return sorted(groups, key=lambda group: group.nodeids[0])
 
 
-def _describe_group(state: ClusterState, nodeids: tuple[int, ...], witness: NodeSnapshot, now_ns: int) -> RingGroup:
-    nodes = [state.nodes[nodeid] for nodeid in nodeids]
-    is_forming = any(node.state in FORMING_STATES for node in nodes)
-    status = RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL
+def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGroup:
+    nodeids, status, witness = group.nodeids, group.status, state.nodes[group.witness]
     if witness.state not in ("OPERATIONAL", "RECOVERY"):
-        return RingGroup(nodeids, status, witness.info.nodeid)
+        return group
+    nodes = [state.nodes[nodeid] for nodeid in nodeids]
     stalled_ns = min(filter(None, (measure_token_wait_ns(state, node, now_ns) for node in nodes)), default=0)
     position = state.token if state.token.node in nodeids else None
     if position is None and witness.ring_id is not None:
@@ -84,7 +91,7 @@ def _describe_group(state: ClusterState, nodeids: tuple[int, ...], witness: Node
     # A node that passes the token increments its `token_seq`, so the highest one is the most recent.
     tokens = [(node.last_token_ns, node.last_token) for node in nodes if node.last_token is not None]
     if position is None or position.node not in nodeids or position.status == "none" or not tokens:
-        return RingGroup(nodeids, status, witness.info.nodeid, stalled_ns=stalled_ns)
+        return RingGroup(nodeids, status, group.witness, stalled_ns=stalled_ns)
     _, token = max(tokens, key=lambda seen: (seen[0], seen[1].token_seq))
     is_on_slow_link = is_token_on_slow_link(state, position, now_ns)
-    return RingGroup(nodeids, status, witness.info.nodeid, position, token, stalled_ns, is_on_slow_link)
+    return RingGroup(nodeids, status, group.witness, position, token, stalled_ns, is_on_slow_link)

@@ -156,17 +156,16 @@ def find_next_watchdog_change_ns(node: NodeSnapshot, now_ns: int) -> int | None:
     report = node.watchdog
     if report is None or report.reset_ns < 0:
         return None
-    times_ns = (
-        report.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
-        report.lrm_reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
-        report.lrm_reset_ns - URGENT_NS + 1,
-        report.reset_ns - URGENT_NS + 1,
-        report.reset_ns + LATE_RESET_NS + 1,
-        node.state_since_ns + SETTLING_NS + 1,
-        node.stalled_until_ns,
-        *(wait.since_ns + STALL_NS + 1 for wait in node.waits.values()),
-    )
-    return min((time_ns for time_ns in times_ns if time_ns > now_ns), default=None)
+    times_ns = [report.reset_ns - URGENT_NS + 1, report.reset_ns + LATE_RESET_NS + 1, node.stalled_until_ns]
+    times_ns += [wait.since_ns + STALL_NS + 1 for wait in node.waits.values()]
+    if _find_fence_cause(node, now_ns) in _LASTING_CAUSES:
+        times_ns += (
+            report.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
+            report.lrm_reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
+            report.lrm_reset_ns - URGENT_NS + 1,
+            node.state_since_ns + SETTLING_NS + 1,
+        )
+    return min([time_ns for time_ns in times_ns if time_ns > now_ns], default=None)
 
 
 def is_waiting_for_hung_disk(node: NodeSnapshot, now_ns: int) -> bool:

@@ -206,7 +206,7 @@ class StepChain:
         if causes is None:
             is_repeat = is_near and kind in _COUNTED_KINDS
             causes = [] if is_repeat else self.find_causes(event)
-        if kind in _RECURRING_KINDS:
+        if kind in _RECURRING_KINDS and (causes or not is_near):
             causes = [cause for cause in causes if cause.kind != kind]  # One retransmit doesn't cause the next.
             is_near |= not causes and step is not None and self._is_recurrence(step, time_ns)
         if step is not None and (is_near or (_has_same_origin(step, causes, ends) and _can_join(step, nodes, time_ns))):
@@ -214,7 +214,8 @@ class StepChain:
         else:
             step = self._latest[kind] = IncidentStep(kind, time_ns, event.id, nodes, ends=ends)
             insort(self.steps, step, key=lambda other: other.order)
-        step.causes += [cause for cause in causes if cause.order < step.order and cause not in step.causes]
+        if causes:
+            step.causes += [cause for cause in causes if cause.order < step.order and cause not in step.causes]
         self.by_event[event.id] = step
         return step
 
@@ -260,9 +261,9 @@ class StepChain:
             can_add: Whether a lost or stuck token that the search comes across is added to the chain as a new step.
             max_steps: The maximum number of events to follow backward.
         """
-        others = self._graph.find_causes(event)[1:]
-        direct = [self.by_event[cause.event_id] for cause in others if cause.event_id in self.by_event]
-        for earlier, _ in islice(self._graph.iter_best_causes(event), max_steps):
+        causes = self._graph.find_causes(event)
+        direct = [self.by_event[cause.event_id] for cause in causes[1:] if cause.event_id in self.by_event]
+        for earlier, _ in islice(self._graph.iter_best_causes(event, causes), max_steps):
             if found := self.by_event.get(earlier.id) or (can_add and self._add_stalled_token(earlier)):
                 return list(dict.fromkeys((found, *direct)))
         return direct

@@ -89,11 +89,12 @@ class History(IncrementalIndex):
 
     def _add_new_changes(self) -> None:
         data, changes = self.data, self.data.facts.changes
-        for change in changes[self._change_count :]:
+        while self._change_count < len(changes):
+            change = changes[self._change_count]
+            self._change_count += 1
             data.lanes[change.key].append(change.time_ns, describe_change(change, data.format_nodes))
             self._steps.add_change(change)
             self._plots.add_change(change)
-        self._change_count = len(changes)
 
     def update(self, now_ns: int = 0, budget: int | None = None) -> bool:
         """Read the new events, or at most `budget` of them, and return whether the history is up to date.

@@ -35,7 +35,6 @@ class PlotBuilder:
             totem.TokenReceived: self._on_token_received,
             totem.TokenReleased: self._on_token_released,
             totem.RetransmitChecked: self._on_retransmit_checked,
-            totem.MessagesMulticast: self._on_messages_multicast,
             totem.MessageSubmitted: self._on_message_submitted,
             totem.MessageOrdered: self._on_message_ordered,
             totem.StateEntered: self._on_state_entered,
@@ -49,6 +48,8 @@ class PlotBuilder:
             ev.FsyncFinished: lambda event, body: data.fsync_waits.stop(event.node, event.time_ns),
             ev.WriteFinished: self._on_write_finished,
         }
+        if not data.is_simulation:  # A simulation has an event for each message, which is rarer than a token visit.
+            self.handlers[totem.MessagesMulticast] = self._on_messages_multicast
 
     def add_change(self, change: FactChange) -> None:
         """End the waits of a node that is offline. A corosync that is blocked doesn't wait for the token either."""
@@ -109,6 +110,8 @@ class PlotBuilder:
         self._set_queue_depth(event, self._queued.get(event.node, 0) + 1)
 
     def _on_message_ordered(self, event: ev.Event, body: totem.MessageOrdered) -> None:
+        if self._data.is_simulation:
+            self._data.messages_sent.add(event.time_ns)
         if body.numbers and event.node in self._submitted:
             self._set_queue_depth(event, self._submitted[event.node] - body.numbers[-1])
 

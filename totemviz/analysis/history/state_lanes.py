@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from enum import Enum, IntEnum, auto
 from typing import NamedTuple
 
@@ -86,7 +87,7 @@ class Lane:
     def __init__(self) -> None:
         self.times_ns = [BEGINNING_NS]
         self.states = [UNKNOWN_STATE]
-        self._indexes: dict[LaneSeverity, list[int]] = {severity: [] for severity in LaneSeverity}
+        self._indexes: dict[LaneSeverity, list[int]] = defaultdict(list)
 
     @property
     def current(self) -> LaneState:

@@ -105,7 +105,8 @@ class LongestWaitSeries(PeakSeries):
             return
         # This runs for every token visit. On a busy ring, most waits are too short to change the latest sample.
         wait_ns, times_ns = time_ns - start_ns, self._times_ns
-        if not times_ns or time_ns - times_ns[-1] >= RESOLUTION_NS or wait_ns > min(self._levels[0][-1], RESOLUTION_NS):
+        is_new_sample = not times_ns or time_ns - times_ns[-1] >= RESOLUTION_NS
+        if is_new_sample or wait_ns > RESOLUTION_NS or wait_ns > self._levels[0][-1]:
             self.add_wait(start_ns, time_ns)
 
     def stop(self, node: int, time_ns: int) -> None:
