@@ -14,7 +14,7 @@ COMMIT_FILE = "commit.txt"
 
 
 def format_version() -> str:
-    """Return the version with its commit date and hash, such as `0.1.0 (2026-12-23, 07038fe1c)`.
+    """Return the version with its commit date and hash, such as `1.0.0 (2026-12-23, 07038fe1c)`.
 
     If the commit is unknown, only the version number is returned.
     """

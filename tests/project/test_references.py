@@ -1,4 +1,4 @@
-"""Tests that the modules that the documentation mentions exist, and that the README's `journalctl` commands work."""
+"""Tests that the files that comments and pages name exist, and that the README's `journalctl` command works."""
 
 from __future__ import annotations
 
@@ -18,22 +18,66 @@ README = ROOT / "README.md"
 JOURNAL_REMOTE = Path("/lib/systemd/systemd-journal-remote")
 
 
-def test_docs_and_comments_name_only_modules_that_exist() -> None:
-    documents = [ROOT / "README.md", ROOT / ".github" / "CONTRIBUTING.md", *ROOT.glob("t*/**/*.py")]
-    modules = {path.name for path in (*documents, *ROOT.glob(".ci/*.py"))}
-    named = {
-        (str(path.relative_to(ROOT)), name)
-        for path in documents
-        for name in re.findall(r"(?<![*\w])\w+\.py\b", path.read_text(encoding="utf-8"))
+FILE_NAME = re.compile(r"(?<![\w*{}$>/.-])[\w-]+(?:/[\w.-]+)*\.(?:py|toml|md|m?js|t?css|html|ya?ml)\b(?![.(/]\w|\()")
+DIRECTORY_NAME = re.compile(r"(?<=`)(?:totemviz|tests|lessons|assets)(?:/[\w-]+)+(?=/?`)")
+MODULE_NAME = re.compile(r"(?<![\w/.-])(?:totemviz|tests)(?:\.\w+)+")
+
+OTHER_NAMES = {
+    *("Node.js", "xterm.js"),
+    *("FILE.toml", "NAME.toml", "SCENARIO.toml", "tests/PACKAGE"),
+    *("answer.toml", "isolated.toml", "mine.toml", "session.toml", "session-2.toml"),
+    *("my-assignment.toml", "my-lesson.toml", "my-level.toml"),
+}
+"""What only looks like a file of the project: programs, placeholders, and examples of the user's files."""
+
+
+def list_project_files() -> list[Path]:
+    directories = (ROOT / name for name in ("totemviz", "tests", "lessons", "assets", ".ci", ".github"))
+    paths = (*ROOT.glob("*.*"), *(path for directory in directories for path in directory.rglob("*")))
+    return [path for path in paths if "__pycache__" not in path.parts]
+
+
+def read_prose(path: Path) -> str:
+    """Return the text of a page, the comments and docstrings of source code, or "" for any other file."""
+    patterns = {
+        ".md": r"(?s).+",
+        ".py": r'(?m)^ *r?"""(?s:.*?)"""|(?:^| )# .*',
+        ".toml": r"(?m)(?:^| )# .*",
+        ".yml": r"(?m)(?:^| )# .*",
+        **dict.fromkeys((".js", ".mjs", ".css", ".tcss"), r"(?m)/\*(?s:.*?)\*/|(?:^| )// .*"),
     }
-    assert sorted((path, name) for path, name in named if name not in modules) == []
+    if path.suffix not in patterns or not path.is_file():
+        return ""
+    return re.sub(r"https?://\S+", "", "\n".join(re.findall(patterns[path.suffix], path.read_text(encoding="utf-8"))))
+
+
+def is_importable(name: str) -> bool:
+    """Return whether a dotted name is a package, a module, or something that the source of a module mentions."""
+    path, parts = ROOT, name.split(".")
+    while parts and (path / parts[0]).is_dir():
+        path /= parts.pop(0)
+    module = path / f"{parts.pop(0)}.py" if parts and (path / f"{parts[0]}.py").exists() else path / "__init__.py"
+    return not parts or (module.exists() and parts[0] in re.findall(r"\w+", module.read_text(encoding="utf-8")))
+
+
+def test_pages_and_comments_name_only_files_that_exist() -> None:
+    files = list_project_files()
+    all_parts = (path.relative_to(ROOT).parts for path in files)
+    known = {"/".join(parts[start:]) for parts in all_parts for start in range(len(parts))} | OTHER_NAMES
+    missing = set()
+    for path in files:
+        prose = read_prose(path)
+        names = [name for name in FILE_NAME.findall(prose) + DIRECTORY_NAME.findall(prose) if name not in known]
+        names += [name for name in MODULE_NAME.findall(prose) if name not in known and not is_importable(name)]
+        missing |= {f"{path.relative_to(ROOT)}: {name}" for name in names}
+    assert not missing, "\n".join(sorted(missing))
 
 
 @pytest.mark.skipif(
     shutil.which("journalctl") is None or not JOURNAL_REMOTE.exists(), reason="needs systemd-journal-remote"
 )
-def test_readme_journalctl_commands_include_all_services_and_boots(tmp_path: Path) -> None:
-    """Run both `journalctl` commands from the README on a generated journal."""
+def test_readme_journalctl_command_includes_all_services_and_boots(tmp_path: Path) -> None:
+    """Run the `journalctl` command from the README on a generated journal."""
     now_us = int(time.time() * 1e6)
     messages = [
         ("corosync", "  [KNET  ] link: host: 2 link: 0 is down"),
@@ -62,14 +106,13 @@ def test_readme_journalctl_commands_include_all_services_and_boots(tmp_path: Pat
     subprocess.run(
         [JOURNAL_REMOTE, "-o", "night.journal", "night.export"], cwd=tmp_path, check=True, capture_output=True
     )
-    to_file, to_pipe = re.findall(r"journalctl [^>|`\n]*(?=[>|])", README.read_text(encoding="utf-8"))
-    for command in (to_file, to_pipe):
-        arguments = ["journalctl", "--file", "night.journal", *command.split()[1:]]
-        log = subprocess.run(arguments, cwd=tmp_path, check=True, capture_output=True, text=True).stdout
-        assert [text for _, text in messages if text not in log] == []
-        (tmp_path / "pve1.log").write_text(log, encoding="utf-8")
-        report = json.loads(run_totemviz("explain", "--json", tmp_path / "pve1.log").stdout)
-        assert {"fenced_by_watchdog", "nic_down"} <= {finding["kind"] for finding in report["findings"]}
+    (command,) = re.findall(r"journalctl [^>`\n]*(?=>)", README.read_text(encoding="utf-8"))
+    arguments = ["journalctl", "--file", "night.journal", *command.split()[1:]]
+    log = subprocess.run(arguments, cwd=tmp_path, check=True, capture_output=True, text=True).stdout
+    assert [text for _, text in messages if text not in log] == []
+    (tmp_path / "pve1.log").write_text(log, encoding="utf-8")
+    report = json.loads(run_totemviz("explain", "--json", tmp_path / "pve1.log").stdout)
+    assert {"fenced_by_watchdog", "nic_down"} <= {finding["kind"] for finding in report["findings"]}
 
 
 def test_only_one_module_uses_private_names_of_textual():
