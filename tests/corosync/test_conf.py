@@ -337,6 +337,7 @@ def assert_parses_or_raises_conf_error(text: str) -> None:
         assert parse(dump(conf), "f").totem == conf.totem
 
 
+@pytest.mark.slow
 @settings(max_examples=MAX_EXAMPLES)
 @given(st.lists(LINES, max_size=30).map("\n".join))
 def test_arbitrary_lines_parse_or_raise_conf_error(text: str) -> None:

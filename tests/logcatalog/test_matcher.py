@@ -110,6 +110,7 @@ def can_match(text: str, template: str) -> bool:
     return (not begins_with_any or max(template.split("{}"), key=len) in text) and match_from(0, 0)
 
 
+@pytest.mark.slow
 def test_every_message_in_the_source_is_in_the_catalog():
     messages = list(iter_source_messages())
     assert len(messages) > 120

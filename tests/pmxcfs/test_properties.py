@@ -7,6 +7,7 @@ import tempfile
 from collections import Counter
 from pathlib import Path
 
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -302,6 +303,7 @@ REORDERED_RESEND = [
 """A script in which node 2's first message is resent after its second, and the two aren't sorted."""
 
 
+@pytest.mark.slow
 @settings(max_examples=150 * EXAMPLE_MULTIPLIER)
 @given(st.lists(actions, max_size=40))
 @example(REORDERED_RESEND)

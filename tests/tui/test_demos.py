@@ -17,6 +17,7 @@ from totemviz.tui.views.names import Page
 from totemviz.tui.widgets.header import Header
 
 
+@pytest.mark.slow
 async def test_keys_that_the_screen_offers_show_the_cascade_in_both_models() -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.press(*["down"] * START_MENU.index("demos"), "enter")

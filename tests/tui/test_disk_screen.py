@@ -132,6 +132,7 @@ async def test_comparison_continues_if_no_process_can_start(executable: str, mon
     assert comparison.advance_trials()
 
 
+@pytest.mark.slow
 async def test_user_runs_a_cluster_on_their_own_disk(monkeypatch) -> None:
     def never_finish(_trial):
         while True:

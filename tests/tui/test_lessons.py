@@ -164,6 +164,7 @@ def test_every_step_of_the_first_track_ends_with_an_explanation() -> None:
     assert [step.title for name in FIRST_TRACK for step in find_lesson(name).steps if not step.why] == []
 
 
+@pytest.mark.slow
 async def test_menu_of_the_first_track_fits_on_a_small_screen() -> None:
     async with drive(open_lesson("token"), (80, 24)) as user:
         await user.command("track.protocol")
@@ -176,6 +177,7 @@ async def test_request_to_test_a_prediction_is_next_to_the_task() -> None:
         assert user.find("test your prediction")[1] == user.find("▸ Press")[1] - 1
 
 
+@pytest.mark.slow
 async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> None:
     async with drive(open_lesson(FIRST_TRACK[-1])) as user:
         await follow_instruction(user)
@@ -279,6 +281,7 @@ async def test_fault_menu_offers_the_fault_and_the_value_of_the_task(tmp_path: P
         assert user.workspace.simulation.world.applied[-1].intervention.text == "stall the disk on node 3 for 20s"
 
 
+@pytest.mark.slow
 async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
     async with drive(open_lesson("system-disk")) as user:
         position = user.workspace.session.cursor.position
@@ -314,6 +317,7 @@ def test_each_level_is_linked_from_a_lesson() -> None:
     assert {level for name in COURSE_ORDER for level in find_lesson(name).levels} == set(PUZZLE_TRACK.lessons)
 
 
+@pytest.mark.slow
 async def test_progress_is_resumed_and_can_be_restarted() -> None:
     async with drive(open_lesson("token")) as user:
         while user.workspace.lesson.index < 1:
@@ -325,6 +329,7 @@ async def test_progress_is_resumed_and_can_be_restarted() -> None:
         assert "step 1 of" in user.text
 
 
+@pytest.mark.slow
 async def test_challenge_hides_the_cause_until_it_is_solved() -> None:
     async with drive(open_lesson("challenge-1")) as user:
         assert user.simulator.page is Page.LOG

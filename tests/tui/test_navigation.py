@@ -219,6 +219,7 @@ async def test_copy_view_copies_what_is_on_the_screen() -> None:
         assert all(name in user.app.clipboard for name in ("pve1", "pve3", "corosync"))
 
 
+@pytest.mark.slow
 async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.click_text("B pve2")

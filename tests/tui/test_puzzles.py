@@ -115,6 +115,7 @@ async def test_a_shared_solution_is_not_the_viewers_progress() -> None:
         assert user.workspace.progress.finished_names == {"break-order"}
 
 
+@pytest.mark.slow
 async def test_playback_hides_the_result_until_a_key_skips_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(puzzle_screen, "MIN_MOMENT_S", 3600.0)
     async with drive(open_level("break-order", is_shared=True)) as user:

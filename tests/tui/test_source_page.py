@@ -46,6 +46,7 @@ def test_each_stage_is_attributed_to_the_function_that_performs_it():
     ]
 
 
+@pytest.mark.slow
 def test_every_event_of_a_run_has_a_function_with_highlighted_lines(run):
     for event in one_of_each(run):
         functions = find_event_sources(event)

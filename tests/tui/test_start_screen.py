@@ -64,6 +64,7 @@ async def test_track_offers_its_first_lesson(entry: str, lesson: str) -> None:
         assert (user.app.screen, user.workspace.lesson.lesson.name) == (user.simulator, lesson)
 
 
+@pytest.mark.slow
 async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resumed() -> None:
     async with drive(TotemvizApp(first := started())) as user:
         await user.press("w", "enter", "3")
@@ -98,6 +99,7 @@ async def test_error_in_a_large_capture_is_shown_on_the_start_screen(monkeypatch
         assert "--authkey" in user.text
 
 
+@pytest.mark.slow
 async def test_own_configuration_is_simulated_and_shared_only_after_a_warning() -> None:
     Path("corosync.conf").write_text(CONF)
     async with drive(TotemvizApp(start_screen=True)) as user:
@@ -116,6 +118,7 @@ async def test_own_configuration_is_simulated_and_shared_only_after_a_warning() 
         assert user.app.clipboard
 
 
+@pytest.mark.slow
 async def test_pasted_log_opens_with_its_diagnosis() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.command("open")

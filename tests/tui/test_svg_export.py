@@ -45,6 +45,7 @@ def test_moments_cover_the_range_in_order(duration_ns: int) -> None:
     assert (len(moments) == MAX_FRAMES) == (duration_ns > SECOND), "only a long range is a time lapse"
 
 
+@pytest.mark.slow
 async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
     session, events = simulate_write(MS)
     async with record_app(session) as recorder:
@@ -76,6 +77,7 @@ async def test_recording_a_lesson_leaves_no_progress() -> None:
     assert not list(Path(os.environ["TOTEMVIZ_STATE_DIR"]).rglob("*.json"))
 
 
+@pytest.mark.slow
 def test_command_line_writes_the_timeline_and_an_animation(tmp_path: Path) -> None:
     (tmp_path / "run.toml").write_text(POWER_LOSS)
     options = "--timeline t.svg --animation a.svg --view log --size 100x24 --from 3s --for 12s"

@@ -21,6 +21,7 @@ def private_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "count"), [(name, 1 if name == "keys" else 8) for name in FUZZ_TARGETS])
 def test_mutated_inputs_are_handled_cleanly(name: str, count: int, tmp_path: Path) -> None:
     for number in range(count):

@@ -46,6 +46,7 @@ def count_saved_changes():
     return len(autosaves[0].interventions) if autosaves else 0
 
 
+@pytest.mark.slow
 def test_periodic_autosave_survives_sigkill(tmp_path):
     assert AUTOSAVE_INTERVAL_S <= 5, "a crash must lose at most five seconds of work"
     with start_editing_app("autosave", tmp_path) as terminal:
@@ -57,6 +58,7 @@ def test_periodic_autosave_survives_sigkill(tmp_path):
     assert count_saved_changes() > first_count
 
 
+@pytest.mark.slow
 def test_sigterm_saves_all_changes_and_restores_terminal(tmp_path):
     with start_editing_app("unsaved", tmp_path) as terminal:
         assert count_saved_changes() == 0
@@ -66,6 +68,7 @@ def test_sigterm_saves_all_changes_and_restores_terminal(tmp_path):
     assert LEAVE_ALTERNATE_SCREEN.encode() in terminal.output
 
 
+@pytest.mark.slow
 def test_sighup_saves_all_changes_while_terminal_hangs(tmp_path):
     with start_editing_app("blocked", tmp_path) as terminal:
         assert count_saved_changes() == 0
@@ -74,6 +77,7 @@ def test_sighup_saves_all_changes_while_terminal_hangs(tmp_path):
     assert count_saved_changes() == editing_app.CHANGE_COUNT
 
 
+@pytest.mark.slow
 def test_closing_terminal_saves_all_changes(tmp_path):
     with start_editing_app("closed", tmp_path) as terminal:
         assert count_saved_changes() == 0
@@ -117,6 +121,7 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
         assert [action.text for action in load_scenario_from_share_string(string[0].decode())[0].interventions]
 
 
+@pytest.mark.slow
 def test_ctrl_z_suspends_app_until_fg():
     with PtyShell() as terminal:
         for keys, expected in [

@@ -25,6 +25,7 @@ def app(tmp_path, monkeypatch):
     return tui
 
 
+@pytest.mark.slow
 async def test_save_prompt_rejects_invalid_names_and_stays_open(app, tmp_path):
     (tmp_path / "mine.txt").write_text("mine")
     async with drive(app) as user:

@@ -123,6 +123,7 @@ def test_the_next_stop_always_has_a_selected_card():
         assert visited[::-1] == scene.runs[0].history.steps
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("situation", [*SITUATIONS, "long-names"])
 def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
     """Follow each word onto the canvas, and check that it arrives whole and with a gap on each side."""

@@ -32,6 +32,7 @@ def get_axis(user: User) -> TimeAxis:
     return user.simulator.views.timeline.picture.axis
 
 
+@pytest.mark.slow
 async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that_moment():
     session = run_demo_session(3, 15)
     async with drive(TotemvizApp(session)) as user:
@@ -95,6 +96,7 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
     assert (session.timeline.digest(), len(session.branches)) == (digest, 1)
 
 
+@pytest.mark.slow
 async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.press(*["down"] * START_MENU.index("demos"), "enter")
