@@ -157,8 +157,8 @@ def test_rejected_write_is_explained_during_partition():
     for nodeid, quorate in ((A, True), (B, True), (C, False)):
         state.nodes[nodeid].state, state.nodes[nodeid].quorate = "OPERATIONAL", quorate
     state.apply(story.timeline[story.add(C, ev.WriteFinished(1, -Errno.EACCES, 0))])
-    expected = "The write to 100.conf on C fails: Permission denied (EACCES). C has no quorum, so /etc/pve is read-only"
-    assert render_headline(state).startswith(expected)
+    failure = "The write to 100.conf on C failed: Permission denied (EACCES)."
+    assert render_headline(state).startswith(f"{failure} C has no quorum, so /etc/pve is read-only")
 
 
 def test_gather_headline_names_silent_nodes_and_time_left():

@@ -68,7 +68,7 @@ def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
         ),
         ("set vm:130 --state stopped", {150: "", 200: ""}),
         ("crm-command disarm-ha ignore", {150: "HA isn't managing the guest, so start C"}),
-        ("crm-command disarm-ha freeze", {150: "frozen until the HA manager on C is active"}),
+        ("crm-command disarm-ha freeze", {150: "on C (state “freeze”) until the HA manager there is active"}),
     ],
 )
 def test_no_restart_is_promised_for_guest_that_ha_will_not_start(command: str, expected: dict[int, str]) -> None:

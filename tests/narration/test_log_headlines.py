@@ -61,7 +61,7 @@ def test_a_few_steps_lead_from_a_failed_nic_to_the_token_timeout():
 
 
 def test_a_long_time_is_given_in_minutes():
-    assert [format_time_ago(time_s * SECOND) for time_s in (122, 3002)] == ["122.0 s ago", "50 min ago"]
+    assert [format_time_ago(time_s * SECOND) for time_s in (122, 3002)] == ["122 s ago", "50 min ago"]
 
 
 def test_each_of_two_recovered_guests_is_named_with_its_own_node():

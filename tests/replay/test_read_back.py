@@ -143,7 +143,7 @@ def test_estimated_time_is_marked_in_the_report_and_the_headline(tmp_path: Path)
     )
     assert inputs.build_report().headline.startswith("At about 10:00:11, ")
     assert "fenced pve3 by resetting it (inferred)." in render_headline(fold(inputs.timeline, 11 * SECOND))
-    assert "pve3 was fenced 49.0 s ago (inferred)." in render_headline(fold(inputs.timeline))
+    assert "pve3 was fenced 49 s ago (inferred)." in render_headline(fold(inputs.timeline))
 
 
 @pytest.mark.slow

@@ -196,7 +196,7 @@ def test_second_fault_does_not_hide_that_the_disk_hangs(cluster: Cluster) -> Non
 
 def test_frozen_node_counts_down_even_if_the_reset_is_far_away(cluster: Cluster) -> None:
     cluster.add(C, ev.WatchdogChanged("paused", 100 * SECOND, 100 * SECOND))
-    assert read(cluster) == Watchdog(WatchdogState.COUNTING, 100 * SECOND, FenceCause.PAUSED)
+    assert read(cluster) == Watchdog(WatchdogState.COUNTING, 100 * SECOND, FenceCause.FROZEN)
 
 
 def test_blocked_corosync_is_not_hidden_by_another_paused_process(cluster: Cluster) -> None:

@@ -50,7 +50,7 @@ def explain_last(session: Simulation, kind: str) -> str:
 
 def test_cluster_without_quorum_does_not_continue() -> None:
     headline = read_headline(simulate(14, "power_loss node=1 at=5s", "power_loss node=2 at=5s"))
-    assert "A is offline." in headline
+    assert "A and B are offline." in headline
     assert "continues" not in headline
 
 

@@ -163,7 +163,7 @@ def _iter_token_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
 def _iter_write_origins(cursor: Cursor, number: int) -> Iterator[ValueOrigin]:
     """Yield the origin of each stage of a write, including one for each node that has or lost it."""
     state = cursor.state
-    write, name = state.writes[number], f"w{number}"
+    write, name = state.writes[number], f"write {number}"
     yield ValueOrigin(
         f"{name} file", write.path, _find_latest(cursor, ev.WriteStarted, lambda body: body.write == number)
     )

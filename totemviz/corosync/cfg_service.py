@@ -97,13 +97,16 @@ class CfgService(ServiceEngine):
         if new.config_version != old.config_version:
             self._cmap.send_config_version(REASON_NEW_VERSION)  # See cmap.c: cmap_config_version_track_cb.
         self._core.emit(ConfigReloaded(source, new.config_version))
-        if not old.has_quorum:
-            return
-        votes = next((node.votes for node in new.nodes if node.nodeid == self._core.nodeid), None)
+        if old.has_quorum:
+            self.refresh_votes()
+
+    def refresh_votes(self) -> None:
+        """Pass the votes and the quorum options of the active configuration to votequorum."""
+        votes = next((node.votes for node in self.conf.nodes if node.nodeid == self._core.nodeid), None)
         if votes is None:
             self._votequorum.log_missing_from_nodelist()
         else:
-            self._votequorum.refresh_config(votes, new.expected_votes, new.quorum)
+            self._votequorum.refresh_config(votes, self.conf.expected_votes, self.conf.quorum)
 
 
 def find_unreloadable_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:

@@ -209,6 +209,14 @@ class CorosyncDaemon:
             self.cfg.request_reload()
         return error, self._finish()
 
+    def refresh_votes(self, now_ns: int) -> tuple[CpgError, list[totem.Output]]:
+        """Make votequorum adopt the votes in the active configuration. The result is as for `reload_config`."""
+        self._now_ns = now_ns
+        error = self._check_request_allowed()
+        if error is CpgError.OK and self.conf.has_quorum:
+            self.cfg.refresh_votes()
+        return error, self._finish()
+
     # CPG client requests
 
     def connect(self, now_ns: int, client: int) -> tuple[CpgError, list[totem.Output]]:

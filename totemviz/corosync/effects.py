@@ -127,6 +127,21 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
     members: tuple[int, ...]
 
 
+class VotesChanged(Observation, frozen=True, tag="votes_changed"):
+    """The vote counts changed within a membership, as they do after a reload or `pvecm expected`.
+
+    Corosync sends no quorum notification for this, unless quorum is also gained or lost.
+
+    Attributes:
+        own_votes: The votes of the event's node. The other fields are the same as in `QuorumChanged`.
+    """
+
+    own_votes: int
+    votes: int
+    expected_votes: int
+    quorum: int
+
+
 class SyncCompleted(Observation, frozen=True, tag="sync_completed"):
     """Corosync's services have synchronized for the new membership `ring_id`, so clients can send again.
 

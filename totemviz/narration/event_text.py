@@ -170,12 +170,12 @@ def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterSt
     name = formatting.format_write_number(body.write)
     if body.result is None:
         took = formatting.format_duration(body.took_ns)
-        return f"write {name} on {node} is aborted after {took}, because the host went down"
+        return f"{name} on {node} is aborted after {took}, because the host went down"
     if body.result < 0:
         after = f" after {formatting.format_duration(body.took_ns)}" if body.took_ns else ""
-        failed = f"write {name} on {node} fails with {formatting.format_errno(body.result)}{after}"
+        failed = f"{name} on {node} fails with {formatting.format_errno(body.result)}{after}"
         return failed + _explain_write_error(-body.result, node, state)
-    return f"write {name} on {node} returns to the client after {formatting.format_duration(body.took_ns)}"
+    return f"{name} on {node} returns to the client after {formatting.format_duration(body.took_ns)}"
 
 
 def _explain_write_error(error: int, node: str, state: ClusterState) -> str:

@@ -60,9 +60,11 @@ def format_duration(time_ns: int) -> str:
 
 
 def format_time_ago(time_ns: int) -> str:
-    """Format an elapsed time as `62 ms ago` or `50 min ago`, or as `just now` if it is zero or negative."""
+    """Format an elapsed time as `62 ms ago`, `41 s ago`, or `50 min ago`, or as `just now` unless it is positive."""
     if time_ns >= 600 * SECOND:
         return f"{time_ns // (60 * SECOND)} min ago"
+    if time_ns >= SECOND:
+        return f"{format_seconds(time_ns)} ago"
     return f"{format_duration(time_ns)} ago" if time_ns > 0 else "just now"
 
 
@@ -186,8 +188,8 @@ def format_votes(status: NodeSnapshot | QuorumChanged) -> str:
 
 
 def format_write_number(number: int) -> str:
-    """Return the label of a write: `w3` for number 3, or `HA 3` for -3, which is a write made by HA."""
-    return f"w{number}" if number > 0 else f"HA {-number}"
+    """Return the label of a write: `write 3` for number 3, or `HA write 3` for -3, which is a write made by HA."""
+    return f"write {number}" if number > 0 else f"HA write {-number}"
 
 
 def format_errno(result: int) -> str:

@@ -22,6 +22,7 @@ from totemviz.narration.statements import (
     writes,
 )
 from totemviz.state.cluster import ClusterState
+from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
@@ -92,22 +93,27 @@ def select_statements(
         return [RunNotStarted()]
     step = _describe_step(state, state.last_event, topics) if topics.single_steps and now_ns == state.time_ns else []
     ring_problems = _list_ring_problems(state, now_ns)
-    problems = _order_problems(state, now_ns, ring_problems) if topics.hosts else ring_problems
+    blockages = ring_problems or [*nodes.report_blocked_pmxcfs(state, now_ns)]
+    problems = _order_problems(state, now_ns, ring_problems) if topics.hosts else blockages
     if not topics.countdown:
         problems = [problem for problem in problems if not isinstance(problem, watchdog.FencingPredicted)]
     if step and isinstance(step[0], _MEMBERSHIP_STATEMENTS):  # One node's view of a membership change is enough.
         problems = [problem for problem in problems if not isinstance(problem, _MEMBERSHIP_STATEMENTS)]
     routine: list[Statement] = []
-    if not step and not ring_problems:
+    if not step and not blockages:
         routine = _describe_routine(state, now_ns, topics, is_brief=bool(problems))
-    if topics.writes and not state.write_step and not ring_problems:
+    if topics.writes and not state.write_step and not blockages:
         routine[1:1] = writes.report_pending_write(state, has_advice=topics.advice)
     if step and isinstance(step[0], EventOccurred) and isinstance(step[0].event.body, QuorumChanged):
         same = nodes.NodesWithoutQuorum((step[0].event.node,))  # It would only repeat the event's description.
         problems = [problem for problem in problems if problem != same]
-    sync = mechanisms.report_file_sync(state, now_ns) if topics.sync and not ring_problems else ()
+    sync = mechanisms.report_file_sync(state, now_ns) if topics.sync and not blockages else ()
     refusal = [*nodes.report_refused_command(state, now_ns)]
-    if refusal and not step:  # A refusal stays for several seconds, and must not push a warning off the screen.
+    if topics.writes and not step and not refusal:
+        refusal = [*writes.report_failed_write(state, now_ns - nodes.SHOW_REFUSAL_NS)]
+    is_flush = state.write_step is not None and state.write_step.stage is WriteStage.DURABLE
+    # A refusal stays for several seconds, and a flush comes unasked. Neither may push a warning off the screen.
+    if is_flush or (refusal and not step):
         refusal[:0] = [problem for problem in problems if isinstance(problem, _WARNINGS)]
     statements = [*refusal, *step[:1], *problems, *sync, *step[1:], *routine]
     return [statement for index, statement in enumerate(statements) if statement not in statements[:index]]
@@ -145,10 +151,10 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics
 def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
     """Return the statements about the ring's most important problem, or an empty list."""
     gathering = [nodeid for nodeid, node in state.nodes.items() if node.state == "GATHER"]
-    gathering = [nodeid for nodeid in gathering if not nodes.is_blocked_and_removed(state, nodeid)]
+    gathering = [nodeid for nodeid in gathering if not nodes.is_blocked_outside_ring(state, nodeid)]
     problems = (
         [*ring.report_forming_ring(state, now_ns)]
-        or [*nodes.report_blocked_node(state, now_ns)]
+        or [*nodes.report_blocked_corosync(state, now_ns)]
         or [*ring.report_gathering_node(state, now_ns, gathering)]
         or [*ring.report_silent_nodes(state, now_ns)]
         or [*ring.report_lost_token(state, now_ns)]
@@ -177,10 +183,12 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *watchdog.report_broken_watchdogs(state),
         *partitions,
         *inquorate,
+        *nodes.report_blocked_pmxcfs(state, now_ns),
+        *(() if warnings else nodes.report_unavailable_pmxcfs(state)),
         *nodes.report_lost_writes(state, now_ns),
         *guests.report_recovered_guests(state, now_ns),
-        *nodes.report_blocked_node_outside_membership(state, now_ns),
-        *(() if is_fence_reported else nodes.report_offline_node(state, now_ns)),
+        *nodes.report_blocked_node_outside_ring(state, now_ns),
+        *(() if is_fence_reported else nodes.report_offline_nodes(state, now_ns)),
         *nodes.report_qdevice_keeps_quorum(state),
         *guests.report_guests_down(state, now_ns),
         *nodes.report_link_down(state),

@@ -1,6 +1,6 @@
 """Render the Jinja2 templates that describe events, statements, and interventions.
 
-The templates are in `event_text.toml`, `statements.toml`, and `sim/interventions/descriptions.toml`. Each one renders
+The templates are in the TOML files of this package and in `sim/interventions/descriptions.toml`. Each one renders
 to a single line. A line break in a template counts as one space, and Jinja2's `{%-` and `-%}` remove that space.
 
 A template's variables are the attributes of the object that it describes, and `cluster`, the state of the cluster.
@@ -27,7 +27,7 @@ In addition to Jinja2's built-in filters, templates can use these:
     time_left(now_ns)         forecasts                  40 to 47 s
     unless                    forecasts                  unless C regains quorum
     condition                 a forecast's condition     unless the membership changes
-    write_name                number of a write          w3
+    write_name                number of a write          write 3
     rule_names                names of rules             recovery and state transfer
     quantity("byte")          count or collection        12 bytes
     pluralize("has", "have")  count or collection        have
@@ -54,7 +54,7 @@ MAX_NAMED_GUESTS = 2
 def load_templates(name: str) -> dict[str, dict[str, Any]]:
     """Read the template file `NAME.toml` in this package, and return its tables by name.
 
-    `name` is `event_text` or `statements`. Each table has a Jinja2 `template` and optional other keys.
+    `name` is, for example, `event_text`. Each table has a Jinja2 `template` and optional other keys.
     """
     return tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text(encoding="utf-8"))
 

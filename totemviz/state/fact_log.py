@@ -68,6 +68,7 @@ SLOW_EVENTS = frozenset(
         *(
             corosync.DaemonExited,
             corosync.QuorumChanged,
+            corosync.VotesChanged,
             pmxcfs.PmxcfsExited,
             pmxcfs.DfsmModeChanged,
             pmxcfs.LockExpired,

@@ -14,7 +14,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import count_reachable_votes, find_unreachable_peers
+from totemviz.state.votes import can_keep_quorum, find_unreachable_peers
 from totemviz.state.watchdog import FenceCause, WatchdogState, get_reset_without_locks_ns, read_watchdog
 from totemviz.units import MS, SECOND
 
@@ -94,12 +94,14 @@ _CONDITION_BY_CAUSE = {
     FenceCause.HUNG_DISK: Condition.DISK_RESPONDS,
     FenceCause.SLOW_DISK: Condition.DISK_CATCHES_UP,
     FenceCause.PAUSED: Condition.PAUSE_ENDS,
+    FenceCause.FROZEN: Condition.PAUSE_ENDS,
     FenceCause.CRM_PAUSED: Condition.PAUSE_ENDS,
     FenceCause.MUX_PAUSED: Condition.PAUSE_ENDS,
     FenceCause.NO_QUORUM: Condition.QUORUM_RETURNS,
     FenceCause.NO_COROSYNC: Condition.COROSYNC_STARTS,
     FenceCause.NO_PMXCFS: Condition.PMXCFS_RECOVERS,
     FenceCause.NO_MEMBERSHIP: Condition.MEMBERSHIP_FORMS,
+    FenceCause.SYNCING: Condition.LOCK_IS_RENEWED,
     FenceCause.UNKNOWN: Condition.LOCK_IS_RENEWED,
 }
 
@@ -134,7 +136,7 @@ def forecast_quorum_loss(state: ClusterState, now_ns: int) -> list[Forecast]:
         return []
     forecasts = []
     for nodeid, node in state.nodes.items():
-        if not node.quorate or node.state == "DOWN" or count_reachable_votes(state, nodeid) >= node.quorum:
+        if not node.quorate or node.state == "DOWN" or can_keep_quorum(state, nodeid):
             continue
         due_ns = _find_quorum_deadline_ns(state, node)
         if due_ns > now_ns and _can_form_membership_in_time(state, nodeid, now_ns):

@@ -15,7 +15,7 @@ from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import STOPPED_STATES, GuestSnapshot, NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import count_reachable_votes, find_unreachable_peers, is_awaiting_qdevice_vote
+from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, is_awaiting_qdevice_vote
 from totemviz.state.watchdog import read_watchdog
 from totemviz.units import MS, SECOND
 
@@ -148,11 +148,11 @@ def _find_quorate_partition(state: ClusterState, now_ns: int) -> list[NodeSnapsh
         for nodeid, node in quorate.items()
         if node.is_disk_hung(now_ns) or read_watchdog(node, now_ns).is_counting_down
     }
-    for nodeid, node in quorate.items():
-        if nodeid not in at_risk and count_reachable_votes(state, nodeid, at_risk) >= node.quorum:
+    for nodeid in quorate:
+        if nodeid not in at_risk and can_keep_quorum(state, nodeid, at_risk):
             unreachable = find_unreachable_peers(state, nodeid)
             return [peer for peer_id, peer in quorate.items() if peer_id not in unreachable]
-    return [node for node in quorate.values() if count_reachable_votes(state, node.info.nodeid) >= node.quorum]
+    return [node for node in quorate.values() if can_keep_quorum(state, node.info.nodeid)]
 
 
 def _find_lasting_obstacle(state: ClusterState, guest: GuestSnapshot, *, has_quorum: bool) -> Obstacle | None:

@@ -44,6 +44,7 @@ def on_node_added(state: ClusterData, event: ev.Event, body: ev.NodeAdded) -> No
     if state.run is not None:
         state.run = msgspec.structs.replace(state.run, nodes=(*state.run.nodes, body.info))
     state.nodes[event.node] = NodeSnapshot(body.info, state.get_initial_token_ms(), disk=body.info.disk)
+    state.nodes[event.node].is_booting = state.is_simulated
     _reset_ha(state, state.nodes[event.node])
 
 
@@ -156,6 +157,9 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     state.last_intervention, state.refused_command = event, None
     if body.action == "power_loss":
         _mark_powered_off(state, state.get_or_add_node(event))
+    elif body.action == "restart":
+        node = state.get_or_add_node(event)
+        node.is_booting = not node.corosync_alive and not node.is_powered_off
 
 
 def on_corosync_replied_to_tool(state: ClusterData, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
@@ -185,7 +189,7 @@ def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> 
     """Mark the event's node as powered on. In a recording, also forget what it was doing before."""
     node = state.get_or_add_node(event)
     node.is_powered_off, node.is_boot_stalled, node.booted_ns = False, False, event.time_ns
-    node.failed_nics, node.pmxcfs_exit = {}, ""
+    node.failed_nics, node.pmxcfs_exit, node.is_booting = {}, "", state.is_simulated
     if not state.is_simulated:
         outdated_facts.forget_host(state, node, event.time_ns)
         for guest in [*state.guests.values()]:
@@ -194,7 +198,7 @@ def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> 
 
 def _mark_powered_off(state: ClusterData, node: NodeSnapshot) -> None:
     node.is_powered_off, node.is_boot_stalled, node.cached_changes, node.loaded_until_ns = True, False, 0, -1
-    node.has_unsynced_wal = False
+    node.has_unsynced_wal = node.is_booting = False
     node.waits = {process: wait for process, wait in node.waits.items() if process in ("corosync", "pmxcfs")}
     _reset_ha(state, node)
 

@@ -202,6 +202,8 @@ class NodeSnapshot(msgspec.Struct):
     """The blocked processes, by name. Copies of the node share this dict, so it is replaced and never changed."""
     is_powered_off: bool = False
     is_boot_stalled: bool = False
+    is_booting: bool = False
+    """Whether the simulated node has been started, and is about to start corosync."""
     booted_ns: int = -1
     failed_nics: dict[str, str] = {}
     """The NICs that are `down` or `hung`, by name. Copies of the node share this dict too."""
@@ -264,7 +266,7 @@ class NodeSnapshot(msgspec.Struct):
         if body.process == "pmxcfs":
             self.pmxcfs_alive, self.pmxcfs_exit, self.dcdb_mode = True, "", ""
         elif body.process == "corosync":
-            self.corosync_alive, self.corosync_started_ns = True, event.time_ns
+            self.corosync_alive, self.corosync_started_ns, self.is_booting = True, event.time_ns, False
             self.silence = self.silence if self.get_silence(event.time_ns) == "cut off" else None
             self.state, self.state_text, self.state_since_ns = "STARTING", "links are coming up", event.time_ns
 
@@ -419,6 +421,11 @@ class NodeSnapshot(msgspec.Struct):
         self.votes = body.votes
         self.expected_votes = body.expected_votes
         self.quorum = body.quorum
+
+    def on_votes_changed(self, event: ev.Event, body: corosync.VotesChanged) -> None:
+        """Record the node's own votes and its vote counts."""
+        self.info = msgspec.structs.replace(self.info, votes=body.own_votes)
+        self.votes, self.expected_votes, self.quorum = body.votes, body.expected_votes, body.quorum
 
     def on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         """Set `dcdb_mode` if the event is about the pmxcfs state machine that replicates /etc/pve. Ignore others."""

@@ -7,6 +7,7 @@ from enum import StrEnum
 import msgspec
 
 from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall, is_token_on_slow_link, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
@@ -77,6 +78,17 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
             is_forming = any(state.nodes[member].state in FORMING_STATES for member in nodeids)
             groups.append(RingGroup(nodeids, RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL, nodeid))
     return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether a node is alone in its membership, although corosync might be running on another node.
+
+    A node that has just started is alone until its links come up, which doesn't count.
+    """
+    if node.state != "OPERATIONAL" or len(node.members) != 1 or node.is_starting(now_ns):
+        return False
+    peers = (peer for peer in state.nodes.values() if peer is not node)
+    return any(peer.state != "DOWN" and not peer.is_booting and not peer.is_starting(now_ns) for peer in peers)
 
 
 def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGroup:

@@ -34,6 +34,36 @@ def count_reachable_votes(state: ClusterState, nodeid: int, excluded: Collection
     )
 
 
+def count_missing_votes(state: ClusterState, nodeid: int) -> int:
+    """Return how many votes a node without quorum will still lack once the nodes that are booting have joined it."""
+    node, unreachable = state.nodes[nodeid], find_unreachable_peers(state, nodeid)
+    returning = [
+        peer_id
+        for peer_id, peer in state.nodes.items()
+        if peer_id not in unreachable and (peer.is_booting or peer.is_fenced) and not peer.is_boot_stalled
+    ]
+    has_qdevice = state.qdevice is not None and state.qdevice.powered and QDEVICE_NODEID not in unreachable
+    qdevice_votes = count_qdevice_votes(state) if has_qdevice and node.state == "DOWN" else 0
+    # Only `two_node` makes half of the votes enough, and it implies `wait_for_all`.
+    waits_for_all = _has_option(state, "wait_for_all") or 2 * node.quorum <= node.expected_votes
+    needed = node.expected_votes if waits_for_all else node.quorum
+    return needed - count_reachable_votes(state, nodeid) - count_votes(state, returning) - qdevice_votes
+
+
+def can_keep_quorum(state: ClusterState, nodeid: int, excluded: Collection[int] = ()) -> bool:
+    """Return whether a quorate node can reach enough votes without the nodes whose IDs are in `excluded`.
+
+    With `auto_tie_breaker`, half of the votes can be enough.
+    """
+    node = state.nodes[nodeid]
+    needed = node.expected_votes // 2 if _has_option(state, "auto_tie_breaker") else node.quorum
+    return count_reachable_votes(state, nodeid, excluded) >= needed
+
+
+def _has_option(state: ClusterState, name: str) -> bool:
+    return state.run is not None and name in state.run.quorum_options
+
+
 def is_awaiting_qdevice_vote(state: ClusterState, nodeid: int) -> bool:
     """Return whether a node will be quorate as soon as the running QDevice votes, which takes seconds."""
     node = state.nodes[nodeid]

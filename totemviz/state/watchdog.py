@@ -61,13 +61,15 @@ class FenceCause(StrEnum):
         EXPIRED: The watchdog has already expired, so updates no longer count.
         HUNG_DISK: pmxcfs or corosync waits for a disk that doesn't respond.
         SLOW_DISK: pmxcfs or corosync waits for a disk that responds slowly.
-        PAUSED: The whole node, pmxcfs, corosync, or the LRM is paused.
+        PAUSED: pmxcfs, corosync, or the LRM is paused.
+        FROZEN: The whole node is paused, including watchdog-mux.
         CRM_PAUSED: Only the CRM is paused. The LRM can still renew the node's HA lock.
         MUX_PAUSED: watchdog-mux is paused. The LRM can still renew the node's HA lock.
         NO_QUORUM: The node has no quorum.
         NO_COROSYNC: corosync isn't running.
         NO_PMXCFS: pmxcfs isn't running, or has failed.
         NO_MEMBERSHIP: corosync is still forming a membership.
+        SYNCING: pmxcfs is still synchronizing /etc/pve with the other members.
         UNKNOWN: None of the other causes applies.
     """
 
@@ -75,12 +77,14 @@ class FenceCause(StrEnum):
     HUNG_DISK = "hung_disk"
     SLOW_DISK = "slow_disk"
     PAUSED = "paused"
+    FROZEN = "frozen"
     CRM_PAUSED = "crm_paused"
     MUX_PAUSED = "mux_paused"
     NO_QUORUM = "no_quorum"
     NO_COROSYNC = "no_corosync"
     NO_PMXCFS = "no_pmxcfs"
     NO_MEMBERSHIP = "no_membership"
+    SYNCING = "syncing"
     UNKNOWN = "unknown"
 
 
@@ -128,7 +132,9 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     if report.state == WatchdogState.EXPIRED:
         return Watchdog(WatchdogState.EXPIRED, report.reset_ns, FenceCause.EXPIRED, is_inferred)
     if report.state == "paused":
-        return Watchdog(WatchdogState.COUNTING, report.reset_ns, _classify_pause(node, now_ns))
+        # Only an HA daemon that is paused individually has a wait of its own.
+        pause = _classify_pause(node, now_ns) if "watchdog-mux" in node.waits else FenceCause.FROZEN
+        return Watchdog(WatchdogState.COUNTING, report.reset_ns, pause)
     if report.reset_ns < 0:
         return Watchdog(WatchdogState(report.state))
     cause = _find_fence_cause(node, now_ns)
@@ -204,4 +210,7 @@ def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
         return FenceCause.NO_PMXCFS
     if node.quorate is False:
         return FenceCause.NO_QUORUM
-    return FenceCause.NO_MEMBERSHIP if node.state in ("GATHER", "COMMIT", "RECOVERY") else FenceCause.UNKNOWN
+    if node.state in ("GATHER", "COMMIT", "RECOVERY"):
+        return FenceCause.NO_MEMBERSHIP
+    is_syncing = node.dcdb_mode in ("START_SYNC", "UPDATE") and not node.is_watchdog_inferred  # A log can omit the end.
+    return FenceCause.SYNCING if is_syncing else FenceCause.UNKNOWN

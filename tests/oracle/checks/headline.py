@@ -107,10 +107,12 @@ def verify_fence_cause(cause: FenceCause, host: Host) -> bool:
         FenceCause.HUNG_DISK: is_blocked and host.disk.device.is_unresponsive(host.processes.now_ns),
         FenceCause.SLOW_DISK: is_blocked,
         FenceCause.PAUSED: bool(paused & {"corosync", "pmxcfs", "pve-ha-lrm"}),
+        FenceCause.FROZEN: paused >= {process for process in threads if host.processes.is_alive(process)},
         FenceCause.CRM_PAUSED: "pve-ha-crm" in paused,
         FenceCause.MUX_PAUSED: "watchdog-mux" in paused,
         FenceCause.NO_PMXCFS: host.pmxcfs is None or host.pmxcfs.dcdb.mode.name == "ERROR",
         FenceCause.NO_MEMBERSHIP: host.daemon is not None and host.ring.state is not OPERATIONAL,
+        FenceCause.SYNCING: host.pmxcfs is not None and host.pmxcfs.dcdb.mode.name != "SYNCED",
         FenceCause.EXPIRED: "expired" in Actual(host.world, host.nodeid).watchdog_states,
         FenceCause.NO_COROSYNC: host.daemon is None,
         FenceCause.NO_QUORUM: host.daemon is not None
@@ -186,6 +188,13 @@ def verify_blocked(statement: nodes.NodeBlocked, truth: GroundTruth) -> bool:
     return all(threads[process].blocked for process in statement.processes)
 
 
+def verify_blocked_and_removed(statement: nodes.BlockedNodeRemoved, truth: GroundTruth) -> bool:
+    """Check that corosync is blocked, and that one of the members that it knows no longer has it as a member."""
+    peers = [truth[peer] for peer in truth.sample.state.nodes[statement.node].members]
+    is_removed = any(peer is not None and statement.node not in peer.members for peer in peers)
+    return is_removed and truth.sample.actual[statement.node].is_blocked("corosync")
+
+
 def verify_partitions(statement: nodes.ClusterPartitioned, truth: GroundTruth) -> bool:
     """Check the partitions against the published quorum, which lags behind votequorum during sync."""
     rings = [{truth[node].ring_id for node in partition} for partition in statement.partitions]
@@ -203,13 +212,13 @@ def verify_without_quorum(statement: nodes.NodesWithoutQuorum, truth: GroundTrut
     return not any(quorate)
 
 
-def verify_offline(statement: nodes.NodeOffline, truth: GroundTruth) -> bool:
+def verify_offline(statement: nodes.NodesOffline, truth: GroundTruth) -> bool:
     has_quorum = any(host.daemon is not None and host.daemon.quorum.quorate for host in truth.world.hosts.values())
     if "continues" in statement.render(truth.sample.state) and not has_quorum:
         return False
     if statement.cause in ("dead", "leaving") and not statement.has_token:
-        return truth.is_down_unnoticed(statement.node)
-    return truth[statement.node] is None
+        return all(map(truth.is_down_unnoticed, statement.nodes))
+    return all(truth[node] is None for node in statement.nodes)
 
 
 def verify_disk_problem(statement: nodes.LatentDiskProblem, truth: GroundTruth) -> bool:
@@ -330,11 +339,14 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ring.TokenLocated: verify_token_position,
     ring.TokenStageCompleted: verify_stage,
     nodes.NodeBlocked: verify_blocked,
-    nodes.BlockedNodeRemoved: verify_blocked,
+    nodes.BlockedNodeRemoved: verify_blocked_and_removed,
     nodes.PmxcfsHung: lambda statement, truth: truth.host(statement.node).disk.device.is_unresponsive(
         truth.world.now_ns
     ),
-    nodes.NodeOffline: verify_offline,
+    nodes.PmxcfsUnavailable: lambda statement, truth: (
+        truth.sample.actual[statement.node].pmxcfs_mode == ("ERROR" if statement.has_failed else "")
+    ),
+    nodes.NodesOffline: verify_offline,
     nodes.AllNodesDown: lambda statement, truth: not truth.running,
     nodes.ClusterPartitioned: verify_partitions,
     nodes.NodesWithoutQuorum: verify_without_quorum,

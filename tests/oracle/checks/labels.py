@@ -278,7 +278,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "pmxcfs_error": lambda shown: shown.node.pmxcfs_mode == "ERROR",
     "pmxcfs_syncing": lambda shown: shown.node.pmxcfs_mode != "SYNCED" or shown.node.is_blocked("pmxcfs"),
     "memdb_version": lambda shown: shown.node.has_version(shown.value),
-    "memdb_backlog": lambda shown: shown.node.is_blocked("pmxcfs"),
+    "memdb_backlog": lambda shown: shown.node.is_blocked("pmxcfs") and not shown.node.is_blocked("corosync"),
     "applied pmxcfs_applies": lambda shown: shown.node.host.pmxcfs.memdb.version >= shown.value,
     "cpg_delivers": lambda shown: shown.node.has_message(shown.value) or shown.node.is_in(RECOVERY),
     "cpg_queues": lambda shown: shown.node.has_queued_messages or not shown.node.is_operational,

@@ -29,12 +29,13 @@ from totemviz.trace.events import Event
 
 _UNNAMED_NODE = re.compile(r"^(?:node (?=\d)|this node)")
 _TEMPLATES = {
-    name: (table["template"], *table.get("details", ())) for name, table in load_templates("statements").items()
+    name: (table["template"], *table.get("details", ()))
+    for name, table in (load_templates("statements") | load_templates("write_statements")).items()
 }
 
 
 def render_statement_sentences(subject: object, state: ClusterState, **overrides: object) -> list[str]:
-    """Render the sentences that `statements.toml` defines for the class of `subject`.
+    """Render the sentences that the templates define for the class of `subject`.
 
     Args:
         subject: A statement or an event body. Its attributes are the variables of the templates.
@@ -53,7 +54,8 @@ def render_statement_sentences(subject: object, state: ClusterState, **overrides
 class Statement(msgspec.Struct, frozen=True):
     """The base class for facts about the cluster that the narration can state in English.
 
-    A subclass holds the data in its fields. Its text is the table in `statements.toml` that has the name of the class.
+    A subclass holds the data in its fields. Its text is the table in `statements.toml` or `write_statements.toml`
+    that has the name of the class.
     """
 
     def render_sentences(self, state: ClusterState) -> list[str]:

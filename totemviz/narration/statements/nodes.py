@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import accumulate
 
 from totemviz.corosync.vote_table import QDEVICE_NODEID
@@ -12,7 +12,15 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.forecasts import Forecast, forecast_fencing_after, forecast_quorum_loss
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.votes import count_qdevice_votes, count_reachable_votes, is_awaiting_qdevice_vote
+from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.votes import (
+    can_keep_quorum,
+    count_missing_votes,
+    count_qdevice_votes,
+    count_reachable_votes,
+    find_unreachable_peers,
+    is_awaiting_qdevice_vote,
+)
 from totemviz.state.watchdog import is_waiting_for_hung_disk, read_watchdog
 from totemviz.totem.effects import RingId
 from totemviz.trace.events import CorosyncRepliedToTool
@@ -25,7 +33,9 @@ SHOW_LOST_WRITE_NS = 60 * SECOND
 """How long a lost write is reported."""
 
 SHOW_REFUSAL_NS = 5 * SECOND
-"""How long a failed command is reported."""
+"""How long a failed command or write is reported."""
+
+_CAUSES_WITH_TIME = ("reset", "reset_on_hung_disk", "left_cleanly", "out")
 
 
 # Commands
@@ -57,8 +67,9 @@ class NodeBlocked(Statement, frozen=True):
         duration_ns: How long they have been blocked.
         is_for_disk: Whether they are waiting for the disk. If not, they are paused.
         token_status: Where the token is: `held` (by the blocked corosync), `waiting` (in its socket), or `away` (on
-            another node). It is `none` if corosync isn't blocked, and `left` if the node is no longer a member.
+            another node). It is `none` if corosync isn't blocked, and `left` if the node isn't a member.
         gathering_nodes: The IDs of the nodes that have stopped waiting for the token and entered the gather state.
+        syncing_nodes: The IDs of the other members whose synchronization of /etc/pve waits for the blocked pmxcfs.
     """
 
     node: int
@@ -67,6 +78,7 @@ class NodeBlocked(Statement, frozen=True):
     is_for_disk: bool
     token_status: str
     gathering_nodes: tuple[int, ...] = ()
+    syncing_nodes: tuple[int, ...] = ()
 
 
 class BlockedNodeRemoved(NodeBlocked, frozen=True):
@@ -84,23 +96,32 @@ class PmxcfsHung(Statement, frozen=True):
         duration_ns: How long pmxcfs has been waiting.
         peers_use_ha: Whether other nodes use HA while this node doesn't.
         is_first_change: Whether this is the first change since pmxcfs started, which is always synced.
+        syncing_nodes: The same as in `NodeBlocked`.
     """
 
     node: int
     duration_ns: int
     peers_use_ha: bool
     is_first_change: bool
+    syncing_nodes: tuple[int, ...]
 
 
-def is_blocked_and_removed(state: ClusterState, nodeid: int) -> bool:
-    """Return whether a node is blocked and the other nodes have formed a membership without it."""
-    memberships = [
-        peer.members for other, peer in state.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"
-    ]
-    is_removed = not find_peers_with_node_as_member(state, nodeid) or any(
-        nodeid not in members for members in memberships
-    )
-    return state.nodes[nodeid].is_blocked and is_removed
+def _is_corosync_blocked(node: NodeSnapshot) -> bool:
+    return node.is_blocked and (not node.blocked_processes or "corosync" in node.blocked_processes)
+
+
+def _was_removed(state: ClusterState, nodeid: int) -> bool:
+    """Return whether a node that was in a membership with this node has formed one without it."""
+    members = state.nodes[nodeid].members if state.is_simulated else state.nodes
+    peers = (state.nodes[other] for other in members if other != nodeid)
+    return any(peer.state == "OPERATIONAL" and nodeid not in peer.members for peer in peers)
+
+
+def is_blocked_outside_ring(state: ClusterState, nodeid: int) -> bool:
+    """Return whether corosync is blocked on a node for which the other nodes don't wait."""
+    if len(state.nodes) == 1 or not _is_corosync_blocked(state.nodes[nodeid]):
+        return False
+    return _was_removed(state, nodeid) or not find_peers_with_node_as_member(state, nodeid)
 
 
 def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[int, tuple[str, ...], int, bool]:
@@ -111,28 +132,13 @@ def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[
     return nodeid, node.blocked_processes, now_ns - since_ns, node.waits_for_disk
 
 
-def report_blocked_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the first node that has a blocked process and is still in the membership, if any.
-
-    A node on which only pmxcfs is blocked is skipped if the wait is shorter than `MIN_REPORTED_WAIT_NS`, or if its disk
-    hangs and its watchdog is counting down, which `report_fencing` covers. `now_ns` is the current virtual time.
-    """
+def report_blocked_corosync(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the first node whose blocked corosync stops the token, if any."""
     for nodeid, node in state.nodes.items():
-        if not node.is_blocked or (len(state.nodes) > 1 and is_blocked_and_removed(state, nodeid)):
+        if not _is_corosync_blocked(node) or is_blocked_outside_ring(state, nodeid):
             continue
         fields = _get_blocked_fields(state, nodeid, now_ns)
-        if node.blocked_processes and not any("corosync" in process for process in node.blocked_processes):
-            if is_waiting_for_hung_disk(node, now_ns):
-                if read_watchdog(node, now_ns).is_counting_down:
-                    continue  # The watchdog warning already covers this node.
-                has_ha = any(peer.lrm_state for peer in state.nodes.values())
-                is_first = node.fsync_since_ns >= 0 and node.only_wal_header_written
-                yield PmxcfsHung(nodeid, now_ns - node.blocked_since_ns, has_ha and not node.lrm_state, is_first)
-                return
-            if now_ns - node.blocked_since_ns < MIN_REPORTED_WAIT_NS:
-                continue
-            yield NodeBlocked(*fields, "none")
-        elif state.token.node == nodeid and state.token.status in ("at", "held", "waiting"):
+        if state.token.node == nodeid and state.token.status in ("at", "held", "waiting"):
             gathering = tuple(
                 other for other, peer in state.nodes.items() if peer.state == "GATHER" and other != nodeid
             )
@@ -142,30 +148,70 @@ def report_blocked_node(state: ClusterState, now_ns: int) -> Iterator[Statement]
         return
 
 
-def report_blocked_node_outside_membership(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the first blocked node that was removed from the membership, if any."""
-    removed = (nodeid for nodeid in state.nodes if is_blocked_and_removed(state, nodeid))
-    yield from (BlockedNodeRemoved(*_get_blocked_fields(state, nodeid, now_ns), "left") for nodeid in [*removed][:1])
+def report_blocked_pmxcfs(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the first node on which pmxcfs is blocked while corosync runs, if any.
+
+    A node is skipped if the wait is shorter than `MIN_REPORTED_WAIT_NS`, or if its disk hangs and its watchdog is
+    counting down, which `report_fencing` covers.
+    """
+    for nodeid, node in state.nodes.items():
+        if not node.is_blocked or _is_corosync_blocked(node):
+            continue
+        peers = [other for other in node.members if other != nodeid and state.is_simulated]
+        syncing = tuple(other for other in peers if state.nodes[other].dcdb_mode == "START_SYNC")
+        if not is_waiting_for_hung_disk(node, now_ns):
+            if now_ns - node.blocked_since_ns >= MIN_REPORTED_WAIT_NS:
+                yield NodeBlocked(*_get_blocked_fields(state, nodeid, now_ns), "none", syncing_nodes=syncing)
+                return
+        elif not read_watchdog(node, now_ns).is_counting_down:
+            has_ha = any(peer.lrm_state for peer in state.nodes.values())
+            is_first = node.fsync_since_ns >= 0 and node.only_wal_header_written
+            yield PmxcfsHung(nodeid, now_ns - node.blocked_since_ns, has_ha and not node.lrm_state, is_first, syncing)
+            return
+
+
+def report_blocked_node_outside_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about each node whose corosync is stalled, and for which the other nodes don't wait."""
+    for nodeid, node in state.nodes.items():
+        if is_blocked_outside_ring(state, nodeid):
+            if _was_removed(state, nodeid):
+                yield BlockedNodeRemoved(*_get_blocked_fields(state, nodeid, now_ns), "left")
+            elif find_process_stall(node, "corosync", now_ns):
+                yield NodeBlocked(*_get_blocked_fields(state, nodeid, now_ns), "left")
+
+
+class PmxcfsUnavailable(Statement, frozen=True):
+    """A statement that pmxcfs has exited or failed on the node with the ID `node`, although corosync runs there."""
+
+    node: int
+    has_failed: bool
+
+
+def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement about each simulated member on which pmxcfs has exited or failed."""
+    for nodeid, node in state.nodes.items():
+        if state.is_simulated and node.state == "OPERATIONAL" and (node.pmxcfs_exit or node.dcdb_mode == "ERROR"):
+            yield PmxcfsUnavailable(nodeid, node.dcdb_mode == "ERROR")
 
 
 # Offline nodes
 
 
-class NodeOffline(Statement, frozen=True):
-    """A statement that a node is down or was removed from the membership.
+class NodesOffline(Statement, frozen=True):
+    """A statement that some nodes are down or were removed from the membership, for the same reason.
 
     Attributes:
-        node: The ID of the node.
+        nodes: The IDs of the nodes.
         cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
-            `reset` or `reset_on_hung_disk` (fenced), `old_conf` (outdated corosync.conf), `removed` (down, and no
-            longer a member), or `out` (removed for an unknown reason).
-        ago_ns: How long ago the node went offline.
-        is_powered_off: Whether the whole host is off, and not only corosync.
-        has_token: Whether the token is in flight to the node.
-        has_quorate_peer: Whether another node has quorum, so that the cluster can work without this one.
+            `reset` or `reset_on_hung_disk` (fenced), `booting`, `boot_stalled`, `old_conf` (outdated corosync.conf),
+            `removed` (down, and no longer a member), or `out` (removed for an unknown reason).
+        ago_ns: How long ago the nodes went offline.
+        is_powered_off: Whether the whole hosts are off, and not only corosync.
+        has_token: Whether the token is in flight to the only node.
+        has_quorate_peer: Whether another node has quorum, so that the cluster can work without these.
     """
 
-    node: int
+    nodes: tuple[int, ...]
     cause: str
     ago_ns: int
     is_powered_off: bool
@@ -180,34 +226,44 @@ class AllNodesDown(Statement, frozen=True):
 
 
 def _classify_unnoticed_exit(node: NodeSnapshot) -> str:
-    """Return the `NodeOffline` cause for a node whose exit the other nodes haven't noticed yet."""
+    """Return the `NodesOffline` cause for a node whose exit the other nodes haven't noticed yet."""
     # `state_text` holds the reason why corosync exited.
     return "leaving" if node.state_text == "signal" else "dead"
 
 
-def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a `NodeOffline` statement about the first node that is down or was removed from the membership, if any.
+def _classify_offline_node(state: ClusterState, node: NodeSnapshot, now_ns: int) -> str:
+    """Return the `NodesOffline` cause for a node, or "" if it is online or the other nodes disagree about it."""
+    if node.is_booting:
+        return "booting"
+    if node.state != "DOWN":
+        return "" if node.state else {REMOVED: "out", LEFT_CLEANLY: "left_cleanly"}.get(node.state_text, "")
+    if node.is_fenced:
+        return "reset_on_hung_disk" if node.is_disk_hung(now_ns) else "reset"
+    if node.is_boot_stalled:
+        return "boot_stalled"
+    if node.has_outdated_conf and not node.is_powered_off:
+        return "old_conf"
+    running_count = sum(map(is_corosync_running, state.nodes.values()))
+    if peers := find_peers_with_node_as_member(state, node.info.nodeid):
+        return _classify_unnoticed_exit(node) if len(peers) == running_count else ""
+    return "removed" if running_count else ""
 
-    Unless a node was fenced or has an outdated corosync.conf, it is skipped while only some of the running nodes have
-    noticed that it is down, or if no node is running. `now_ns` is the current virtual time.
-    """
-    running = [nodeid for nodeid, node in state.nodes.items() if is_corosync_running(node)]
-    for nodeid, node in state.nodes.items():
-        cause, since_ns = "", node.state_since_ns
-        if node.state == "DOWN" and node.has_outdated_conf:
-            cause = "old_conf"
-        elif node.is_fenced:
-            cause, since_ns = "reset_on_hung_disk" if node.is_disk_hung(now_ns) else "reset", node.fenced_ns
-        elif node.state == "DOWN" and len(find_peers_with_node_as_member(state, nodeid)) == len(running) > 0:
-            cause = _classify_unnoticed_exit(node)
-        elif node.state == "DOWN" and running and not find_peers_with_node_as_member(state, nodeid):
-            cause = "removed"
-        elif not node.state:
-            cause = {REMOVED: "out", LEFT_CLEANLY: "left_cleanly"}.get(node.state_text, "")
-        if cause:
-            has_quorate_peer = any(state.nodes[peer].quorate for peer in running)
-            yield NodeOffline(nodeid, cause, now_ns - since_ns, node.is_powered_off, has_quorate_peer=has_quorate_peer)
-            return
+
+def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffline]:
+    """Yield a statement for each group of nodes that are down or were removed from the membership."""
+    groups: dict[tuple[str, bool, int], list[NodeSnapshot]] = {}
+    for node in state.nodes.values():
+        if cause := _classify_offline_node(state, node, now_ns):
+            # Nodes that went offline at different times can't share a sentence that says when.
+            ago_s = (now_ns - node.state_since_ns) // SECOND if cause in _CAUSES_WITH_TIME else 0
+            groups.setdefault((cause, node.is_powered_off, ago_s), []).append(node)
+    has_quorate_peer = any(
+        node.quorate and is_corosync_running(node) and (not state.is_simulated or can_keep_quorum(state, nodeid))
+        for nodeid, node in state.nodes.items()
+    )
+    for (cause, is_powered_off, _), group in groups.items():
+        nodeids, ago_ns = tuple(node.info.nodeid for node in group), now_ns - group[-1].state_since_ns
+        yield NodesOffline(nodeids, cause, ago_ns, is_powered_off, has_quorate_peer=has_quorate_peer)
 
 
 def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -215,8 +271,8 @@ def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator
     for nodeid, node in state.nodes.items():
         is_still_member = any(nodeid in peer.members for other, peer in state.nodes.items() if other != nodeid)
         if node.state == "DOWN" and is_still_member and (state.token.status, state.token.target) == ("flying", nodeid):
-            yield NodeOffline(
-                nodeid,
+            yield NodesOffline(
+                (nodeid,),
                 _classify_unnoticed_exit(node),
                 now_ns - node.state_since_ns,
                 node.is_powered_off,
@@ -224,17 +280,15 @@ def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator
             )
 
 
-def report_all_nodes_down(state: ClusterState, _now_ns: int) -> Iterator[Statement]:
+def report_all_nodes_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """If all nodes are down, yield a statement that says so, and advice on which nodes to start.
 
-    Logs never prove this, because they might not mention every node. The time argument is ignored.
+    Logs never prove this, because they might not mention every node.
     """
     if not state.is_from_logs and all(node.state == "DOWN" for node in state.nodes.values()):
-        fenced = tuple(nodeid for nodeid, node in state.nodes.items() if node.is_fenced)
-        yield AllNodesDown(fenced)
-        returning_votes = sum(state.nodes[nodeid].info.votes for nodeid in fenced)
-        returning_votes += count_qdevice_votes(state) if state.qdevice is not None and state.qdevice.powered else 0
-        yield from suggest_nodes_to_start(state, max(node.quorum for node in state.nodes.values()) - returning_votes)
+        yield AllNodesDown(tuple(nodeid for nodeid, node in state.nodes.items() if node.is_fenced))
+        yield from (each for each in report_offline_nodes(state, now_ns) if each.cause != "reset")
+        yield from suggest_nodes_to_start(state, state.nodes)
 
 
 # Partitions and quorum
@@ -319,7 +373,7 @@ def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterParti
         nodeid: node
         for nodeid, node in state.nodes.items()
         if node.state == "OPERATIONAL"
-        and not node.is_blocked
+        and not _is_corosync_blocked(node)
         and not (node.is_starting(now_ns) and len(node.members) == 1)
     }
     memberships = [(node.ring_id, node.members) for node in nodes.values() if node.ring_id is not None]
@@ -352,26 +406,31 @@ def report_nodes_without_quorum(state: ClusterState) -> Iterator[Statement]:
         is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in inquorate)
         yield NodesWithoutQuorum(inquorate, is_vote_pending)
         if not is_vote_pending and not any(node.quorate for _, node in nodes):
-            yield from suggest_nodes_to_start(
-                state, min(state.nodes[nodeid].quorum - state.nodes[nodeid].votes for nodeid in inquorate)
-            )
+            yield from suggest_nodes_to_start(state, inquorate)
 
 
-def suggest_nodes_to_start(state: ClusterState, missing_votes: int) -> Iterator[Statement]:
-    """Yield a statement that names the fewest offline nodes whose start would supply `missing_votes` more votes.
+def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int]) -> Iterator[Statement]:
+    """Yield a statement that names the fewest offline nodes whose start would make one of `nodeids` quorate.
 
-    Fenced nodes are left out, because they reboot automatically. Nothing is yielded for a recording, if no votes are
-    missing, or if the offline nodes have too few votes.
+    Nodes that are fenced or already booting are left out, as are those that can't be reached. Nothing is yielded for a
+    recording, if no votes are missing, or if the offline nodes have too few votes.
     """
+    if not state.is_simulated:
+        return
+    missing_votes, nodeid = min((count_missing_votes(state, nodeid), nodeid) for nodeid in nodeids)
     votes = {
-        nodeid: node.info.votes for nodeid, node in state.nodes.items() if node.state == "DOWN" and not node.is_fenced
+        peer_id: peer.info.votes
+        for peer_id, peer in state.nodes.items()
+        if peer.state == "DOWN" and not (peer.is_fenced or peer.is_booting or peer.is_boot_stalled)
     }
     if state.qdevice is not None and not state.qdevice.powered:
         votes[QDEVICE_NODEID] = count_qdevice_votes(state)
-    if state.is_simulated and 0 < missing_votes <= sum(votes.values()):
-        enough = tuple(nodeid for nodeid, count in votes.items() if count >= missing_votes)
+    unreachable = find_unreachable_peers(state, nodeid)
+    votes = {peer_id: count for peer_id, count in votes.items() if peer_id not in unreachable}
+    if 0 < missing_votes <= sum(votes.values()):
+        enough = tuple(peer_id for peer_id, count in votes.items() if count >= missing_votes)
         by_votes = sorted(votes, key=votes.__getitem__, reverse=True)
-        count = 1 + sum(total < missing_votes for total in accumulate(votes[nodeid] for nodeid in by_votes))
+        count = 1 + sum(total < missing_votes for total in accumulate(votes[peer_id] for peer_id in by_votes))
         yield NodesToStart(enough or tuple(by_votes[:count]), needs_all=not enough)
 
 

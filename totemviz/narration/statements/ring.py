@@ -10,7 +10,13 @@ from totemviz.narration.statements import EventOccurred, Statement, render_state
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.stall_detection import STALL_NS, is_token_on_slow_link, measure_silence_ns, measure_token_wait_ns
+from totemviz.state.stall_detection import (
+    STALL_NS,
+    find_process_stall,
+    is_token_on_slow_link,
+    measure_silence_ns,
+    measure_token_wait_ns,
+)
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
@@ -128,6 +134,7 @@ def report_forming_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]
     `now_ns` is the current virtual time.
     """
     forming = [node for node in state.nodes.values() if node.state in ("COMMIT", "RECOVERY")]
+    forming = [node for node in forming if not find_process_stall(node, "corosync", now_ns)]
     if forming:
         latest = max(forming, key=lambda node: node.state_since_ns)
         yield from report_membership_phase(state, latest.info.nodeid, now_ns)

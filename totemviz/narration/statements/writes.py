@@ -182,6 +182,14 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         yield SendWindowFull(step.node, node.queue)
 
 
+def report_failed_write(state: ClusterState, since_ns: int) -> Iterator[Statement]:
+    """Yield a statement if the latest write has failed since `since_ns`, and no intervention has followed."""
+    write = next(reversed(state.writes.values()), None)
+    if write is not None and write.failed and write.finished_ns >= max(since_ns, state.last_intervention_ns):
+        # The node's state might have changed since, so it no longer explains the failure.
+        yield WriteFailed(write.node, _get_file_name(write), write.result, has_quorum=True, is_pmxcfs_running=True)
+
+
 def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Iterator[Statement]:
     """Yield a statement if the latest write is waiting for pmxcfs or for the token, or isn't on any disk yet.
 

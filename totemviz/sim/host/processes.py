@@ -436,6 +436,13 @@ class HostProcesses:
                 is_recorded = not any(process in HA_DAEMONS for process in thread.processes)
                 self._stop(thread, duration_ns, cause, "the whole host is paused", is_recorded=is_recorded)
 
+    def record_start(self, process: str, pid: int, cause: EventId) -> EventId:
+        """Record that corosync or pmxcfs has started, and that it is blocked if its thread is still paused."""
+        event, thread = self.record(cause, ev.ProcessStarted(process, pid)), self.threads[process]
+        if thread.paused:
+            thread.blocked_event = self.record(event, ev.ProcessBlocked(thread.processes, "the whole host is paused"))
+        return event
+
     def _stop(
         self, thread: SimulatedThread, duration_ns: int, cause: EventId, reason: str, *, is_recorded: bool = True
     ) -> None:

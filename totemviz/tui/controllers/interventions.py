@@ -75,8 +75,9 @@ class InterventionController:
                     applied.append(other)
             session.advance(interventions[0].settle_ns)
             state = session.cursor.state
-            # The narration already describes the first stage of a write, and why a command failed.
-            sentences = [] if state.write_step or state.refused_command else [f"Done: {self._describe(applied)}."]
+            # A write isn't done yet. The narration describes its first stage, and why a command failed.
+            is_narrated = isinstance(interventions[0], WriteFile) or state.refused_command is not None
+            sentences = [] if is_narrated else [f"Done: {self._describe(applied)}."]
             if session.branch is not old_branch:
                 sentences.append("This is a new branch.")
             if workspace.clock.playing:

@@ -61,6 +61,8 @@ class _PlacedColumn(NamedTuple):
 def _label_write(scene: ClusterScene, node: NodeScene) -> Label:
     if Layer.CHECKLIST not in scene.layers or not scene.write:
         return NO_LABEL
+    if node.checklist.has_failed:
+        return create_label("progress", Tone.DIM, "✕ failed")
     done = [
         name for name, marks in zip(CHECKLIST_COLUMNS, node.checklist.columns, strict=True) if marks[-1:] == (True,)
     ]

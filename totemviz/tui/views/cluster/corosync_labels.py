@@ -68,11 +68,14 @@ class CorosyncLabels:
 
     def _label_outage(self) -> tuple[Label, Label] | None:
         node = self._node
+        if node.is_booting:
+            return create_label("corosync_down", Tone.DIM, "about to start", "not yet"), NO_LABEL
         if node.state == "DOWN":
             tone = Tone.FAINT if node.is_powered_off else Tone.PROBLEM
             label = create_label("corosync_down", tone, "not running", "off", solid=not node.is_powered_off)
             return label, NO_LABEL
-        if node.state == "STARTING":
+        stall = find_process_stall(node, "corosync", self._now_ns)
+        if node.state == "STARTING" and not stall:
             return create_label("corosync_starting", Tone.MEMBERSHIP, "starting"), NO_LABEL
         if silent_ns := measure_silence_ns(self._state, node, self._now_ns):
             silent = create_label("corosync_silent", Tone.PROBLEM, "silent", solid=True)
@@ -86,7 +89,7 @@ class CorosyncLabels:
         if not node.state:
             not_started = create_label("corosync_down", Tone.FAINT, "not running yet", "off")
             return not_started if self._state.is_simulated else create_not_recorded_label(self._state), NO_LABEL
-        if stall := find_process_stall(node, "corosync", self._now_ns):
+        if stall:
             duration = format_countdown(self._now_ns - stall.since_ns)
             word = "blocked" if stall.is_for_disk else "paused"
             wordings = [f"{word} for {duration}", f"{word} {duration}", word]

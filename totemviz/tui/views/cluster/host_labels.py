@@ -105,7 +105,7 @@ class HostLabels:
     def _applied_change(self) -> FileOperationProgress | None:
         """The latest change of the current write that this node has applied."""
         write = self._state.writes[self._step.write] if self._step else self._write
-        changes = reversed(write.changes) if write else ()
+        changes = reversed(write.changes) if write and not write.failed else ()
         return next(
             (change for change in changes if self._nodeid in change.applied and (change.result or 0) >= 0), None
         )
@@ -149,7 +149,8 @@ class HostLabels:
         if guest.runs_on:
             wordings = [f"{long} runs twice", f"{short} twice", f"{guest.vmid} twice{more}", "twice"]
             return create_label("guest_twice", Tone.PROBLEM, *wordings, solid=True, value=guest.name)
-        wordings = self._add_duration(guest.down_since_ns, *(f"{names} down for" for names in lists))
+        downtime_ns = self._now_ns - guest.down_since_ns
+        wordings = [f"{names} down for {format_seconds(downtime_ns)}" for names in lists if downtime_ns >= SECOND]
         wordings += [*(f"{names} down" for names in lists), *lists[1:], f"○ {guest.vmid}{more}"]
         return create_label("guest_down", Tone.PROBLEM, *wordings, value=guest.name)
 
@@ -179,7 +180,7 @@ class HostLabels:
         """Return the label for the line from the watchdog to the HA lock, or `NO_LABEL` if the watchdog is idle."""
         if self._threat is FenceCause.EXPIRED:
             return create_label("feed_expired", Tone.PROBLEM, "✕ expired: the node will reset", "✕ expired")
-        if self._threat in CAUSES_WITH_RENEWED_LOCK:
+        if self._threat in (FenceCause.FROZEN, *CAUSES_WITH_RENEWED_LOCK):
             process = "the CRM" if self._threat is FenceCause.CRM_PAUSED else "watchdog-mux"
             return create_label("feed_paused", Tone.PROBLEM, f"✕ {process} is paused", "✕ paused")
         if self._threat:
@@ -196,8 +197,8 @@ class HostLabels:
             return _LOCK_LABELS.get(self._node.ha_lock) or create_not_recorded_label(self._state)
         age_ns = self._now_ns - self._node.ha_lock_renewed_ns
         age = format_seconds(age_ns)
-        can_be_renewed = self._threat in (FenceCause.EXPIRED, *CAUSES_WITH_RENEWED_LOCK)
-        if self._threat and (not can_be_renewed or age_ns > MISSED_UPDATE_NS):
+        has_other_cause = self._threat in (FenceCause.EXPIRED, FenceCause.FROZEN, *CAUSES_WITH_RENEWED_LOCK)
+        if self._threat and (not has_other_cause or age_ns > MISSED_UPDATE_NS):
             wordings = [f"last renewed {age} ago", f"renewed {age} ago", f"{age} old"]
             return create_label("lock_overdue", Tone.PROBLEM, *wordings, value=age_ns)
         wordings = [f"renewed {age} ago", f"{age} old"] if age_ns >= SECOND else ["just renewed", "renewed"]
@@ -212,7 +213,7 @@ class HostLabels:
         line = select_line(write.content, watched.key) if watched and watched.matches(write.path) else ""
         file = create_label("client_file", Tone.TEXT, *(list_line_wordings(line) if line else (name,)))
         if write.finished_ns < 0:
-            waited = format_duration(self._now_ns - write.started_ns)
+            waited = format_countdown(self._now_ns - write.started_ns)
             wordings = [f"waiting for {waited}", f"waits {waited}", "waits"]
             return LayerLabels(
                 create_label("client_waits", Tone.DATA, *wordings, solid=self._stage is WriteStage.CALLED), file
@@ -250,7 +251,7 @@ class HostLabels:
         if not self._state.is_simulated:
             return self._label_recorded_pmxcfs()
         if not node.pmxcfs_alive:
-            tone = Tone.FAINT if node.is_powered_off or not node.state else Tone.PROBLEM
+            tone = Tone.FAINT if node.is_powered_off or node.is_booting or not node.state else Tone.PROBLEM
             return LayerLabels(create_label("pmxcfs_down", tone, "not running", "off"))
         version = f"v{max(node.version, 0)}"
         wordings = [f"memdb {version}", version]
@@ -290,11 +291,14 @@ class HostLabels:
         return NO_LABEL
 
     def _label_backlog(self) -> Label:
-        members = (self._state.nodes[nodeid] for nodeid in self._node.members if nodeid in self._state.nodes)
-        count = max((member.version for member in members), default=0) - self._node.version
+        node = self._node
+        if not node.corosync_alive or "corosync" in node.waits or node.dcdb_mode != "SYNCED":
+            return NO_LABEL  # The changes of the other nodes don't reach this pmxcfs.
+        members = (peer for peer in self._state.nodes.values() if peer.ring_id == node.ring_id)
+        count = max(member.version for member in members) - node.version
         if count <= 0:
             return NO_LABEL
-        wordings = [f"{format_count(count, 'change')} not applied", f"{count} not applied", f"v{self._node.version}"]
+        wordings = [f"{format_count(count, 'change')} not applied", f"{count} not applied", f"v{node.version}"]
         return create_label("memdb_backlog", Tone.TEXT, *wordings, value=count)
 
     @staticmethod
@@ -401,7 +405,8 @@ class HostLabels:
         return WriteChecklist(
             tuple(change.seq for change in changes),
             tuple(self._nodeid in change.delivered for change in changes),
-            tuple(self._nodeid in change.applied for change in changes),
+            tuple(self._nodeid in change.applied and (change.result or 0) >= 0 for change in changes),
             tuple(self._nodeid in change.durable for change in changes),
             any(change.is_lost_on(self._nodeid) for change in changes),
+            self._write is not None and self._write.failed,
         )

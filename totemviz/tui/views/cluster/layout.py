@@ -233,7 +233,7 @@ def measure_ideal_height(scene: ClusterScene, width: int, *, is_complete: bool =
     """
     count = len(scene.nodes)
     if not is_complete:  # Leave room for the rows that appear when something goes wrong.
-        scene = replace(scene, expands_ha=True, shows_disks=True, write=NO_LABEL)
+        scene = replace(scene, expands_ha=True, explains_ha=True, shows_disks=True, write=NO_LABEL)
     if card_width := _measure_card_width(scene, width) if count else MAX_CARD_WIDTH:
         rows = _list_all_rows(scene, card_width)
         return sum(row.height for row in rows if is_complete or row.priority <= IMPORTANT_PRIORITY)

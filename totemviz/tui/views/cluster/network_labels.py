@@ -169,10 +169,12 @@ class NetworkLabels:
 
         def count_problems(end: int) -> tuple[bool, bool, int]:
             node = nodes[end]
-            is_absent = node.state in ("SILENT", "DOWN") or node.state_text in (REMOVED, LEFT_CLEANLY)
+            is_absent = node.state == "SILENT" or node.state_text == REMOVED
             return bool(node.failed_nics), is_absent, sum(end in pair for pair in pairs)
 
-        ends = [pair for pair in sorted(self._cuts) if nodeid in pair and nodes.keys() >= set(pair)]
+        # knet has no link to a corosync that isn't running, however good the network is.
+        running = {end for end, node in nodes.items() if node.state != "DOWN" and node.state_text != LEFT_CLEANLY}
+        ends = [pair for pair in sorted(self._cuts) if nodeid in pair and running >= set(pair)]
         return sorted({sum(pair) - nodeid for pair in ends if max(pair, key=count_problems) == nodeid})
 
     def _find_impaired_links(self, nodeid: int, field: str, minimum: float) -> list[ev.LinkChanged]:

@@ -95,6 +95,7 @@ class WriteChecklist(NamedTuple):
         applied: Whether pmxcfs has applied the change.
         durable: Whether the change is safely on the node's disk.
         is_lost: Whether the node has lost the write.
+        has_failed: Whether the write has failed. Its first messages can still have had an effect.
     """
 
     seqs: tuple[int, ...] = ()
@@ -102,6 +103,7 @@ class WriteChecklist(NamedTuple):
     applied: tuple[bool, ...] = ()
     durable: tuple[bool, ...] = ()
     is_lost: bool = False
+    has_failed: bool = False
 
     @property
     def columns(self) -> tuple[tuple[bool, ...], ...]:
@@ -301,6 +303,7 @@ class ClusterScene:
         guarantees: The verdict on each guarantee.
         sender_tones: The shade of blue for the data that each node has written, by node ID.
         expands_ha: Whether the watchdog and the HA lock are of interest.
+        explains_ha: Whether the path from the watchdog to pmxcfs matters more than the order log, as in a countdown.
         shows_disks: Whether the disks are of interest.
         marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.
     """
@@ -321,6 +324,7 @@ class ClusterScene:
     guarantees: dict[Guarantee, Verdict] = field(default_factory=dict)
     sender_tones: dict[int, Tone] = field(default_factory=dict)
     expands_ha: bool = False
+    explains_ha: bool = False
     shows_disks: bool = False
     marked_packets: tuple[MarkedPacket, ...] | None = None
 

@@ -10,7 +10,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import RingGroup, RingStatus, group_rings
+from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
 from totemviz.state.stall_detection import measure_silence_ns
 from totemviz.state.watched_line import find_watched_line
 from totemviz.state.writes import WriteProgress
@@ -111,6 +111,7 @@ class _SceneBuilder:
             guarantees=self._guarantees,
             sender_tones=choose_sender_tones(state),
             expands_ha=self._wants_details or not state.guests or any(map(self._is_ha_eventful, nodes.values())),
+            explains_ha=self._is_lesson or any(node.watchdog.kind == "watchdog_fences" for node in nodes.values()),
             shows_disks=self._wants_details or write is not None or any(map(self._is_disk_notable, nodes.values())),
         )
 
@@ -150,7 +151,7 @@ class _SceneBuilder:
             short_name=format_node(state, nodeid),
             host_name=node.info.name,
             is_offline=node.is_powered_off,
-            is_forming=corosync.block.state.kind == "corosync_forming",
+            is_forming=node.state in FORMING_STATES,
             status=self._label_status(node, ring),
             guests=host.label_guests(),
             watchdog=watchdog,
@@ -191,7 +192,7 @@ class _SceneBuilder:
             and (node.members or node.state_text)
         ):
             return create_label("removed", Tone.PROBLEM, "removed from membership", "removed")
-        if node.state == "OPERATIONAL" and len(node.members) == 1 < len(self._state.nodes) and not node.quorate:
+        if not node.quorate and is_isolated(self._state, node, self._now_ns):
             wordings = ["isolated, no quorum", "no quorum"] if node.quorate is False else ["isolated"]
             return create_label("isolated", Tone.PROBLEM, *wordings)
         if node.quorate is False:

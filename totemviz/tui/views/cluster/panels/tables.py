@@ -34,7 +34,7 @@ def _measure(scene: ClusterScene, _width: int) -> list[Space]:
     sizes = _list_block_sizes(scene)
     fewest = sum(min(size, _MIN_NODE_LINES) for size in sizes)
     # A lesson that reveals a table talks about it, so the table matters more than the optional rows of the cards.
-    is_about_ha = bool(scene.layers & HA_LAYERS) and scene.expands_ha and not scene.write
+    is_about_ha = bool(scene.layers & HA_LAYERS) and scene.explains_ha and not scene.write
     is_evidence = scene.state.deliveries.conflict is not None or bool(scene.state.files.lost_writes)
     priority = 1 if scene.is_lesson or is_evidence else IMPORTANT_PRIORITY + 1 if is_about_ha else 3
     return [
@@ -97,6 +97,9 @@ def _draw_checklist_line(canvas: Canvas, checklist: WriteChecklist, x: int, y: i
     if checklist.is_lost:
         canvas.put(x, y, "✕ lost on this node", Tone.PROBLEM, bold=True)
         return
+    if checklist.has_failed and not any(checklist.applied):
+        canvas.put(x, y, "– nothing applied", Tone.DIM)
+        return
     names = {index: f" {seq}" if seq >= 0 else " …" for index, seq in enumerate(checklist.seqs)}
     if sum(len(name) + 2 for name in names.values()) >= pitch - 2:  # Show only the latest message that was sent.
         latest = max((index for index, seq in enumerate(checklist.seqs) if seq >= 0), default=0)
@@ -105,7 +108,7 @@ def _draw_checklist_line(canvas: Canvas, checklist: WriteChecklist, x: int, y: i
         column = x + position * pitch
         for index, name in names.items():
             is_done = marks[index]
-            mark, tone = ("✓", Tone.SUCCESS) if is_done else ("○", Tone.FAINT)
+            mark, tone = ("✓", Tone.DIM if checklist.has_failed else Tone.SUCCESS) if is_done else ("○", Tone.FAINT)
             column = canvas.put(column, y, mark + name, tone, bold=is_done) + 1
 
 

@@ -38,12 +38,12 @@ GUESTS = CardRow(
     Column("guests", 8, 8, lambda _, node: node.guests),
 )
 WATCHDOG = CardRow(
-    lambda scene, _: [Space(0), Space(2)] if _is_expanded(scene, Layer.WATCHDOG) else [],
+    lambda scene, _: [Space(0), Space(2 if scene.explains_ha else 4)] if _is_expanded(scene, Layer.WATCHDOG) else [],
     _draw_watchdog,
     Column("watchdog", 9, 6, lambda _, node: node.watchdog),
 )
 FEED = CardRow(
-    lambda scene, _: [Space(3)] if _is_expanded(scene, Layer.LOCK) else [],
+    lambda scene, _: [Space(3 if scene.explains_ha else 4)] if _is_expanded(scene, Layer.LOCK) else [],
     lambda card: card.put_connector(card.node.feed, "watchdog"),
 )
 LOCK = CardRow(lambda scene, _: [Space(0)] if _is_expanded(scene, Layer.LOCK) else [], _draw_lock)

@@ -44,7 +44,8 @@ def _measure_fuse(scene: ClusterScene, _width: int) -> list[Space]:
     has_lock = Layer.LOCK in scene.layers and scene.expands_ha
     if Layer.CLIENT not in scene.layers and not has_lock:
         return []
-    return [Space(1 if _teaches_writes(scene) else 2 if has_lock or scene.names_write_path else 4)]
+    is_needed = (has_lock and scene.explains_ha) or scene.names_write_path
+    return [Space(1 if _teaches_writes(scene) else 2 if is_needed else 4)]
 
 
 def _name_if_useful(scene: ClusterScene, connector: Label) -> Label:

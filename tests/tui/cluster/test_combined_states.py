@@ -1,0 +1,152 @@
+"""The Cluster view stays true while nodes start, writes fail, votes change, and faults overlap."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from tests.tui.cluster.situations import at, seek, simulate
+from tests.tui.cluster.test_consistency import read_narration
+from tests.tui.cluster.test_wording import get_context
+from totemviz.session.session import Session
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import generate_proxmox_conf
+from totemviz.trace import events as ev
+from totemviz.tui.drawing.palette import Tone
+from totemviz.tui.views.cluster.scene import ClusterScene
+from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.tui.views.cluster.scene_renderer import draw_scene
+from totemviz.units import MS, SECOND
+
+HANG_A = do.InjectDiskFault(at=at(3), node=1, fault="stuck"), do.WriteFile(at=at(3), node=1)
+FREEZE_C = do.PauseProcess(at=at(3), node=3, process="host", duration=at(40))
+
+
+def get_scene(session: Session) -> ClusterScene:
+    return build_scene(get_context(session))
+
+
+def draw(session: Session, width: int = 120, height: int = 33) -> str:
+    canvas = draw_scene(get_scene(session), width, height)
+    return "\n".join(map(canvas.get_text, range(height)))
+
+
+def cut_power(*nodeids: int) -> list[do.CutPower]:
+    return [do.CutPower(at=at(3), node=nodeid) for nodeid in nodeids]
+
+
+def add_quorum_option(count: int, option: str) -> str:
+    return generate_proxmox_conf(count).replace("corosync_votequorum\n", f"corosync_votequorum\n{option}: 1\n")
+
+
+@pytest.mark.parametrize(
+    ("time_s", "actions", "options", "expected", "unexpected"),
+    [
+        (3, [do.AddNode(at=at(3))], {}, "D is starting up", "removed"),
+        (4, [*HANG_A, do.CutLinks(at=at(3.5), nodes=(3,))], {}, "token was lost", "keeps circulating"),
+        (12, cut_power(4, 5), {"nodes": 5}, "D and E are offline", "split"),
+        (4.5, [*cut_power(1, 2, 3), do.StartNode(at=at(4), node=1)], {}, "start B or C", "start A"),
+        (4, cut_power(1, 2), {"nodes": 2, "conf": add_quorum_option(2, "two_node")}, "start A and B", " or "),
+        (
+            3.1,
+            [do.CutLinks(at=at(3), nodes=(1, 2))],
+            {"nodes": 4, "conf": add_quorum_option(4, "auto_tie_breaker")},
+            "token",
+            "will lose quorum",
+        ),
+        (4, [do.KillProcess(at=at(3), node=2, process="pmxcfs")], {}, "pmxcfs isn't running on B", "offline"),
+        (
+            13,
+            [do.PauseProcess(at=at(3), node=1, process="pmxcfs", duration=at(60)), *cut_power(3)],
+            {},
+            "B can't finish synchronizing",
+            "removed",
+        ),
+        (
+            14,
+            [do.CutLinks(at=at(3), nodes=(3,)), do.PauseProcess(at=at(12), node=1, process="pmxcfs", duration=at(9))],
+            {},
+            "only the partition with A and B has quorum",
+            "removed",
+        ),
+        (13, [do.CutLinks(at=at(3), nodes=(3,)), do.WriteFile(at=at(12), node=3)], {}, "on C failed", "offline"),
+    ],
+)
+def test_headline(time_s: float, actions: list[Any], options: dict[str, Any], expected: str, unexpected: str) -> None:
+    narration = read_narration(simulate(time_s, *actions, **options))
+    assert expected in narration
+    assert unexpected not in narration
+
+
+def test_node_is_not_isolated_while_it_starts_or_the_others_are_off() -> None:
+    assert "isolated" not in draw(simulate(12, *cut_power(2, 3)))
+    assert "isolated" not in draw(simulate(13.5, *cut_power(3), do.StartNode(at=at(12), node=3)))
+
+
+def test_adding_a_node_raises_the_expected_votes_before_it_joins() -> None:
+    session = simulate(3.5, do.AddNode(at=at(3)))
+    assert session.world.hosts[1].daemon.votequorum.us.expected_votes == 4
+    assert "quorate: 3 of 4 votes ─" in draw(session, 200)
+
+
+def test_votes_follow_an_edit_of_corosync_conf() -> None:
+    conf = generate_proxmox_conf(3).replace("quorum_votes: 1", "quorum_votes: 3", 1)
+    edit = do.WriteFile(
+        at=at(3), node=1, path="corosync.conf", content=conf.replace("config_version: ", "config_version: 1")
+    )
+    session = simulate(6, edit, do.CutPower(at=at(6), node=1))
+    for nodeid in (2, 3):
+        node, actual = session.cursor.state.nodes[nodeid], session.world.hosts[nodeid].daemon.votequorum
+        assert (node.votes, node.quorum) == (actual.total_votes, actual.quorum) == (5, 3)
+    assert "B and C will lose quorum" in read_narration(session)
+
+
+def test_rejected_write_has_no_ticks() -> None:
+    paths = ("nodes/pve1/qemu-server/100.conf", "nodes/pve2/qemu-server/100.conf")
+    session = simulate(5, *(do.WriteFile(at=at(3 + index), node=1, path=path) for index, path in enumerate(paths)))
+    table = draw(session).partition("Order")[2].partition("The write failed")[0]
+    assert table.count("nothing applied") == 3
+    assert "✓" not in table
+
+
+def test_frozen_host_has_no_backlog_and_blocks_a_daemon_that_starts() -> None:
+    session = simulate(12, FREEZE_C, do.WriteFile(at=at(11), node=1))
+    assert "not applied" not in draw(session)
+    session.intervene(do.KillProcess(node=3))
+    session.intervene(do.StartNode(node=3))
+    session.advance(3 * SECOND)
+    node = get_scene(session).nodes[3]
+    assert (node.corosync.state.kind, node.pmxcfs.state.kind) == ("corosync_blocked", "pmxcfs_blocked")
+
+
+def test_paused_corosync_exits_only_after_it_continues() -> None:
+    session = simulate(5, FREEZE_C, do.RestartService(at=at(4), node=3, process="corosync"))
+    assert not any(
+        isinstance(event.body, ev.ProcessStarted) and event.time_ns > 4 * SECOND for event in session.timeline
+    )
+
+
+def test_node_that_is_blocked_while_it_forms_a_membership_shows_no_token_stages() -> None:
+    session = simulate(8, *cut_power(3), do.PauseProcess(at=at(7), node=2, duration=at(5)))
+    assert get_scene(session).nodes[2].corosync.state.tone is Tone.PROBLEM
+    assert "multicast" not in draw(session)
+
+
+@pytest.mark.slow
+def test_flush_does_not_outrank_a_countdown() -> None:
+    session = simulate(20, do.InjectDiskFault(at=at(5), node=3, fault="stuck"), do.WriteFile(at=at(6), node=1), ha=True)
+    while session.cursor.state.write_step is None:
+        seek(session, ev.DiskWrittenBack)
+    assert read_narration(session).startswith("The watchdog will fence C")
+
+
+def test_downtime_agrees_with_the_time_of_the_reset() -> None:
+    session = seek(simulate(6, do.KillProcess(at=at(6), node=3, process="watchdog-mux"), ha=True), ev.NodeFenced)
+    session.advance(12_980 * MS)
+    assert "fenced 12 s ago" in read_narration(session)
+    assert "down for 12 s" in read_narration(session)
+
+
+def test_order_log_fits_a_small_terminal_unless_a_watchdog_counts_down() -> None:
+    assert "transitional" in draw(simulate(14, do.CutPower(at=at(6), node=3), ha=True), 80, 19)
