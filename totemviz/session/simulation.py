@@ -133,7 +133,9 @@ class Simulation(Session):
         yield from self.iter_run_until(min(up_ns, limit_ns - IDLE_ROTATION_NS))
         while (event := self._next_event(limit_ns)) is not None:
             self.cursor.move_to(event.id)
-            if isinstance(event.body, TokenReceived):
+            nodes = self.cursor.state.nodes.values()  # A large cluster can need a token timeout to form.
+            is_forming = (node.is_starting(event.time_ns) and not node.quorate for node in nodes)
+            if isinstance(event.body, TokenReceived) and not any(is_forming):
                 break
         else:
             self.world.run_until(limit_ns)
