@@ -94,7 +94,7 @@ def test_unfinished_cells_say_why_they_are_empty() -> None:
     comparison.results[comparison.list_trials()[0]] = HEALTHY
     text = "".join(map(draw_comparison(comparison, 79, 17).get_text, range(17)))
     assert (text.count("testing…"), text.count("queued")) == (6, 6)
-    assert "! poor?" in text, "one run gives only a provisional verdict"
+    assert "low rate?" in text, "one run gives only a provisional verdict"
     assert describe_progress(comparison) == "Simulating: 1 of 28 done"
 
 

@@ -78,10 +78,10 @@ MODEL_HEADINGS = {
 VERDICT_LABELS = {
     Verdict.GOOD: ("✓ good",),
     Verdict.USABLE: ("~ usable",),
-    Verdict.WEAK: ("! poor",),
+    Verdict.WEAK: ("! low fsync rate", "! low rate", "low rate"),
     Verdict.UNFIT: ("✗ not good enough", "✗ avoid"),
 }
-"""The labels of each verdict, from the longest to the shortest."""
+"""The labels of each verdict, from the longest to the shortest. `WEAK` names its reason, which the bars don't show."""
 
 _VERDICT_CLAUSES = {
     Verdict.GOOD: "good enough as a system disk",
