@@ -153,7 +153,7 @@ def narrate_chain(chain: CausalChain, cursor: Cursor) -> Iterator[tuple[ev.Event
         if step.collapsed:
             label = format_collapsed_steps(step.collapsed)
             yield None, f"⋮ {label}"
-        text = describe_event(step.event, state)
+        text = describe_event(step.event, state, cursor.timeline)
         gap_ns = step.event.time_ns - before_ns
         later = f"{format_duration(gap_ns)} later, " if gap_ns >= MIN_REPORTED_DELAY_NS else ""
         before_ns = step.event.time_ns

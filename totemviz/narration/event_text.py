@@ -22,6 +22,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.wire import DcdbMessageType
 from totemviz.state.cluster import ClusterState
+from totemviz.state.votes import count_votes
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.message_contents import Purpose, read_cpg_content
@@ -32,6 +33,7 @@ from totemviz.trace.multicast_dissector import (
     extract_recovered_message,
     iter_file_changes,
 )
+from totemviz.trace.timeline import Timeline
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
@@ -69,19 +71,39 @@ class EventDisplaySpec(NamedTuple):
     is_headline: bool = False
 
 
-def describe_event(event: ev.Event, state: ClusterState) -> str:
+def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | None = None) -> str:
     """Return a one-line description of an event, such as `B has quorum`, without a final period.
 
-    `state` is the cluster state after the event, and supplies the node labels. If a recording only implies the event,
-    the description ends with `(inferred)`.
+    If a recording only implies the event, the description ends with `(inferred)`.
+
+    Args:
+        event: The event to describe.
+        state: The cluster state, which supplies the node labels. Details that can change, such as a timeout, are given
+            only if it is the state just after the event.
+        timeline: The event's timeline, which is needed to say what a received or lost message was for.
     """
     description, node = EVENT_TEXTS[type(event.body)].description, formatting.format_node(state, event.node)
-    text = (
-        description(event.body, node, state)
-        if callable(description)
-        else render_template(description, event.body, state, node=node)
-    )
+    if callable(description):
+        text = description(event.body, node, state)
+    else:
+        packet, is_current = _name_packet(event.body, state, timeline), _is_current(event.body, state)
+        text = render_template(description, event.body, state, node=node, packet=packet, is_current=is_current)
     return f"{text} (inferred)" if event.inferred else text
+
+
+def _is_current(body: ev.Body, state: ClusterState) -> bool:
+    """Return whether `state` is the cluster state just after the event that has this body."""
+    return state.last_event is not None and state.last_event.body is body
+
+
+def _name_packet(body: ev.Body, state: ClusterState, timeline: Timeline | None) -> str:
+    """Return a noun phrase for the packet that an event received, lost, or queued, or "" for any other event."""
+    if not isinstance(body, ev.DatagramReceived | ev.DatagramDropped | ev.DatagramQueued):
+        return ""
+    sent = timeline[body.sent].body if timeline is not None and 0 <= body.sent < len(timeline) else None
+    if body.kind == "mcast" and isinstance(sent, ev.DatagramSent):
+        return describe_message(state.deliveries.read_packet(sent.data))
+    return formatting.PACKET_LABELS.get(body.kind, f"a packet of type {body.kind}")
 
 
 def describe_intervention(event: ev.Event, state: ClusterState) -> str:
@@ -260,8 +282,9 @@ def _describe_cpg_delivered(body: corosync.CpgDelivered, node: str, state: Clust
 def _describe_quorum_changed(body: corosync.QuorumChanged, node: str, state: ClusterState) -> str:
     counted = f" ({formatting.format_votes(body)})" if body.votes != ev.UNKNOWN else ""
     if state.qdevice is not None and not body.quorate:
-        lost = [formatting.format_node(state, nodeid) for nodeid in state.nodes if nodeid not in body.members]
-        counted += f" without {' and '.join([*lost, 'the QDevice'])}"
+        lost = formatting.list_node_labels(state, [nodeid for nodeid in state.nodes if nodeid not in body.members])
+        lacks_vote = body.votes <= count_votes(state, body.members)
+        counted += f" without {formatting.join_with_and([*lost, *['the QDevice'] * lacks_vote])}"
     return f"{node} {'has quorum' if body.quorate else 'has no quorum, so its /etc/pve is read-only'}{counted}"
 
 

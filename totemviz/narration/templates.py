@@ -21,7 +21,6 @@ In addition to Jinja2's built-in filters, templates can use these:
     ranges                    sequence numbers           39–44 and 47
     aru                       a token's aru              39
     errno                     system call result         Permission denied (EACCES)
-    packet_type               Totem message type         the token
     gather_reason             corosync's log text        no token came for 3.65 s, the token timeout
     disk_fault                name of a disk fault       does not answer any more
     time_left(now_ns)         forecasts                  40 to 47 s
@@ -93,10 +92,12 @@ def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:
     return formatting.format_node(cluster, nodeid) if nodeid and isinstance(nodeid, int) else "the QDevice"
 
 
-def _format_gather_reason(cluster: ClusterState, log_text: str) -> str:
-    """Explain why a node entered the gather state, including the length of the timeout that expired."""
-    timeouts_ms = cluster.run.timeouts_ms if cluster.run and not cluster.are_timeouts_assumed else {}
-    token_ms, consensus_ms = timeouts_ms.get("token", 0), timeouts_ms.get("consensus", 0)
+def _format_gather_reason(variables: Mapping[str, Any], log_text: str) -> str:
+    """Explain why a node entered the gather state, including the length of the timeout that expired, if it is known."""
+    cluster, token_ms, consensus_ms = variables["cluster"], 0, 0
+    if variables["is_current"] and not cluster.are_timeouts_assumed:
+        nodeid = cluster.last_event.node
+        token_ms, consensus_ms = cluster.get_timeout_ms(nodeid, "token"), cluster.get_timeout_ms(nodeid, "consensus")
     if log_text == GatherReason.TOKEN_LOST_OPERATIONAL.text and token_ms:
         return f"the token timed out after {formatting.format_duration(token_ms * MS)}"
     if log_text == GatherReason.CONSENSUS_TIMEOUT.text and consensus_ms:
@@ -123,7 +124,6 @@ ENGINE = TemplateEngine(
         "errno": formatting.format_errno,
         "guest": formatting.format_guest,
         "guests": format_guests,
-        "packet_type": lambda kind: formatting.PACKET_LABELS.get(kind, f"a packet of type {kind}"),
         "percent": lambda percent: f"{percent:g} %",
         "pluralize": lambda items, singular, plural: singular if _count(items) == 1 else plural,
         "rule_names": formatting.format_rules,
@@ -136,7 +136,7 @@ ENGINE = TemplateEngine(
     context_filters={
         "condition": _bind_cluster(forecast_text.format_condition),
         "endpoint": _bind_cluster(_format_endpoint),
-        "gather_reason": _bind_cluster(_format_gather_reason),
+        "gather_reason": _format_gather_reason,
         "host": _bind_cluster(format_host),
         "node": _bind_cluster(formatting.format_node),
         "nodes": _bind_cluster(formatting.format_nodes),

@@ -9,11 +9,12 @@ from xml.etree import ElementTree
 import pytest
 
 from tests.tui import mechanism_runs
-from tests.tui.cluster.situations import open_capture
+from tests.tui.cluster.situations import at, open_capture, simulate
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.synthetic import B, Playable, Story, domino
 from totemviz.errors import UserError
 from totemviz.session.session import Session
+from totemviz.sim import interventions as do
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -172,7 +173,7 @@ def test_filter_hides_other_events():
     session = Playable(domino().timeline)
     end = len(session.timeline) - 1
     everything = read_lines(draw(session, end, (100, 200)))
-    only_a = read_lines(draw(session, end, (100, 200), event_filter=compile_event_filter("A", session.cursor.state)))
+    only_a = read_lines(draw(session, end, (100, 200), event_filter=compile_event_filter("A", session)))
     assert 1 < len([*filter(None, only_a)]) < len([*filter(None, everything)])
 
 
@@ -186,3 +187,12 @@ def test_svg_figure_escapes_node_names():
     assert '<script>"&' in "".join(ElementTree.fromstring(figure).itertext())
     with pytest.raises(UserError, match="never reached"):
         SequenceDiagramFigure(story.timeline, "2s")
+
+
+@pytest.mark.parametrize("nodes", [3, 5, 8])
+def test_no_label_covers_the_mark_of_a_lost_packet(nodes):
+    drop = do.DropMessage(at=at(3), target=2)
+    session = simulate(4, drop, mechanism_runs.write(3, 1, 10**20), nodes=nodes)
+    lost = next(event for event in session.timeline if isinstance(event.body, ev.DatagramDropped))
+    for width in range(60, 101, 5):
+        assert any("✕" in line for line in read_lines(draw(session, lost.id, (width, 18)))), width

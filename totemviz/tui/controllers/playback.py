@@ -174,7 +174,7 @@ class PlaybackController:
                 raise ValueError(f"There is no event {target}. The last event is #{len(session.timeline)}.")
             return partial(self.seek_to_event, int(target[1:]) - 1)
         backward, query = target.startswith("-"), target.removeprefix("-").strip()
-        if (matches := compile_event_filter(query, self.workspace.state)) is None:
+        if (matches := compile_event_filter(query, self.workspace.session)) is None:
             raise ValueError("Enter a time, an event number, or words to search for.")
         if (event_id := session.cursor.find_event(matches, backward=backward)) is None:
             side, opposite = ("earlier", query) if backward else ("later", f"-{query}")

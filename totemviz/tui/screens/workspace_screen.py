@@ -261,7 +261,7 @@ class WorkspaceScreen(Screen[None]):
     def apply_filter(self, event: Input.Changed) -> None:
         from totemviz.tui.views.details.events_page import compile_event_filter
 
-        self.event_filter = compile_event_filter(event.value, self.workspace.state)
+        self.event_filter = compile_event_filter(event.value, self.workspace.session)
 
     @on(Input.Submitted, "#filter")
     def keep_filter(self, event: Input.Submitted) -> None:

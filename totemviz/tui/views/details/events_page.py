@@ -11,7 +11,7 @@ from textual.geometry import Region
 
 from totemviz.narration.event_text import describe_event, get_event_style
 from totemviz.narration.formatting import format_node, format_virtual_time
-from totemviz.state.cluster import ClusterState
+from totemviz.session.session import Session
 from totemviz.trace.events import Event, get_event_kind
 from totemviz.trace.incremental_index import MAX_EVENTS_PER_SYNC, IncrementalIndex
 from totemviz.trace.timeline import Timeline
@@ -101,9 +101,9 @@ class EventListPage(ScrollingPage):
 
     # Methods for subclasses
 
-    def format_event(self, event: Event, state: ClusterState) -> str:
+    def format_event(self, event: Event, context: RenderContext) -> str:
         """Return the description in an event's row. Subclasses can override this."""
-        return describe_event(event, state)
+        return describe_event(event, context.state, context.timeline)
 
     def format_timestamp(self, event: Event, context: RenderContext) -> str:
         """Return the text in the time column of an event's row, 13 cells wide. Subclasses can override this."""
@@ -133,7 +133,7 @@ class EventListPage(ScrollingPage):
 
         The default is the wrapped text of an event that is too long for its row. Subclasses can override this.
         """
-        text = self.format_event(event, context.state)
+        text = self.format_event(event, context)
         if context.playing or cell_len(text) <= width - TIMESTAMP_WIDTH - measure_name_column(context):
             return []
         return [[(f" {part}", Tone.HEAD)] for part in wrap_text(text, width - 2, FULL_TEXT_ROWS)]
@@ -172,7 +172,7 @@ class EventListPage(ScrollingPage):
             tones = [Tone.DIM] * 3
         else:
             tones = [Tone.DIM, Tone.TOKEN if style.is_token else Tone.HEAD, Tone(style.tone)]
-        texts = f"{marker}{self.format_timestamp(event, context)}  ", name, self.format_event(event, context.state)
+        texts = f"{marker}{self.format_timestamp(event, context)}  ", name, self.format_event(event, context)
         canvas.put_line(0, y, [*zip(texts, tones, strict=True)], canvas.width - SCROLLBAR_WIDTH)
         canvas.hotspots.append(Hotspot(Region(0, y, canvas.width, 1), event_id=event.id))
 
@@ -209,13 +209,14 @@ class EventsPage(EventListPage):
         return "No event matches the filter." if self._filter is not None else super().format_empty_message()
 
 
-def compile_event_filter(query: str, state: ClusterState) -> Callable[[Event], bool] | None:
+def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool] | None:
     """Return a predicate for the events that match a query such as `B token 39`, or None if the query is empty.
 
     Words that are node labels (case-sensitive) restrict the filter to those nodes. Every other word must occur in the
-    kind or the description of the event, ignoring case. A number doesn't match part of a longer number. `state`
-    supplies the node labels.
+    kind or the description of the event, ignoring case. A number doesn't match part of a longer number. The events
+    must be those of `session`.
     """
+    state = session.cursor.state
     letters = {(node.info.letter or node.info.name): nodeid for nodeid, node in state.nodes.items()}
     nodes = {letters[word] for word in query.split() if word in letters}
     terms = [word.lower() for word in query.split() if word not in letters]
@@ -230,7 +231,7 @@ def compile_event_filter(query: str, state: ClusterState) -> Callable[[Event], b
         missing = [pattern for pattern in patterns if not pattern.search(kind)]
         if not missing:
             return True
-        text = describe_event(event, state).lower()
+        text = describe_event(event, state, session.timeline).lower()
         return all(pattern.search(text) for pattern in missing)
 
     return matches

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_node, format_wall_time
-from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.totem.effects import LogLevel
 from totemviz.trace import events as ev
@@ -73,7 +72,7 @@ class LogPage(EventListPage):
 
     # Drawing
 
-    def format_event(self, event: Event, state: ClusterState) -> str:
+    def format_event(self, event: Event, context: RenderContext) -> str:
         body = event.body
         assert isinstance(body, totem.Log)
         level = "" if body.level in (LogLevel.INFO, LogLevel.NOTICE) else f"{body.level}: "
@@ -118,6 +117,6 @@ def _explain_log_message(event: Event, context: RenderContext, width: int) -> li
     lines += [[] for _ in range(EXPLANATION_ROWS - len(texts))]
     if context.hides_cause or event.cause < 0:
         return [*lines, []]
-    cause_text = describe_event(context.timeline[event.cause], context.state)
+    cause_text = describe_event(context.timeline[event.cause], context.state, context.timeline)
     lines.append([(" Cause: ", Tone.DIM), (cause_text, Tone.TEXT)])
     return lines

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 from totemviz.analysis.causal_chain import find_last_event
+from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.corosync.effects import CpgConfchg, QuorumChanged
 from totemviz.narration.formatting import (
     DISK_FAULT_LABELS,
@@ -16,7 +17,9 @@ from totemviz.narration.formatting import (
     format_nodes,
     format_votes,
 )
+from totemviz.state.facts import CLEAN_EXIT_REASONS, read_power_off
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.rings import FORMING_STATES
 from totemviz.state.watchdog import read_watchdog
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
@@ -70,10 +73,13 @@ class NodePage(TextPage):
             (f"{node.info.name}, node ID {nodeid}", Tone.TEXT),
         ]
         head += [(f", {format_count(node.info.votes, 'vote')}", Tone.DIM)]
+        if node.is_powered_off:  # Nothing runs on it, so only the disk has a state.
+            status = LANE_TEMPLATES[read_power_off(context.state, node).status].labels[0]
+            return [head, _draw_field("host", status, Tone.PROBLEM), _draw_disk(node, context.now_ns)[0]]
         recent_events = self._list_recent_events(context, nodeid)
         totem_lines = _draw_totem_state(node, context)
         service_lines = [
-            *_draw_cpg_groups(context, recent_events),
+            *_draw_cpg_groups(context, [] if node.state == "DOWN" or node.pmxcfs_exit else recent_events),
             *_draw_quorum_and_pmxcfs(node, context),
             *_draw_disk(node, context.now_ns),
         ]
@@ -170,7 +176,8 @@ def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     state, now_ns = context.state, context.now_ns
     state_name, tone = node_glyphs.draw_state_name(node)
-    reason = f": {GATHER_REASONS.get(node.state_text, node.state_text)}" if node.state_text else ""
+    text = "stopped" if node.state_text in CLEAN_EXIT_REASONS else node.state_text
+    reason = f": {GATHER_REASONS.get(text, text)}" if text else ""
     lines = [
         _draw_field("state", f"{state_name}{reason}, for {format_duration(max(0, now_ns - node.state_since_ns))}", tone)
     ]
@@ -180,15 +187,17 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
             f"{node.ring_id} with {format_nodes(state, node.ring_members)}" if node.ring_members else "none",
         )
     )
-    if node.proc and node.state != "OPERATIONAL":
-        lines.append(_draw_field("candidates", format_nodes(state, node.proc)))
-    if node.failed and node.state != "OPERATIONAL":
+    if node.proc and node.state in FORMING_STATES:
+        lines.append(_draw_field("candidates", format_nodes(state, sorted(node.proc))))
+    if node.failed and node.state in FORMING_STATES:
         lines.append(_draw_field("failed nodes", format_nodes(state, node.failed), Tone.PROBLEM))
     if node.is_blocked:
         blocked = " and ".join(node.blocked_processes) or "a thread"
         since = format_duration(now_ns - node.blocked_since_ns)
         lines.append(_draw_field("blocked", f"{blocked} for {since}: {node.blocked_reason}", Tone.PROBLEM))
         lines.append(_draw_field("", f"{format_count(node.queued_packets, 'packet')} queued", Tone.PROBLEM))
+    if node.state == "DOWN":
+        return lines
     lines += _draw_timers(node, context)
     lines.append(_draw_field("send queue", f"{_format_if_known(node.queue)} waiting"))
     return lines + _draw_messages(node, context)
@@ -196,7 +205,8 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
 def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     if node.quorate is None:
-        lines = [_draw_field("quorum", "?" if context.is_recording else "unknown", Tone.DIM)]
+        unknown = "?" if context.is_recording else "unknown"
+        lines = [_draw_field("quorum", "none without corosync" if node.state == "DOWN" else unknown, Tone.DIM)]
     else:
         status = (" ✓", Tone.SUCCESS) if node.quorate else (" ✖ /etc/pve is read-only", Tone.PROBLEM)
         members = [context.state.nodes[nodeid] for nodeid in node.members if nodeid in context.state.nodes]
@@ -222,7 +232,7 @@ def _draw_ha_status(node: NodeSnapshot, now_ns: int) -> Line:
     """Draw the state of the node's LRM and the time left on its watchdog."""
     text = node.lrm_state.replace("_", " ")
     if node.ha_lock == "held" and node.ha_lock_renewed_ns >= 0:
-        text += f", fed its watchdog {format_duration(now_ns - node.ha_lock_renewed_ns)} ago"
+        text += f", updated its watchdog {format_duration(now_ns - node.ha_lock_renewed_ns)} ago"
     watchdog = read_watchdog(node, now_ns)
     if watchdog.is_counting_down:
         text += f", watchdog counting down ({format_duration(watchdog.get_left_ns(now_ns))} left)"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import pairwise
 
 from rich.cells import cell_len
 from textual.geometry import Region
@@ -17,6 +18,7 @@ from totemviz.tui.views.sequence.rows import SIMULTANEOUS_NS, Emphasis, Row, Row
 
 TIME_WIDTH = 14
 NOTE_WIDTH = 27
+MIN_EVENT_LABEL_WIDTH = 16
 MIN_SPACING, GOOD_SPACING, MAX_SPACING = 2, 27, 44
 """The distances between two lifelines, in cells. At `GOOD_SPACING`, the fields of the token fit on an arrow."""
 
@@ -122,7 +124,17 @@ class SequencePainter:
         start = min(self._columns.values()) - 1
         label = f" {row.text} "
         x = self._place_beside(min(columns, default=start), max(columns, default=start), cell_len(label))
-        self._canvas.put(x, y, truncate(label, self._canvas.width - x), self._fade(row.event.id, row.tone))
+        room = self._avoid_marks(x, cell_len(label), set(columns))
+        if len(room) < min(MIN_EVENT_LABEL_WIDTH, cell_len(label)):  # The marks mean nothing without their label.
+            room = range(x, self._canvas.width)
+        self._canvas.put(room.start, y, truncate(label, len(room)), self._fade(row.event.id, row.tone))
+
+    def _avoid_marks(self, x: int, width: int, marks: set[int]) -> range:
+        """Return `width` columns from `x`, or if those would cover a mark, as many as the widest free stretch has."""
+        if marks.isdisjoint(wanted := range(x, min(x + width, self._canvas.width))):
+            return wanted
+        edges = TIME_WIDTH - 1, *sorted(marks), self._canvas.width
+        return max((range(left + 1, right) for left, right in pairwise(edges)), key=len)[:width]
 
     def _put_marker(self, x: int, y: int, glyph: str, color: Paint, event_id: int) -> None:
         self._canvas.put(x, y, glyph, self._fade(event_id, color))
@@ -144,8 +156,9 @@ class SequencePainter:
         color = Blend(Tone.PAGE, row.tone, 0.55) if is_quiet else row.tone
         left, right = min((source, *targets.values())), max((source, *targets.values()))
         canvas.put(left + 1, y, LINE_GLYPHS.get(row.kind, "─") * (right - left - 1), self._fade(row.event.id, color))
+        crosses: set[int] = set()
         for nodeid, x in targets.items():
-            self._draw_arrowhead(row, nodeid, y, color, 1 if x > source else -1)
+            crosses.update(self._draw_arrowhead(row, nodeid, y, color, 1 if x > source else -1))
         self._put_marker(source, y, "◆" if is_token else "●", color, row.event.id)
         # The label goes on the part of the arrow next to the sender, or beside the arrow if that is too short.
         width = cell_len(row.text) + 2
@@ -155,25 +168,35 @@ class SequencePainter:
         else:
             margin = max(0, min(3, (reach - width + 1) // 2))
             x = source + 1 + margin if right - source > source - left else source - width - margin
-        end = self._draw_labels(row, x, y)
+        labels = self._avoid_marks(x, width, crosses | {source} if crosses else crosses)
+        self._draw_labels(row, labels, y)
         if row.note is not None:
-            self._draw_note(row, y, range(left, right + 1), range(x, end))
+            self._draw_note(row, y, range(left, right + 1), labels, crosses)
 
-    def _draw_arrowhead(self, row: Row, nodeid: int, y: int, color: Paint, direction: int) -> None:
-        """Draw the tip of an arrow: solid if the packet has arrived, hollow if it hasn't, or a cross if it was lost."""
+    def _draw_arrowhead(self, row: Row, nodeid: int, y: int, color: Paint, direction: int) -> range:
+        """Draw the tip of an arrow: solid if the packet has arrived, hollow if it hasn't, or a cross if it was lost.
+
+        Return the columns of the cross, which are none for the other tips.
+        """
         outcome, x = row.outcomes.get(nodeid), self._columns[nodeid] - direction
         if outcome is not None and not has_arrived(outcome):
             self._put_marker(x, y, "✕", Tone.PROBLEM, outcome.id)
-            if outcome.id <= self._context.position and self._spacing > 3:
-                self._canvas.put(x - (direction > 0) * 2, y, " ✕ ", Tone.INK, Tone.PROBLEM, bold=True)
-        elif outcome is not None and outcome.id <= self._context.position:
+            if outcome.id > self._context.position or self._spacing <= 3:
+                return range(x, x + 1)
+            start = x - (direction > 0) * 2
+            return range(start, self._canvas.put(start, y, " ✕ ", Tone.INK, Tone.PROBLEM, bold=True))
+        if outcome is not None and outcome.id <= self._context.position:
             self._put_marker(x, y, "▶" if direction > 0 else "◀", color, outcome.id)
         else:
             self._canvas.put(x, y, "▷" if direction > 0 else "◁", self._fade(row.event.id, color))
+        return range(0)
 
-    def _draw_labels(self, row: Row, x: int, y: int) -> int:
-        """Draw the labels of a packet from column `x`, and return the column after them."""
-        for text, emphasis in row.labels:
+    def _draw_labels(self, row: Row, columns: range, y: int) -> None:
+        """Draw the labels of a packet in `columns`, and shorten or omit those that don't fit."""
+        x = columns.start
+        for label, emphasis in row.labels:
+            if not (text := truncate(label, columns.stop - x - 2)):
+                return
             if row.event.id > self._context.position:
                 x = self._canvas.put(x, y, f" {text} ", Tone.FAINT)
             elif emphasis is Emphasis.SUBJECT:
@@ -182,16 +205,15 @@ class SequencePainter:
                 x = self._canvas.put(x, y, f" {text} ", row.tone, bold=True)
             else:
                 x = self._canvas.put(x, y, f" {text} ", Blend(Tone.PAGE, row.tone, MUTED_SHARE))
-        return x
 
-    def _draw_note(self, row: Row, y: int, arrow: range, labels: range) -> None:
-        """Draw a row's note in the margin, or else beside the columns of its `arrow` and `labels`, or on the arrow."""
+    def _draw_note(self, row: Row, y: int, arrow: range, labels: range, crosses: set[int]) -> None:
+        """Draw a row's note in the margin, or else beside or on its `arrow`, where it covers no labels or crosses."""
         assert row.note is not None
         text, tone = f" {row.note[0]} ", row.note[1]
         width, start, stop = cell_len(text), min(arrow.start, labels.start), max(arrow.stop, labels.stop)
         places = [x for x in (max(self._note_x - 1, stop), stop, start - width) if x >= TIME_WIDTH]
         places += [x for x in (labels.start - width, arrow.stop - width - 4) if x > arrow.start + 1]
         for x in places:
-            if x + width <= self._canvas.width and not (labels.start - width < x < labels.stop):
+            if x + width <= self._canvas.width and {*labels, *crosses}.isdisjoint(range(x, x + width)):
                 self._canvas.put_line(x, y, [(text, tone if row.event.id <= self._context.position else Tone.FAINT)])
                 return

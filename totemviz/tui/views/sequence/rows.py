@@ -341,6 +341,11 @@ def _label_token(token: wire.Token, previous: wire.Token) -> list[tuple[str, Emp
     ]
 
 
+def _name_processes(processes: tuple[str, ...]) -> str:
+    """Name what is blocked, because the token passes a node on which only pmxcfs is."""
+    return " and ".join(processes) if len(processes) <= 2 else f"{len(processes)} processes"
+
+
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
     if body.write <= 0:  # The HA services write all the time.
         return None
@@ -354,8 +359,11 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.Intervened: lambda body: None if body.action.startswith("write") else (f"▲ {body.text}", Tone.HEAD),
     ev.ProcessStarted: lambda body: (f"{body.process} starts", Tone.TEXT),
     ev.ProcessKilled: lambda body: (f"{body.process} exits", Tone.PROBLEM),
-    ev.ProcessBlocked: lambda body: (f"blocked: {body.reason}", Tone.PROBLEM),
-    ev.ProcessResumed: lambda body: (f"resumes after {format_duration(body.blocked_ns)}", Tone.TEXT),
+    ev.ProcessBlocked: lambda body: (f"{_name_processes(body.processes)} blocked: {body.reason}", Tone.PROBLEM),
+    ev.ProcessResumed: lambda body: (
+        f"{_name_processes(body.processes)} resumed after {format_duration(body.blocked_ns)}",
+        Tone.TEXT,
+    ),
     ev.FsyncFinished: lambda body: (
         (f"fsync took {format_duration(body.took_ns)}", Tone.PROBLEM) if body.took_ns > SLOW_FSYNC_NS else None
     ),

@@ -144,7 +144,7 @@ class TimelineView(CanvasWidget, Navigable):
             TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
             for event, text in narrate_chain(chain, context.session.cursor)
         ]
-        steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state))
+        steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state, context.timeline))
         self._explanation, self._scrolled_rows = EventExplanation(steps, lines), 0
         self._viewport.reset()
         return self._explanation

@@ -1,0 +1,50 @@
+"""Tests for what the Events page and the Node page of the Details view say."""
+
+from __future__ import annotations
+
+from tests.tui.cluster.situations import at, simulate
+from tests.tui.mechanism_runs import lose_a_message
+from totemviz.session.session import Session
+from totemviz.sim import interventions as do
+from totemviz.totem.effects import StateEntered
+from totemviz.totem.states import GatherReason
+from totemviz.trace import events as ev
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.details.events_page import EventsPage
+from totemviz.tui.views.details.node_page import NodePage
+
+
+def describe(session: Session, event: ev.Event) -> str:
+    return EventsPage().format_event(event, RenderContext(session, session.cursor_time_ns))
+
+
+def read_node_page(session: Session, nodeid: int) -> str:
+    lines = NodePage().list_lines(RenderContext(session, session.now_ns, selected_node=nodeid), 80)
+    return "\n".join("".join(text for text, _ in line) for line in lines)
+
+
+def test_a_received_or_lost_message_is_named_for_its_purpose():
+    session = lose_a_message()
+    events = (event for event in session.timeline if isinstance(event.body, ev.DatagramReceived | ev.DatagramDropped))
+    texts = [describe(session, event) for event in events if event.body.kind == "mcast" and event.time_ns > 5e9]
+    assert "B receives a change to 100.conf from A" in texts
+    assert any(text.startswith("a change to 100.conf from A to C is lost") for text in texts)
+    assert not any("a message" in text for text in texts)
+
+
+def test_a_past_timeout_is_never_described_with_a_later_setting():
+    session = simulate(12, do.CutPower(at=at(3), node=3), do.SetTimeout(at=at(11), key="token", value=9000))
+    gathers = (event for event in session.timeline if isinstance(event.body, StateEntered))
+    timeout = next(event for event in gathers if event.body.reason == GatherReason.TOKEN_LOST_OPERATIONAL)
+    session.cursor.move_to(len(session.timeline) - 1)
+    assert describe(session, timeout).endswith("the token timed out")
+    session.cursor.move_to(timeout.id)
+    assert describe(session, timeout).endswith("the token timed out after 3.12 s")
+
+
+def test_the_node_page_shows_nothing_of_daemons_that_have_ended():
+    session = simulate(5, do.CutPower(at=at(3), node=3), do.StopClusterServices(at=at(2), node=2))
+    session.cursor.move_to(len(session.timeline) - 1)
+    assert "powered off" in read_node_page(session, 3)
+    for nodeid in (2, 3):
+        assert not any(label in read_node_page(session, nodeid) for label in ("candidates", "CPG", "send queue"))
