@@ -41,10 +41,10 @@ STORIES = {
         A B C HA lock lost > A B C watchdog warns
         A B C watchdog warns > A B C watchdog expires
         A B C watchdog expires > A B C fenced""",
-    3: """C crashes
-        C crashes > token lost
+    3: """C services killed
+        C services killed > token lost
         token lost > token timeout
-        C crashes > C HA lock lost
+        C services killed > C HA lock lost
         token timeout > C removed
         C removed > write on A takes 5.58 s""",
     4: """network 50% loss
@@ -196,7 +196,7 @@ WRITES = do.WriteFile(at=seconds(6), node=3, count=3)
     [
         (25, [do.FailSwitch(at=seconds(8), duration=seconds(9))], {}, "network works again > A B C rejoined"),
         (19, [do.PauseProcess(at=START, node=3, duration=seconds(9))], {}, "C corosync resumes > C rejoined"),
-        (12, [do.KillProcess(at=START, node=3, process="corosync")], HA, "C corosync crashes > C HA lock lost"),
+        (12, [do.KillProcess(at=START, node=3, process="corosync")], HA, "C corosync killed > C HA lock lost"),
         (12, [do.StopClusterServices(at=START, node=3)], HA, "C services stopped > C HA lock lost"),
         (69, [do.ShutDownNode(at=START, node=3)], HA, "C shuts down > VM 130 recovery"),
         (78, [do.ShutDownNode(at=START, node=3, reboot=True)], HA, "C shuts down > C boots"),

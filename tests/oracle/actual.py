@@ -148,6 +148,11 @@ class Actual(NamedTuple):
         return bool(lock and lock.held)
 
     @property
+    def has_lost_ha_lock(self) -> bool:
+        lrm = self.host.ha._daemons.get("pve-ha-lrm")
+        return lrm is not None and lrm.manager.state == "lost_agent_lock"
+
+    @property
     def is_ha_master(self) -> bool:
         crm = self.host.ha._daemons.get("pve-ha-crm")
         return crm is not None and crm.manager.state == "master"

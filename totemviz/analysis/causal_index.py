@@ -29,6 +29,10 @@ FOREIGN_NODE_REASONS = (
 FENCED_NODE_KEY = ("the lock of a failed node was taken",)
 """The index key of the events in which any node leaves the HA state `fence`."""
 
+AVAILABILITY_STATES = ("online", "maintenance")
+AVAILABILITY_KEY = ("a node has become available or unavailable",)
+"""The HA states of a node that can make guests migrate, and the index key of the events in which a node enters one."""
+
 
 class CausalIndex(IncrementalIndex):
     """The IDs of the events in an append-only timeline, by body type and by the keys that `_INDEX_KEYS` returns.
@@ -119,6 +123,14 @@ def _get_state_keys(event: Event, body: totem.StateEntered, _timeline: Timeline)
     return (*keys, "discovery") if body.reason in FOREIGN_NODE_REASONS else keys
 
 
+def _get_ha_state_keys(_event: Event, body: ev.HaStateChanged, _timeline: Timeline) -> tuple[object, ...]:
+    if (body.subject, body.old) == ("node", "fence"):
+        return body.name, FENCED_NODE_KEY
+    if body.subject == "node" and body.new in AVAILABILITY_STATES:
+        return body.name, AVAILABILITY_KEY
+    return body.name, (body.name, body.new)
+
+
 _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = {
     **dict.fromkeys(
         (
@@ -153,11 +165,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     pmxcfs.PmxcfsExited: lambda event, body, _: (("pmxcfs", event.node),),
     ev.DatagramQueued: lambda event, body, _: ((body.sent, event.node),),
     ev.DatagramDropped: _get_dropped_keys,
-    ev.HaStateChanged: lambda event, body, _: (
-        (body.name, FENCED_NODE_KEY)
-        if (body.subject, body.old) == ("node", "fence")
-        else (body.name, (body.name, body.new))
-    ),
+    ev.HaStateChanged: _get_ha_state_keys,
     **dict.fromkeys((ev.GuestStarted, ev.GuestStopped), lambda event, body, _: (body.guest,)),
     ev.LrmStateChanged: lambda event, body, _: (event.node,) if body.new == "lost_agent_lock" else (),
     ev.Intervened: lambda event, body, _: ("", body.action, (body.action, event.node)),

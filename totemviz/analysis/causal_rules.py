@@ -14,7 +14,14 @@ from collections.abc import Callable, Iterator
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
-from totemviz.analysis.causal_index import FENCED_NODE_KEY, FOREIGN_NODE_REASONS, CausalIndex, decode_mcast
+from totemviz.analysis.causal_index import (
+    AVAILABILITY_KEY,
+    AVAILABILITY_STATES,
+    FENCED_NODE_KEY,
+    FOREIGN_NODE_REASONS,
+    CausalIndex,
+    decode_mcast,
+)
 from totemviz.corosync import effects as corosync
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.pmxcfs import effects as pmxcfs
@@ -486,13 +493,20 @@ class CausalRules(CausalIndex):
             if shutdown > expired:
                 return Cause(shutdown, "the node has released its HA lock")
             return Cause(expired, "so it can be taken")
-        if body.subject == "service" and body.old == "fence":
+        if body.subject == "node" and body.new in AVAILABILITY_STATES and self._is_simulated:
+            return self._find_change_of_availability(event, body)
+        return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
+
+    def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
+        if body.old == "fence":
             return Cause(self._find_previous(ev.HaStateChanged, FENCED_NODE_KEY, event), "so")
-        if body.subject == "service" and body.old == "recovery":
+        if body.old == "recovery":
             return Cause(
                 self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.name, event), "a node was found for it"
             )
-        if body.subject != "service" or body.new in ("fence", "freeze"):
+        if body.new == "error" and self._is_simulated:
+            return Cause(self._find_previous(ev.GuestStopped, body.name, event), "HA can't start it again")
+        if body.new in ("fence", "freeze"):
             return None
         previous = self._find_previous(ev.HaStateChanged, body.name, event)
         if body.old == "request_start" and (stop := self._find_previous(ev.GuestStopped, body.name, event)) > previous:
@@ -502,7 +516,19 @@ class CausalRules(CausalIndex):
                 return Cause(self._find_previous(ev.GuestStopped, body.name, event), "so")
             return Cause(previous, "so")
         command = self._find_latest(ev.Intervened, ["ha_manager"], event, HA_DELAY_NS)
+        if command <= previous and body.new in ("migrate", "relocate") and self._is_simulated:
+            return Cause(self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, HA_DELAY_NS), "so")
         return Cause(command, "the HA master reads the request") if command > previous else None
+
+    def _find_change_of_availability(self, event: Event, body: ev.HaStateChanged) -> Cause:
+        """Find the command or the membership that made the HA master see a node online or in maintenance mode."""
+        is_maintenance = "maintenance" in (body.old, body.new)
+        command = self._find_latest(ev.Intervened, ["ha_manager"] if is_maintenance else [], event, HA_DELAY_NS)
+        if body.new == "maintenance":
+            other = self._find_previous(ev.Intervened, ("shutdown", self._node_ids.get(body.name)), event)
+        else:
+            other = self._find_previous(totem.MembershipInstalled, "joined", event)
+        return Cause(max(command, other), "the HA master reads the status of the node")
 
     def _why_guest_started(self, event: Event, body: ev.GuestStarted) -> Cause | None:
         """Attribute a guest start to the HA master's decision, or to a stop that its node detected.

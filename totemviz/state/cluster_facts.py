@@ -126,10 +126,14 @@ class _Network:
     def _add_report(self, witness: int, peer: int, number: int, *, is_down: bool) -> None:
         self._witnesses.add(witness)
         ends = [self._state.nodes.get(nodeid) for nodeid in (witness, peer)]
-        # knet has no link to a corosync that isn't running yet, or anymore, however good the network is.
-        if is_down and all(node and node.state != "DOWN" and not node.is_starting(self._now_ns) for node in ends):
+        if is_down and all(node and self._answers_pings(node) for node in ends):
             is_only_link = self._reports[witness].get(peer, number) == number
             self._reports[witness][peer] = self._reports[peer][witness] = number if is_only_link else _ALL_LINKS
+
+    def _answers_pings(self, node: NodeSnapshot) -> bool:
+        """Return whether knet runs on a node. If it doesn't, its links are down however good the network is."""
+        is_paused = self._state.is_simulated and "corosync" in node.waits and not node.waits["corosync"].is_for_disk
+        return node.state != "DOWN" and not is_paused and not node.is_starting(self._now_ns)
 
     def read(self, node: NodeSnapshot) -> Fact:
         state, nodeid = self._state, node.info.nodeid
@@ -164,7 +168,9 @@ class _Network:
 
     def _describe_reports(self, nodeid: int, peers: tuple[int, ...]) -> Fact:
         number, *others = {self._reports[nodeid][peer] for peer in peers}
-        return Fact(Status.KNET_LINK_DOWN, peers, "" if others or number == _ALL_LINKS else str(number))
+        name = "" if others or number == _ALL_LINKS else str(number)
+        is_whole_link = name and self._state.is_simulated and self._affects_all_peers(self._reports, nodeid)
+        return Fact(Status.KNET_LINK_DOWN, () if is_whole_link else peers, name)
 
     def _find_own_faults(self, faults: _Faults, nodeid: int) -> tuple[int, ...]:
         """Return the peers with which a node has a fault, or () if each of these faults is the peer's own."""

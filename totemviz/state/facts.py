@@ -12,7 +12,7 @@ from typing import NamedTuple
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.node import GuestSnapshot, NodeSnapshot, ProcessWait
-from totemviz.state.watchdog import WatchdogState, read_watchdog
+from totemviz.state.watchdog import Watchdog, WatchdogState, read_watchdog
 from totemviz.trace import events as ev
 
 CLEAN_EXIT_REASONS = ("signal", "stopped")
@@ -93,6 +93,7 @@ class Status(StrEnum):
     NO_QUORUM = auto()
     # Watchdogs
     ARMED = auto()
+    LOCK_LOST = auto()
     COUNTING_DOWN = auto()
     EXPIRED = auto()
     BROKEN = auto()
@@ -198,11 +199,15 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
         Component.PMXCFS: _read_pmxcfs(state, node),
         Component.COROSYNC: corosync,
         Component.QUORUM: _read_quorum(node),
-        Component.WATCHDOG: Fact(
-            _WATCHDOG_STATUSES[watchdog.state],
-            is_inferred=watchdog.is_inferred and watchdog.state is WatchdogState.COUNTING,
-        ),
+        Component.WATCHDOG: _describe_watchdog(state, node, watchdog),
     }
+
+
+def _describe_watchdog(state: ClusterState, node: NodeSnapshot, watchdog: Watchdog) -> Fact:
+    if node.lrm_state == "lost_agent_lock" and watchdog.state is WatchdogState.ARMED and state.is_simulated:
+        return Fact(Status.LOCK_LOST)  # The LRM has stopped its updates, but none is overdue yet.
+    is_inferred = watchdog.is_inferred and watchdog.state is WatchdogState.COUNTING
+    return Fact(_WATCHDOG_STATUSES[watchdog.state], is_inferred=is_inferred)
 
 
 def read_power_off(state: ClusterState, node: NodeSnapshot) -> Fact:

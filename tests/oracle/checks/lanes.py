@@ -54,7 +54,10 @@ def list_quorum_statuses(node: Actual) -> set[Status]:
 
 def list_watchdog_statuses(node: Actual) -> set[Status]:
     names = {"idle": Status.UNUSED, "counting": Status.COUNTING_DOWN}
-    return {names.get(state) or Status(state) for state in node.watchdog_states}
+    statuses = {names.get(state) or Status(state) for state in node.watchdog_states}
+    if Status.ARMED in statuses and node.has_lost_ha_lock:
+        return statuses - {Status.ARMED} | {Status.LOCK_LOST}
+    return statuses
 
 
 def is_network_fact_true(node: Actual, fact: Fact) -> bool:

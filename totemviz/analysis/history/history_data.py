@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Callable, Collection
 from enum import StrEnum
+from itertools import groupby
 from typing import Any, TypeAlias
 
 from totemviz.analysis.causal_graph import CausalGraph
@@ -96,11 +98,29 @@ class HistoryData:
         return UNKNOWN_STATE if lane is None else lane.current
 
     def format_nodes(self, nodes: Collection[int], max_width: int = 14) -> str:
-        """Format node IDs as `A B`, or as `3 nodes` or `all 5` if the list has more than `max_width` characters.
+        """Format node IDs as `A B`. ID 0 gives `QDevice`.
 
-        A single node is always named. ID 0 gives `QDevice`.
+        If that has more than `max_width` characters, the result is `all 5`, `A–D F`, `all but E`, or else `3 nodes`. A
+        single node is always named.
         """
-        text = " ".join(self.names.get(node) or (f"node {node}" if node else "QDevice") for node in sorted(nodes))
+        ordered = sorted(nodes, key=lambda node: node or math.inf)
+        text = " ".join(self.names.get(node) or (f"node {node}" if node else "QDevice") for node in ordered)
         if len(text) <= max_width or len(nodes) == 1:
             return text
-        return f"all {len(nodes)}" if set(nodes) == set(self.names) else f"{len(nodes)} nodes"
+        if set(nodes) == set(self.names):
+            return f"all {len(nodes)}"
+        choices = self._abbreviate(nodes) if set(nodes) < set(self.names) else ()
+        return next((choice for choice in choices if len(choice) <= max_width), f"{len(nodes)} nodes")
+
+    def _abbreviate(self, nodes: Collection[int]) -> tuple[str, ...]:
+        """Return shorter ways to name some of the nodes. Only letters have an order that makes a range obvious."""
+        ranges, others = [], []
+        for is_named, run in groupby(sorted(self.names), nodes.__contains__):
+            names = [self.names[node] for node in run]
+            if not is_named:
+                others += names
+            elif len(names) > 2 and len(names[0]) == len(names[-1]) == 1:
+                ranges.append(f"{names[0]}–{names[-1]}")
+            else:
+                ranges += names
+        return (" ".join(ranges), f"all but {' '.join(others)}")[: 1 + (len(others) < len(nodes))]

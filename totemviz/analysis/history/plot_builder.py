@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from operator import itemgetter
+
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
@@ -149,7 +151,13 @@ class PlotBuilder:
             self._data.token_waits.open_waits.pop(event.node, None)
 
     def _on_timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
-        self._data.timeout_changes.append((event.time_ns, body.timeouts_ms))
+        """Record the timeouts of the running node that has the shortest token timeout, because it expires first."""
+        state, timeouts_ms = self._data.facts.state, body.timeouts_ms
+        if state.is_simulated and state.run is not None:
+            running = (node.own_timeouts_ms for node in state.nodes.values() if node.corosync_alive)
+            shared_ms = state.run.timeouts_ms
+            timeouts_ms = min((own or shared_ms for own in running), key=itemgetter("token"), default=timeouts_ms)
+        self._data.timeout_changes.append((event.time_ns, timeouts_ms))
 
     def _on_process_ended(self, event: ev.Event, body: ev.ProcessKilled | DaemonExited) -> None:
         if isinstance(body, DaemonExited) or body.process == Component.COROSYNC:

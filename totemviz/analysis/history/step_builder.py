@@ -76,6 +76,9 @@ class StepBuilder:
         self._overwritten = OverwrittenChanges()
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
         self._cut_links: set[tuple[int, int]] = set()
+        self._failovers: dict[int, IncidentStep] = {}
+        self._link_choices: dict[int, ev.Event] = {}
+        """For each node, the latest event in which knet chose one of several links to or from it."""
         self._supported_by_qdevice: set[int] = set()
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each node in a capture was first seen in a membership with others."""
@@ -95,6 +98,7 @@ class StepBuilder:
             DaemonExited: self._on_corosync_exited,
             pmxcfs.PmxcfsExited: self._on_pmxcfs_exited,
             ev.NicChanged: self._on_nic_changed,
+            ev.HostLinkChanged: self._on_knet_link_changed,
             ev.NodeSilent: self._on_node_silent,
             ev.DatagramDropped: self._on_packet_dropped,
             totem.MembershipInstalled: self._on_membership_installed,
@@ -107,6 +111,7 @@ class StepBuilder:
             ev.WatchdogWarned: self._on_watchdog_warned,
             pmxcfs.LockExpired: self._on_lock_expired,
             ev.HaStateChanged: self._on_ha_state_changed,
+            ev.GuestStarted: self._on_guest_started,
             ev.GuestStopped: self._on_guest_stopped,
         }
 
@@ -126,6 +131,8 @@ class StepBuilder:
         if change.key.component is Component.QUORUM:  # It can be unknown between the lines of two logs.
             old = self._known_quorum.get(change.key, old)
             self._known_quorum[change.key] = old if new is Status.UNKNOWN else new
+        elif change.key.component is Component.NETWORK and old is not new:
+            self._add_link_change(change)
         if event is None or old is new:
             return
         match change.key.component:
@@ -231,7 +238,7 @@ class StepBuilder:
     def _on_process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
         is_offline = self._data.facts.get_fact(event.node, Component.HOST).status in OFFLINE_STATUSES
         if action := self._chain.find_causing_action(event):
-            action.process = "" if action.process else body.process  # Name the process only if there is just one.
+            action.process = "services" if action.process else body.process
         elif not (self._data.is_simulation or is_offline):
             self._add("process_crashed", event).process = body.process
 
@@ -251,6 +258,23 @@ class StepBuilder:
             self._add("nic_hung" if body.change == "hung" else "nic_down", event)
         elif self._chain.find_recent(["nic_hung", "nic_down"], 0):
             self._add("nic_up", event)
+
+    def _on_knet_link_changed(self, event: ev.Event, body: ev.HostLinkChanged) -> None:
+        if body.change == "best" and self._data.is_simulation:
+            self._link_choices[event.node] = self._link_choices[body.host] = event
+
+    def _add_link_change(self, change: FactChange) -> None:
+        """Add the failure or the return of one of several knet links. Its fact appears only if another link works."""
+        node, new = int(change.key.owner), change.fact
+        if (choice := self._link_choices.get(node)) is None or choice.time_ns < change.time_ns:
+            return
+        if new.status is Status.KNET_LINK_DOWN and new.name not in ("", str(choice.body.link)):
+            step = self._chain.add("failed_over", choice, [node])
+            step.process, step.detail = f"link {new.name}", f"link {choice.body.link}"
+            self._failovers[node] = step
+        elif new.status is Status.LINKS_UP and (failover := self._failovers.pop(node, None)) is not None:
+            causes = self._find_recovery_causes(choice)
+            self._chain.add("link_up", choice, [node], causes=causes, ends=failover).process = failover.process
 
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
         kind, chain = _KINDS_BY_SILENCE.get(body.silence_kind, "node_silent"), self._chain
@@ -361,6 +385,12 @@ class StepBuilder:
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if (body.subject, body.new) == ("service", "recovery"):
             _add_guest(self._chain.add("guest_recovered", event), body.name)
+        elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
+            _add_guest(self._chain.add("guest_given_up", event), body.name)
+
+    def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
+        if body.source and self._data.is_simulation:
+            _add_guest(self._add("guest_migrated", event), body.guest)
 
     def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
         if body.reason == "crashed" and not self._data.is_simulation:  # A simulation shows the intervention.

@@ -23,7 +23,9 @@ from totemviz.units import SECOND
 WIDE_GAP, NARROW_GAP = 3, 1
 """The columns between two cards. The narrow gap is used if it makes room for more cards."""
 
-_TOKEN_THREATS = frozenset({"pmxcfs_blocked", "corosync_blocked", "packets_lost", "token_resent", "token_late"})
+_TOKEN_THREATS = frozenset(
+    {"pmxcfs_blocked", "corosync_blocked", "packets_lost", "token_resent", "token_late", "failed_over"}
+)
 """The steps after which it is worth saying that the token hasn't timed out."""
 
 _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed"})

@@ -11,11 +11,14 @@ from typing import NamedTuple, TypeAlias
 from rich.cells import cell_len
 
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
+from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.state_lanes import BEGINNING_NS, Lane, LaneSeverity, LaneState, SpecialLaneState
+from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import format_count, format_guest
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY, QDEVICE_KEY
-from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
+from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey, Status
 from totemviz.tui.drawing.text import choose_label
+from totemviz.units import SECOND
 
 _STORAGE_STACK = frozenset({Component.DISK, Component.PMXCFS, Component.COROSYNC})
 """If one of these has a problem, it is instructive to see whether the others have one too."""
@@ -26,8 +29,20 @@ _HEALTHY_LABELS = {
     TimelineSource.LOG: "no change logged",
 }
 
-_Shape: TypeAlias = list[tuple[tuple[object, ...], int]]
-"""The appearance of a lane, as (what is wrong, first column) pairs."""
+_COUNTDOWN = (SpecialLaneState.COUNTDOWN,)
+_ROUND_NS = ROUND_S * SECOND
+
+
+class _Stretch(NamedTuple):
+    """The columns in which a lane has one problem, or none if `problem` is empty. `since_ns` is a virtual time."""
+
+    problem: tuple[object, ...]
+    column: int
+    since_ns: int
+
+
+_Shape: TypeAlias = list[_Stretch]
+"""The appearance of a lane."""
 
 
 class LaneSegment(NamedTuple):
@@ -83,7 +98,7 @@ class _Group:
 
     @property
     def first_problem_column(self) -> int:
-        return min((column for shape in self.shapes.values() for problem, column in shape if problem), default=10**6)
+        return min((each.column for shape in self.shapes.values() for each in shape if each.problem), default=10**6)
 
 
 def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
@@ -102,6 +117,8 @@ def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
             end = min(count, bisect_right(edges_ns, next_ns) - 1)
         if spans and spans[-1].state == lane.states[index] and spans[-1].since_ns == lane.times_ns[index]:
             spans[-1] = spans[-1]._replace(end=end)
+        elif spans and spans[-1].state == LANE_TEMPLATES[Status.LOCK_LOST] and lane.states[index].mark in _COUNTDOWN:
+            spans[-1] = spans[-1]._replace(end=end, state=lane.states[index])  # It was the start of this countdown.
         else:
             spans.append(LaneSegment(column, end, lane.states[index], lane.times_ns[index]))
         column = end
@@ -178,7 +195,8 @@ class LaneRows:
             if len(rows) > 1 and rows[-1].name == Component.HOST:  # The other rows show that the node is offline.
                 host = rows.pop()
                 rows[-1].keys = rows[-1].keys + host.keys
-            rows[0].owners, rows[-1].is_last = self._format_owners(nodes, self._owner_width), True
+            width = self._owner_width + max(0, len(Component.WATCHDOG) - len(rows[0].name))
+            rows[0].owners, rows[-1].is_last = self._format_owners(nodes, width), True
             result += rows
         if healthy and (show_healthy or is_calm):
             result += filter(is_shown, self._summarize_quiet_nodes(healthy))
@@ -187,6 +205,10 @@ class LaneRows:
     def _format_owners(self, nodes: list[int], width: int) -> str:
         """Format nodes in at most `width` columns. A long name keeps its end, where host names usually differ."""
         text = self._data.format_nodes(nodes, width)
+        if text == f"{len(nodes)} nodes":  # A lane has no other place for the names, so give as many as fit.
+            names = [self._data.format_nodes([node]) for node in sorted(nodes)]
+            partial = (f"{' '.join(names[:-rest])} +{rest}" for rest in range(1, len(names)))
+            text = choose_label(partial, width) or text
         if cell_len(text) <= width:
             return text
         if len(nodes) > 1:
@@ -255,6 +277,8 @@ def _group_owners(
 def _merge_rows(row: LaneRow, other: LaneRow) -> None:
     """Let a row also stand for another one that has the same problems, and keep only the labels that fit both."""
     row.keys += other.keys
+    if any(span.state.mark is SpecialLaneState.COUNTDOWN for span in row.spans):
+        row.spans = _unite_countdowns(row.spans, other.spans)
     for index, span in enumerate(row.spans):
         middle = (span.start + span.end - 1) // 2
         state = next(theirs.state for theirs in other.spans if theirs.end > middle)
@@ -263,27 +287,57 @@ def _merge_rows(row: LaneRow, other: LaneRow) -> None:
             row.spans[index] = span._replace(state=span.state._replace(labels=()))
 
 
+def _unite_countdowns(spans: list[LaneSegment], others: list[LaneSegment]) -> list[LaneSegment]:
+    """Return the states of two watchdogs, with a countdown in each column in which one of them has one."""
+
+    def choose(ours: LaneSegment, theirs: LaneSegment) -> LaneSegment:
+        return theirs if theirs.state.mark is SpecialLaneState.COUNTDOWN and not ours.state.is_problem else ours
+
+    by_column = ([span for span in each for _ in range(span.start, span.end)] for each in (spans, others))
+    united: list[LaneSegment] = []
+    for column, span in enumerate(map(choose, *by_column)):
+        if united and united[-1].state == span.state:
+            united[-1] = united[-1]._replace(end=column + 1)
+        else:
+            united.append(span._replace(start=column, end=column + 1))
+    return united
+
+
 def _get_shape(row: LaneRow, *, is_exact: bool = True) -> _Shape:
     """Return the appearance of a row. Unless `is_exact` is true, it doesn't matter what a blocked process waits for."""
 
     def get_problem(span: LaneSegment) -> tuple[object, ...]:
+        if span.state.mark is SpecialLaneState.COUNTDOWN:
+            return _COUNTDOWN
         labels = span.state.labels
         is_blocked = span.state.mark is SpecialLaneState.BLOCKED and not is_exact
         return (labels[-1:] if is_blocked else labels) if span.state.is_problem else ()
 
-    return [(problem, next(spans).start) for problem, spans in groupby(row.spans, get_problem)]
+    firsts = ((problem, next(spans)) for problem, spans in groupby(row.spans, get_problem))
+    return [_Stretch(problem, first.start, first.since_ns) for problem, first in firsts]
 
 
 def _have_same_problems(row: LaneRow, other: LaneRow) -> bool:
     return _are_alike(_get_shape(row, is_exact=False), _get_shape(other, is_exact=False))
 
 
-def _are_alike(one: _Shape, other: _Shape) -> bool:
-    """Return whether two lanes have the same problems, at most one column apart."""
-    return len(one) == len(other) and all(
-        a[0] == b[0] and abs(a[1] - b[1]) <= 1 for a, b in zip(one, other, strict=True)
+def _are_alike(one: _Shape, other: _Shape, countdown_slack_ns: int = 0) -> bool:
+    """Return whether two lanes have the same problems, at most one column apart.
+
+    A countdown can also begin and be canceled up to `countdown_slack_ns` apart.
+    """
+    if [each.problem for each in one] != [each.problem for each in other]:
+        return False
+    return all(
+        abs(ours.column - theirs.column) <= 1
+        or (
+            {before.problem, ours.problem} == {(), _COUNTDOWN}
+            and abs(ours.since_ns - theirs.since_ns) < countdown_slack_ns
+        )
+        for before, ours, theirs in zip(one, one[1:], other[1:], strict=False)
     )
 
 
 def _look_alike(one: dict[Component, _Shape], other: dict[Component, _Shape]) -> bool:
-    return one.keys() == other.keys() and all(_are_alike(shape, other[component]) for component, shape in one.items())
+    """Return whether two nodes or guests are equally affected. Each LRM reacts at its own point of an HA round."""
+    return one.keys() == other.keys() and all(_are_alike(one[key], other[key], _ROUND_NS) for key in one)

@@ -165,9 +165,9 @@ _WAIT_COLORS = {_Wait.NORMAL: (Tone.SUCCESS, 0.3), _Wait.LATE: (Tone.TOKEN, 0.75
 class TokenPlot:
     """A bar chart of the longest time that any running node has waited for the token, with the timeout as a line.
 
-    The timeout is always at the same height, so that the scale doesn't change when it first expires. A plot with only
-    one row looks like a lane instead, with a thin line while the token circulates normally. Call `draw`, then draw
-    anything that goes on top of the plot, and call `draw_labels` last.
+    The scale depends only on the timeout, so it doesn't change when that first expires. If the timeout changes, each
+    period gets its own line. A plot with only one row looks like a lane instead, with a thin line while the token
+    circulates normally. Call `draw`, then draw anything that goes on top of the plot, and call `draw_labels` last.
 
     Args:
         surface: The drawing area of the run, which supplies the data.
@@ -180,12 +180,12 @@ class TokenPlot:
         data = surface.data
         self._columns = list(pairwise(surface.edges_ns))
         self._waits_ns = [data.token_waits.get_peak(start, end) for start, end in self._columns]
-        timeout_ns = data.get_timeout_ns("token", surface.cursor_ns)
-        self._is_timeout_known, self._timeout_ns = bool(timeout_ns), timeout_ns or max([SECOND, *self._waits_ns])
-        self._normal_ns = data.get_timeout_ns("hold", surface.cursor_ns) * 1.2 or self._timeout_ns / 4
+        ends_ns = [edge_ns + surface.run.origin_ns - 1 for edge_ns in surface.axis.edges_ns[1:]]
+        self._timeouts_ns = [data.get_timeout_ns("token", end_ns) for end_ns in ends_ns]
+        """The token timeout in each column, or 0 if it is unknown."""
+        self._scale_ns = data.get_timeout_ns("token", surface.cursor_ns) or max([SECOND, *self._waits_ns])
         level = max(int(height * 0.45 - 0.5), 1 if height > 1 else 0)
-        self._row_ns = self._timeout_ns / (level + 0.5)
-        self._timeout_y = top + height - 1 - level
+        self._row_ns = max(self._scale_ns / (level + 0.5), max(self._timeouts_ns) / (height - 0.5))
         self._verdicts = self._judge_waits()
         self._tone = Tone.DIM if all(verdict is _Wait.NORMAL for verdict in self._verdicts) else Tone.PROBLEM
 
@@ -195,9 +195,20 @@ class TokenPlot:
         `column` selects the bar, and counts from 0 at the left edge of the time axis.
         """
         if is_timeout:
-            return self._timeout_y
-        wait_ns = self._waits_ns[column] if column < len(self._waits_ns) else 0
+            return self._to_y(self._timeouts_ns[column] or self._scale_ns)
+        return self._to_y(self._waits_ns[column] if column < len(self._waits_ns) else 0)
+
+    def _to_y(self, wait_ns: float) -> int:
         return max(self._top, self._top + self._height - 1 - int(wait_ns / self._row_ns))
+
+    def _list_timeout_periods(self) -> list[tuple[int, range]]:
+        """Return each token timeout in nanoseconds, or 0 if it is unknown, with the columns in which it applies."""
+        groups = groupby(range(len(self._timeouts_ns)), self._timeouts_ns.__getitem__)
+        return [(timeout_ns, range(first := next(same), max(same, default=first) + 1)) for timeout_ns, same in groups]
+
+    def _get_normal_wait_ns(self, time_ns: int) -> float:
+        """Return the longest wait that an idle ring causes at the virtual time `time_ns`, with a margin."""
+        return self._surface.data.get_timeout_ns("hold", time_ns) * 1.2 or self._scale_ns / 4
 
     def draw(self) -> None:
         """Draw the bars, the line of the timeout, and the name of the plot."""
@@ -205,7 +216,10 @@ class TokenPlot:
         colors = [surface.shade(*_WAIT_COLORS[verdict], column) for column, verdict in enumerate(verdicts)]
         heights = [wait_ns / self._row_ns for wait_ns in self._waits_ns]
         if self._height > 1:
-            surface.put(0, self._timeout_y, "╌" * surface.axis.width * self._is_timeout_known, tint(self._tone, 0.55))
+            for timeout_ns, columns in self._list_timeout_periods():
+                gap = columns.stop < surface.axis.width  # It marks a change that is too small for another row.
+                length = len(columns) - gap if timeout_ns else 0
+                surface.put(columns.start, self._to_y(timeout_ns), "╌" * length, tint(self._tone, 0.55))
         else:
             for column, verdict in enumerate(verdicts):
                 if verdict is _Wait.NORMAL and heights[column]:
@@ -220,23 +234,31 @@ class TokenPlot:
 
         The text avoids other text, so call this after `draw` and after the numbers of the incident's steps are drawn.
         """
-        surface, verdicts, tone = self._surface, self._verdicts, self._tone
-        limit = f"{'≈ ' * surface.data.facts.state.are_timeouts_assumed}{self._timeout_ns / SECOND:g} s"
-        labels = (f"token timeout {limit}", f"timeout {limit}", "timeout")
-        if not self._is_timeout_known:
+        self._label_peak(self._verdicts)
+        for timeout_ns, columns in self._list_timeout_periods() if self._height > 1 else ():
+            self._label_timeout(timeout_ns, columns)
+        self._describe_calm_periods(self._verdicts)
+
+    def _label_timeout(self, timeout_ns: int, columns: range) -> None:
+        surface = self._surface
+        limit = f"{'≈ ' * surface.data.facts.state.are_timeouts_assumed}{timeout_ns / SECOND:g} s"
+        labels = (f"token timeout {limit}", f"timeout {limit}", limit)
+        if not timeout_ns:
             labels = ("the token timeout is unknown after the reload", "timeout unknown", "timeout ?")
-        self._label_peak(verdicts)
-        if self._height > 1:
-            _annotate(surface, self._timeout_y, [True] * surface.axis.width, labels, tone)
-        self._describe_calm_periods(verdicts)
+        allowed = [column in columns for column in range(surface.axis.width)]
+        y = min(self._to_y(timeout_ns or self._scale_ns), self._top + self._height - 2)  # Bars fill the bottom row.
+        _annotate(surface, y, allowed, labels, self._tone)
 
     def _judge_waits(self) -> list[_Wait]:
-        timeouts, verdicts, late_since_ns = self._surface.data.token_timeouts, [], math.inf
+        data, verdicts, late_since_ns = self._surface.data, [], math.inf
         # Go backward, so that a wait that turns out to be late is marked from its beginning.
         for wait_ns, (start_ns, end_ns) in zip(self._waits_ns[::-1], self._columns[::-1], strict=True):
-            if wait_ns > self._normal_ns:
+            # A wait can begin before a reload and end after it.
+            times_ns = end_ns - 1, start_ns - wait_ns
+            if wait_ns > max(map(self._get_normal_wait_ns, times_ns)):
                 late_since_ns = min(late_since_ns, end_ns - wait_ns)
-            if wait_ns >= self._timeout_ns and timeouts.get_count(start_ns - wait_ns, end_ns):
+            timeout_ns = min(data.get_timeout_ns("token", time_ns) for time_ns in times_ns) or self._scale_ns
+            if wait_ns >= timeout_ns and data.token_timeouts.get_count(start_ns - wait_ns, end_ns):
                 verdicts.append(_Wait.TIMED_OUT)
             else:
                 verdicts.append(_Wait.LATE if wait_ns and end_ns > late_since_ns else _Wait.NORMAL)
@@ -262,8 +284,8 @@ class TokenPlot:
             labels = ["logs show only the waits that time out"]
             _annotate(surface, bottom, [not wait_ns for wait_ns in self._waits_ns], labels, Tone.FAINT)
             return
-        y = bottom - math.ceil(self._normal_ns / 1.2 / self._row_ns - 0.06)
-        if y == self._timeout_y:
+        y = bottom - math.ceil(self._get_normal_wait_ns(surface.cursor_ns) / 1.2 / self._row_ns - 0.06)
+        if y == self._to_y(self._scale_ns):
             y -= 1
         y = max(y, self._top)
         membership = surface.data.lanes.get(MEMBERSHIP_KEY) or Lane()

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import dropwhile, takewhile
+from operator import attrgetter
 from typing import NamedTuple
 
 from rich.cells import cell_len
@@ -155,11 +157,19 @@ def _draw_text(surface: RunCanvas, steps: list[TimedTextLine], top: int, bottom:
         start += 1  # Don't begin in the middle of a step.
     scroll_range = range(-start, max(0, len(steps) - count - start) + 1)
     first = start + min(max(scene.scroll, scroll_range[0]), scroll_range[-1])
-    shown = steps[first : first + count]
-    if first and count >= MIN_ROWS_TO_PIN_ROOT:
-        shown[:2] = steps[0], TimedTextLine("⋮ more steps above")
-    draw_text_lines(surface, top, shown)
+    draw_text_lines(surface, top, _select_text_lines(steps, first, count))
     return scroll_range
+
+
+def _select_text_lines(lines: list[TimedTextLine], first: int, count: int) -> list[TimedTextLine]:
+    """Return at most `count` lines, from about the index `first`. If there is room, the root cause stays on top."""
+    root = [lines[0], *takewhile(attrgetter("is_continuation"), lines[1:])]
+    window = lines[first : first + count]
+    pinned = [*root, TimedTextLine("⋮ more steps above")] if first and count >= MIN_ROWS_TO_PIN_ROOT else []
+    for heading in (pinned, []):
+        if rest := [*dropwhile(attrgetter("is_continuation"), window[len(heading) :])]:
+            return heading + rest
+    return window
 
 
 def render_timeline(

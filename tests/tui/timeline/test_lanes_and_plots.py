@@ -1,0 +1,101 @@
+"""Tests that the lanes, the token plot, and the cards say what happened in situations beyond the demos."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from tests.analysis.histories import list_arrows, run_demo, simulate
+from tests.sim.runs import seconds
+from tests.tui.timeline.situations import HA, show
+from tests.tui.timeline.test_pictures import get_text
+from totemviz.analysis.history import History
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import ClusterSpec, HaSpec, generate_proxmox_conf
+from totemviz.state.facts import Component, FactKey
+from totemviz.tui.views.timeline.scene import EventExplanation, TimedTextLine
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+
+START = seconds(5)
+TWO_LINKS = ClusterSpec(
+    conf_text=re.sub(r"ring0_addr: 10\.77(.*)", r"\g<0>\n    ring1_addr: 10.88\1", generate_proxmox_conf(3))
+)
+
+
+def draw(history: History, width: int = 120, height: int = 35) -> str:
+    return get_text(draw_timeline(show(history), width, height).canvas)
+
+
+@cache
+def fail_the_only_switch() -> History:
+    fault = do.FailSwitch(at=START, duration=seconds(40))
+    return simulate(60, fault, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 2, 3, 4, 5)), seed=1)
+
+
+@pytest.mark.slow
+def test_a_lock_is_never_lost_on_a_healthy_watchdog_lane():
+    history = fail_the_only_switch()
+    step = history.data.chain.get_latest("lock_lost")
+    assert history.data.lanes[FactKey(step.nodes[0], Component.WATCHDOG)].get_state(step.time_ns).is_problem
+
+
+@pytest.mark.slow
+def test_nodes_share_their_lanes_although_each_lrm_reacts_at_its_own_time():
+    text = draw(fail_the_only_switch())
+    assert "A B C D E network" in text
+    assert text.count("watchdog") == 1
+
+
+@pytest.mark.parametrize(
+    ("nodes", "names"),
+    [((2, 4, 6, 8), ("A C E G I", "B D F H")), ((2, 5), ("A C D F–I", "B E")), ((3, 5, 7), ("A B D +3", "C E G"))],
+)
+def test_every_group_of_lanes_names_its_nodes(nodes, names):
+    text = draw(simulate(4, do.CutLinks(at=seconds(3), nodes=nodes), cluster=ClusterSpec(nodes=9)))
+    assert all(re.search(rf"^ {re.escape(name)}", text, re.MULTILINE) for name in names), text
+
+
+def test_each_token_timeout_is_drawn_for_its_own_period():
+    rows = draw(run_demo(6)).splitlines()
+    before, after = (next(y for y, row in enumerate(rows) if limit in row) for limit in ("3.125 s", "2.125 s"))
+    assert before < after
+    assert rows[before].index("3.125 s") < rows[after].index("╌")
+
+
+def test_a_failover_to_another_link_has_a_card():
+    history = simulate(16, do.FailSwitch(at=START, duration=seconds(5)), cluster=TWO_LINKS)
+    assert list_arrows(history) == ["switch fails", "switch fails > link 0 down, knet uses link 1", "link 0 up again"]
+
+
+@pytest.mark.parametrize("fault", [do.CutPower(at=START, node=2), do.PauseProcess(at=START, node=2, duration=START)])
+def test_a_node_that_stops_answering_is_no_failover(fault):
+    assert "failed_over" not in {step.kind for step in simulate(16, fault, cluster=TWO_LINKS).steps}
+
+
+def test_a_paused_corosync_is_no_fault_of_the_network():
+    history = simulate(12, do.PauseProcess(at=START, node=2, duration=seconds(30)))
+    assert not history.data.get_state(2, Component.NETWORK).is_problem
+
+
+@pytest.mark.slow
+def test_migrations_for_a_reboot_lead_back_to_it():
+    arrows = list_arrows(simulate(125, do.ShutDownNode(at=START, node=1, reboot=True, policy="migrate"), ha=HA))
+    assert {"A shuts down > VM 110 migrated to B", "A rejoined > VM 110 migrated to A"} <= {*arrows}
+
+
+@pytest.mark.slow
+def test_a_guest_that_ha_gives_up_has_a_card():
+    history = simulate(100, do.CrashGuest(at=START, node=3, can_start="nowhere"), ha=HA)
+    assert "guest on C crashes > VM 130 HA error state" in list_arrows(history)
+
+
+@pytest.mark.parametrize("height", range(12, 22))
+def test_an_explanation_never_resumes_in_the_middle_of_a_sentence(height):
+    history = run_demo(6)
+    lines = [TimedTextLine(f"Begin {'word ' * (8 + 5 * (index % 3))}end.", index) for index in range(1, 12)]
+    scene = replace(show(history), cursor_event_id=11, explanation=EventExplanation(history.steps, lines))
+    words = re.findall(r"Begin|word|end\.", get_text(draw_timeline(scene, 80, height).canvas))
+    assert re.fullmatch(r"(Begin (word )+end\. )+", " ".join(words) + " ")
