@@ -91,6 +91,13 @@ class Sample:
         events = [event for event in self.list_events(ev.NodeFenced, ev.NodeBooted) if event.node == nodeid]
         return bool(events) and isinstance(events[-1].body, ev.NodeFenced)
 
+    def is_shutting_down(self, nodeid: int) -> bool:
+        """Return whether a node has had power ever since it was told to shut down."""
+        events = self.list_events(ev.Intervened, ev.NodeBooted)
+        actions = [getattr(event.body, "action", "boot") for event in events if event.node == nodeid]
+        latest = [action for action in actions if action in ("shutdown", "boot")][-1:]
+        return self.actual[nodeid].is_powered and latest == ["shutdown"]
+
     def is_write_lost(self, write: WriteProgress) -> bool:
         """Return whether no running pmxcfs has the content of a write."""
         running = [host.pmxcfs for host in self.world.hosts.values() if host.pmxcfs is not None]

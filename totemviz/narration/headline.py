@@ -184,6 +184,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *partitions,
         *inquorate,
         *nodes.report_blocked_pmxcfs(state, now_ns),
+        *nodes.report_shutdowns(state),
         *(() if warnings else nodes.report_unavailable_pmxcfs(state)),
         *nodes.report_lost_writes(state, now_ns),
         *guests.report_recovered_guests(state, now_ns),

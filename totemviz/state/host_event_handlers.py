@@ -157,6 +157,9 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     state.last_intervention, state.refused_command = event, None
     if body.action == "power_loss":
         _mark_powered_off(state, state.get_or_add_node(event))
+    elif body.action == "shutdown":
+        node = state.get_or_add_node(event)
+        node.is_shutting_down = not node.is_powered_off
     elif body.action == "restart":
         node = state.get_or_add_node(event)
         node.is_booting = not node.corosync_alive and not node.is_powered_off
@@ -198,7 +201,7 @@ def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> 
 
 def _mark_powered_off(state: ClusterData, node: NodeSnapshot) -> None:
     node.is_powered_off, node.is_boot_stalled, node.cached_changes, node.loaded_until_ns = True, False, 0, -1
-    node.has_unsynced_wal = node.is_booting = False
+    node.has_unsynced_wal = node.is_booting = node.is_shutting_down = False
     node.waits = {process: wait for process, wait in node.waits.items() if process in ("corosync", "pmxcfs")}
     _reset_ha(state, node)
 

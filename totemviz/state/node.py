@@ -204,6 +204,7 @@ class NodeSnapshot(msgspec.Struct):
     is_boot_stalled: bool = False
     is_booting: bool = False
     """Whether the simulated node has been started, and is about to start corosync."""
+    is_shutting_down: bool = False
     booted_ns: int = -1
     failed_nics: dict[str, str] = {}
     """The NICs that are `down` or `hung`, by name. Copies of the node share this dict too."""

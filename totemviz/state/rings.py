@@ -72,12 +72,19 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
             continue
         members = set(node.proc) - set(node.failed) if node.state in FORMING_STATES else set(node.members)
         members = (members or set(node.members) or set(state.nodes)) & state.nodes.keys()
+        if node.state == "GATHER" and state.is_simulated:  # After a pause, the others don't hear the node at first.
+            members -= {peer for peer in node.members if has_removed(state.nodes[peer], nodeid)}
         if not (nodeid in stalled and members - unassigned):
             nodeids = tuple(sorted(members & unassigned | {nodeid}))
             unassigned -= set(nodeids)
             is_forming = any(state.nodes[member].state in FORMING_STATES for member in nodeids)
             groups.append(RingGroup(nodeids, RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL, nodeid))
     return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
+    """Return whether `peer` is operational in a membership that lacks the node with the ID `nodeid`."""
+    return peer.state == "OPERATIONAL" and nodeid not in peer.members
 
 
 def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:

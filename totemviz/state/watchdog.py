@@ -212,5 +212,5 @@ def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
         return FenceCause.NO_QUORUM
     if node.state in ("GATHER", "COMMIT", "RECOVERY"):
         return FenceCause.NO_MEMBERSHIP
-    is_syncing = node.dcdb_mode in ("START_SYNC", "UPDATE") and not node.is_watchdog_inferred  # A log can omit the end.
+    is_syncing = node.dcdb_mode not in ("", "SYNCED") and not node.is_watchdog_inferred  # A log can omit the end.
     return FenceCause.SYNCING if is_syncing else FenceCause.UNKNOWN

@@ -27,8 +27,9 @@ from totemviz.totem import effects as totem
 from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import GATHER, OPERATIONAL
 from totemviz.totem.wire import Token
+from totemviz.trace.events import NodeFenced
 from totemviz.tui.views.cluster.narration_bar import fit_sentences
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 
 class GroundTruth:
@@ -216,6 +217,12 @@ def verify_offline(statement: nodes.NodesOffline, truth: GroundTruth) -> bool:
     has_quorum = any(host.daemon is not None and host.daemon.quorum.quorate for host in truth.world.hosts.values())
     if "continues" in statement.render(truth.sample.state) and not has_quorum:
         return False
+    if statement.cause.startswith("reset"):
+        resets_ns = {event.node: event.time_ns for event in truth.sample.list_events(NodeFenced)}
+        if any(
+            (truth.world.now_ns - resets_ns[node]) // SECOND != statement.ago_ns // SECOND for node in statement.nodes
+        ):
+            return False
     if statement.cause in ("dead", "leaving") and not statement.has_token:
         return all(map(truth.is_down_unnoticed, statement.nodes))
     return all(truth[node] is None for node in statement.nodes)
@@ -347,6 +354,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         truth.sample.actual[statement.node].pmxcfs_mode == ("ERROR" if statement.has_failed else "")
     ),
     nodes.NodesOffline: verify_offline,
+    nodes.NodesShuttingDown: lambda statement, truth: all(map(truth.sample.is_shutting_down, statement.nodes)),
     nodes.AllNodesDown: lambda statement, truth: not truth.running,
     nodes.ClusterPartitioned: verify_partitions,
     nodes.NodesWithoutQuorum: verify_without_quorum,

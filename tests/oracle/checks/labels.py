@@ -234,6 +234,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "no_quorum pmxcfs_read_only": lambda shown: False in shown.node.quorum_verdicts,
     "isolated": lambda shown: False in shown.node.quorum_verdicts and len(shown.node.ring.members) == 1,
     "removed": is_removed,
+    "shutting_down": lambda shown: shown.sample.is_shutting_down(shown.node.nodeid),
     "ha_master": lambda shown: shown.node.is_ha_master,
     "guests": lists_guests,
     "guest_down": lambda shown: lists_guests(shown) and not shown.sample.find_guest_nodes(shown.value),

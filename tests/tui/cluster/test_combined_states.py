@@ -150,3 +150,38 @@ def test_downtime_agrees_with_the_time_of_the_reset() -> None:
 
 def test_order_log_fits_a_small_terminal_unless_a_watchdog_counts_down() -> None:
     assert "transitional" in draw(simulate(14, do.CutPower(at=at(6), node=3), ha=True), 80, 19)
+
+
+def test_write_is_not_called_safe_while_some_nodes_lack_it() -> None:
+    session = simulate(5, do.WriteFile(at=at(3), node=1), do.ShutDownNode(at=at(4), node=3))
+    assert get_scene(session).verdict.wordings[0] == "Durable on 1 disk (C)."
+
+
+def test_write_is_not_in_the_ram_of_nodes_without_power() -> None:
+    session = simulate(4, do.WriteFile(at=at(2.5), node=1), *cut_power(1, 2, 3))
+    assert "was only in RAM" in get_scene(session).verdict.wordings[0]
+
+
+def test_planned_shutdown_is_visible_before_the_node_goes_offline() -> None:
+    session = simulate(7, do.ShutDownNode(at=at(6), node=3), ha=True)
+    assert "C is shutting down." in read_narration(session)
+    assert "shutting down" in draw(session)
+
+
+def test_ring_of_the_others_keeps_working_while_a_resumed_node_gathers() -> None:
+    session = simulate(15.5, do.PauseProcess(at=at(3), node=3, duration=at(12)))
+    assert [session.world.hosts[nodeid].ring.state.value for nodeid in (1, 3)] == ["OPERATIONAL", "GATHER"]
+    assert [(ring.nodeids, ring.status) for ring in get_scene(session).rings] == [
+        ((1, 2), "operational"),
+        ((3,), "forming"),
+    ]
+
+
+def test_link_labels_do_not_run_into_the_caption_of_the_network() -> None:
+    session = simulate(8, do.SetPacketLoss(at=at(3), percent=100.0))
+    assert "messages" not in next(line for line in draw(session, 80, 19).splitlines() if "100%" in line)
+
+
+def test_temporary_file_is_called_by_its_own_name() -> None:
+    session = simulate(3, do.EditConf(at=at(3), node=1, key="totem.token", value="2000"))
+    assert "creates corosync.conf.new." in read_narration(session)

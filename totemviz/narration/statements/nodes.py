@@ -12,6 +12,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.forecasts import Forecast, forecast_fencing_after, forecast_quorum_loss
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.rings import has_removed
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
@@ -113,8 +114,7 @@ def _is_corosync_blocked(node: NodeSnapshot) -> bool:
 def _was_removed(state: ClusterState, nodeid: int) -> bool:
     """Return whether a node that was in a membership with this node has formed one without it."""
     members = state.nodes[nodeid].members if state.is_simulated else state.nodes
-    peers = (state.nodes[other] for other in members if other != nodeid)
-    return any(peer.state == "OPERATIONAL" and nodeid not in peer.members for peer in peers)
+    return any(has_removed(state.nodes[peer], nodeid) for peer in members if peer != nodeid)
 
 
 def is_blocked_outside_ring(state: ClusterState, nodeid: int) -> bool:
@@ -219,6 +219,18 @@ class NodesOffline(Statement, frozen=True):
     has_quorate_peer: bool = False
 
 
+class NodesShuttingDown(Statement, frozen=True):
+    """A statement that the nodes with the IDs `nodes` are shutting down cleanly, and still have power."""
+
+    nodes: tuple[int, ...]
+
+
+def report_shutdowns(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement about the nodes that are shutting down, if there are any."""
+    if nodeids := tuple(nodeid for nodeid, node in state.nodes.items() if node.is_shutting_down):
+        yield NodesShuttingDown(nodeids)
+
+
 class AllNodesDown(Statement, frozen=True):
     """A statement that all nodes are down. `fenced` has the IDs of the nodes that their watchdog reset."""
 
@@ -251,18 +263,19 @@ def _classify_offline_node(state: ClusterState, node: NodeSnapshot, now_ns: int)
 
 def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffline]:
     """Yield a statement for each group of nodes that are down or were removed from the membership."""
-    groups: dict[tuple[str, bool, int], list[NodeSnapshot]] = {}
-    for node in state.nodes.values():
+    groups: dict[tuple[str, bool, int], dict[int, int]] = {}
+    for nodeid, node in state.nodes.items():
         if cause := _classify_offline_node(state, node, now_ns):
             # Nodes that went offline at different times can't share a sentence that says when.
-            ago_s = (now_ns - node.state_since_ns) // SECOND if cause in _CAUSES_WITH_TIME else 0
-            groups.setdefault((cause, node.is_powered_off, ago_s), []).append(node)
+            ago_ns = now_ns - (node.fenced_ns if node.is_fenced else node.state_since_ns)
+            key = cause, node.is_powered_off, ago_ns // SECOND if cause in _CAUSES_WITH_TIME else 0
+            groups.setdefault(key, {})[nodeid] = ago_ns
     has_quorate_peer = any(
         node.quorate and is_corosync_running(node) and (not state.is_simulated or can_keep_quorum(state, nodeid))
         for nodeid, node in state.nodes.items()
     )
-    for (cause, is_powered_off, _), group in groups.items():
-        nodeids, ago_ns = tuple(node.info.nodeid for node in group), now_ns - group[-1].state_since_ns
+    for (cause, is_powered_off, _), ages_ns in groups.items():
+        nodeids, ago_ns = tuple(ages_ns), min(ages_ns.values())
         yield NodesOffline(nodeids, cause, ago_ns, is_powered_off, has_quorate_peer=has_quorate_peer)
 
 

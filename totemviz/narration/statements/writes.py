@@ -8,7 +8,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import RoutineActivityStatement
 from totemviz.pmxcfs.memdb import is_lockdir
 from totemviz.state.cluster import ClusterState
-from totemviz.state.writes import WriteProgress, WriteStage
+from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.trace import events as ev
 
 
@@ -165,7 +165,7 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         stage=step.stage,
         node=step.node,
         origin=write.node,
-        file=change.path if is_lockdir(change.path) else _get_file_name(write),
+        file=_name_changed_file(write, change),
         operation=change.operation,
         seq=change.seq,
         version=change.version,
@@ -205,6 +205,13 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
         yield WriteBlocked(write.node, _get_file_name(write))
     elif write.finished_ns >= 0 and change.applied and not change.durable:
         yield WritePending(_get_file_name(write), 0, change.version, has_advice)
+
+
+def _name_changed_file(write: WriteProgress, change: FileOperationProgress) -> str:
+    """Return the name of the file that an operation changes, which can be a lock or a temporary file."""
+    if is_lockdir(change.path):
+        return change.path
+    return change.path.rpartition("/")[2] if change.path and change.operation != "rename" else _get_file_name(write)
 
 
 def _get_file_name(write: WriteProgress) -> str:

@@ -14,7 +14,7 @@ from totemviz.tui.drawing.palette import Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording
 from totemviz.tui.views.cluster.layout import CardLayout, LayoutRow
 from totemviz.tui.views.cluster.revealable_layers import Layer
-from totemviz.tui.views.cluster.scene import ClusterScene, Label, PacketScene, RingScene
+from totemviz.tui.views.cluster.scene import NO_LABEL, ClusterScene, Label, PacketScene, RingScene
 
 
 def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
@@ -73,7 +73,8 @@ def _draw_cables(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: C
     if len(stems) == 1:
         canvas.put(stems[0], rows[LayoutRow.NETWORK], "╵", Tone.LINE)
         return
-    buses = [(rows[LayoutRow.NETWORK], ring.network)]
+    has_link_labels = any(node.link for node in scene.nodes.values())  # They take the place of the caption.
+    buses = [(rows[LayoutRow.NETWORK], NO_LABEL if has_link_labels else ring.network)]
     if scene.redundant_links and LayoutRow.SECOND_LINK in rows:
         first, *others = scene.redundant_links
         second = next((link for link in others if link.tone is not Tone.FAINT), others[0])

@@ -197,6 +197,8 @@ class _SceneBuilder:
             return create_label("isolated", Tone.PROBLEM, *wordings)
         if node.quorate is False:
             return create_label("no_quorum", Tone.PROBLEM, "no quorum")
+        if node.is_shutting_down:
+            return create_label("shutting_down", Tone.TEXT, "shutting down", "stopping")
         if Layer.GUESTS in self._layers and node.crm_state == "master" and node.crm_since_ns > node.fenced_ns:
             return create_label("ha_master", Tone.DIM, "HA master", "master")
         return NO_LABEL
@@ -287,12 +289,16 @@ def _label_verdict(state: ClusterState, write: WriteProgress) -> Label:
         return create_label("write_running", Tone.DIM, "in progress")
     if not change.applied or any(lost.write == write.write for lost in state.files.lost_writes):
         return create_label("write_lost", Tone.PROBLEM, "✕ The write is lost on every node.", "✕ lost")
+    if not change.durable and all(state.nodes[nodeid].is_powered_off for nodeid in change.applied):
+        return create_label(
+            "write_in_memory", Tone.PROBLEM, "It was only in RAM when the power failed.", "was only in RAM"
+        )
     if not change.durable:
         return create_label("write_in_memory", Tone.DATA, "Not safe yet: it is only in RAM.", "only in RAM")
     nodeids = tuple(sorted(change.durable))
-    disks = (
-        "every disk"
-        if len(nodeids) == len(state.nodes)
-        else f"{format_count(len(nodeids), 'disk')} ({format_nodes(state, nodeids)})"
-    )
-    return create_label("write_safe", Tone.SUCCESS, f"✓ Safe: it is on {disks}.", "✓ safe", value=nodeids)
+    if len(nodeids) == len(state.nodes):
+        return create_label("write_safe", Tone.SUCCESS, "✓ Safe: it is on every disk.", "✓ safe", value=nodeids)
+    # The files of the other nodes can still win, as they do after a split brain.
+    disks = format_count(len(nodeids), "disk")
+    wordings = f"Durable on {disks} ({format_nodes(state, nodeids)}).", f"on {disks}"
+    return create_label("write_safe", Tone.TEXT, *wordings, value=nodeids)
