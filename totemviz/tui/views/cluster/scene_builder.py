@@ -195,7 +195,8 @@ class _SceneBuilder:
         if not node.quorate and is_isolated(self._state, node, self._now_ns):
             wordings = ["isolated, no quorum", "no quorum"] if node.quorate is False else ["isolated"]
             return create_label("isolated", Tone.PROBLEM, *wordings)
-        if node.quorate is False:
+        # corosync has no quorum until its first notification.
+        if node.quorate is False or (node.quorate is None and node.state == "OPERATIONAL" and self._state.is_simulated):
             return create_label("no_quorum", Tone.PROBLEM, "no quorum")
         if node.is_shutting_down:
             return create_label("shutting_down", Tone.TEXT, "shutting down", "stopping")
