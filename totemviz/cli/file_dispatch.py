@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.output import show_progress_bar, warn
+from totemviz.cli.output import show_progress_bar, track_fraction, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.fileio.input_streams import is_literal_text_argument
@@ -65,16 +65,8 @@ def show_read_progress(inputs: Inputs, *, print_warnings: bool = True) -> Iterat
     With `print_warnings`, any warnings about the inputs are then printed to standard error.
     """
     logs, capture_bytes = inputs.sources[FileType.LOG], sum(source.size for source in inputs.sources[FileType.CAPTURE])
-    shown_bytes = 0
-
-    def show_capture_progress(fraction: float) -> None:
-        nonlocal shown_bytes
-        new_bytes = max(0, round(fraction * capture_bytes) - shown_bytes)
-        shown_bytes += new_bytes
-        bar.update(new_bytes)
-
     with show_progress_bar(capture_bytes + sum(source.size for source in logs), "Reading") as bar:
-        inputs.on_capture_progress = show_capture_progress
+        inputs.on_capture_progress = track_fraction(bar, capture_bytes)
         for source in logs:
             source.progress = bar.update
         yield

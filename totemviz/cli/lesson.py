@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from totemviz.cli.errors import EXIT_CHECK_FAILED
-from totemviz.cli.output import print_line, show_progress_bar
+from totemviz.cli.output import print_line, show_progress_bar, track_fraction
 from totemviz.cli.tui_launch import require_terminal, wait_for_tui
 from totemviz.errors import UserError
 
@@ -96,16 +96,8 @@ def _check_level(level: Level) -> int:
     """Solve a level by exhaustive search, print the result, and return the exit code."""
     from totemviz.lessons.puzzles.solver import check_level, describe_moves
 
-    shown = 0
-
-    def show_progress(fraction: float) -> None:
-        nonlocal shown
-        steps = max(0, round(fraction * _PROGRESS_STEPS) - shown)
-        shown += steps
-        bar.update(steps)
-
     with show_progress_bar(_PROGRESS_STEPS, "Searching") as bar:
-        report = check_level(level, show_progress)
+        report = check_level(level, track_fraction(bar, _PROGRESS_STEPS))
     for problem in report.problems:
         print_line(f"{level.path}: {problem}")
     if report.problems:

@@ -10,7 +10,7 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -65,6 +65,19 @@ def show_progress_bar(length: int, label: str) -> Iterator[ProgressBar[int]]:
     if stream is not None and not hidden:
         stream.write("\x1b[A\x1b[K")
         stream.flush()
+
+
+def track_fraction(bar: ProgressBar[int], length: int) -> Callable[[float], None]:
+    """Return a function that takes the completed fraction of a task, which stands for `length` steps of the bar."""
+    shown = 0
+
+    def show(fraction: float) -> None:
+        nonlocal shown
+        steps = max(0, round(fraction * length) - shown)
+        shown += steps
+        bar.update(steps)
+
+    return show
 
 
 def is_terminal() -> bool:
