@@ -110,7 +110,8 @@ def _draw_disk(card: Card) -> None:
     if card.height > 1:
         if is_wide and state.tone is not Tone.PROBLEM:
             state = state.narrow_to(card.width - indent - len(" disk config.db  "))
-        free = card.put_header("disk", database if is_quiet and not is_wide and card.scene.write else state, indent)
+        names_file = is_quiet and not is_wide and card.scene.write and card.width - indent >= len(" disk config.db ")
+        free = card.put_header("disk", database if names_file else state, indent)
         if is_wide:
             canvas.put(
                 free.start, card.y, choose_label(database.wordings, len(free)), Tone.INK if state.solid else Tone.DIM
