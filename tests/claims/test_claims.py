@@ -15,6 +15,7 @@ from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.sim.scenario import parse_scenario, resolve_scenario
 from totemviz.sim.world import World
 from totemviz.units import SECOND
+from totemviz.web.figures import FIGURE
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "assets/docs"
@@ -60,8 +61,12 @@ def _to_plain_text(markdown: str) -> str:
 
 @cache
 def load_taught_texts() -> dict[str, str]:
-    """Return the text of each page of "How it works", each lesson's summary, and each FAQ answer, by location."""
-    texts = {page.name: page.read_text(encoding="utf-8") for page in sorted(DOCS.glob("how-it-works/*.md"))}
+    """Return the text of each page of "How it works", each lesson's summary, and each FAQ answer, by location.
+
+    The captions of the figures are left out, because `tests.manual.figures` checks them against their own runs.
+    """
+    pages = sorted(DOCS.glob("how-it-works/*.md"))
+    texts = {page.name: FIGURE.sub("", page.read_text(encoding="utf-8")) for page in pages}
     for path in sorted((ROOT / "lessons").rglob("*.toml")):
         texts[path.relative_to(ROOT).as_posix()] = tomllib.loads(path.read_text(encoding="utf-8")).get("answer", "")
     course_summary = tomllib.loads((ROOT / "totemviz/lessons/course_summary.toml").read_text(encoding="utf-8"))

@@ -71,13 +71,11 @@ def test_links_and_anchors_exist() -> None:
 
 
 @pytest.mark.parametrize("page", sorted((DOCS / "how-it-works").glob("*.md")), ids=lambda page: page.name)
-def test_every_section_of_the_introduction_has_an_animation_and_a_lesson(page: Path) -> None:
+def test_every_section_of_the_introduction_has_a_lesson(page: Path) -> None:
     for section in page.read_text(encoding="utf-8").split("\n## ")[1:]:
         title = section.partition("\n")[0]
         if title == "Next steps":
             continue
-        pictures = [page.parent / name for name in re.findall(r"!\[[^\]]+\]\((.+\.svg)\)", section)]
-        assert any("@keyframes" in picture.read_text(encoding="utf-8") for picture in pictures), title
         assert re.search(r"\]\(\.\./\.\./\.\./lessons/[\w-]+\.toml\)", section), title
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.manual.pictures import IMAGES, PICTURES, render_files
+from tests.manual.figures.catalog import FIGURES, IMAGES
+from tests.manual.pictures import PICTURES, render_files
 from totemviz.web.manual import NARROW_SUFFIX
 
 STATE_DIAGRAM = "membership-states.svg"
@@ -12,7 +13,7 @@ STATE_DIAGRAM = "membership-states.svg"
 
 
 def test_every_image_has_a_generator() -> None:
-    recorded = {f"{name}{suffix}" for name in PICTURES for suffix in (".svg", NARROW_SUFFIX)}
+    recorded = {f"{name}{suffix}" for name in (*PICTURES, *FIGURES) for suffix in (".svg", NARROW_SUFFIX)}
     assert {path.name for path in IMAGES.iterdir()} == {*recorded, STATE_DIAGRAM}
 
 

@@ -8,7 +8,7 @@ Building the site:
 - `build` assembles the site, `dependencies` downloads the pinned packages, and `preview_server` serves the result
   locally.
 - `pages` renders the HTML pages from `templates/`, and `paper_differences` generates the page about the Totem paper.
-- `manual` builds the manual from `assets/docs`.
+- `manual` builds the manual from `assets/docs`, and `figures` adds the controls to its figures.
 - `bundler` packs the Python modules into bundles, so that the browser downloads only what it needs.
 
 In the browser:

@@ -18,6 +18,7 @@ from totemviz.errors import UserError
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.web import paper_differences
 from totemviz.web.dependencies import run_build_tool
+from totemviz.web.figures import add_figure_players
 
 NARROW_SUFFIX = "-narrow.svg"
 _LESSON_LINK = re.compile(r"\]\((?:\.\./)+lessons/([\w-]+)\.toml\)")
@@ -69,4 +70,5 @@ def _adapt_page(page: Path, site_root: str) -> str:
     text = _LESSON_LINK.sub(r"](#lesson=\1)", page.read_text(encoding="utf-8"))
     text = text.replace("](../../../lessons/assignments/", "](../assignments/")
     text = _SIMULATOR_LINK.sub(rf"]({site_root}index.html\1", text)
+    text = add_figure_players(text, page.parent, f"{site_root}index.html")
     return _PICTURE.sub(add_narrow_variant, text)

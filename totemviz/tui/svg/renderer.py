@@ -3,6 +3,9 @@
 The image has no scripts and no external references, so it works in an `<img>` element and on GitHub. It stays small
 because a shape is written only once for all consecutive frames that show it. CSS animations switch the shapes on and
 off. Viewers that don't animate, or whose user prefers reduced motion, show one still frame.
+
+A group of shapes that isn't in all frames has a class such as `f2-5`, which stands for `range(2, 5)` of the frames. The
+manual's figure player relies on this to show one frame at a time.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from rich.color import blend_rgb
 from rich.segment import Segment
 from rich.style import Style
 from rich.terminal_theme import SVG_EXPORT_THEME, TerminalTheme
+from textual.geometry import Region
 
 from totemviz.sanitize import escape_controls
 from totemviz.tui.svg.glyph_paths import (
@@ -46,16 +50,19 @@ class Frame(NamedTuple):
     Attributes:
         rows: The rows of a terminal screen, each as Rich segments.
         duration_s: How long an animation shows the frame.
+        outlines: The areas of cells to draw attention to. They are outlined in the image's `currentColor`.
     """
 
     rows: Rows
     duration_s: float = 1.0
+    outlines: Sequence[Region] = ()
 
 
 class _Layer(IntEnum):
     BACKGROUND = 0
     GRAPHICS = 1
     TEXT = 2
+    OUTLINES = 3
 
 
 class _Shape(NamedTuple):
@@ -92,10 +99,15 @@ def render_svg(
     width_px = CELL_WIDTH_PX * max(run.column + cell_len(run.text) for runs in screens for run in runs)
     height_px = CELL_HEIGHT_PX * max(len(frame.rows) for frame in frames)
     page = Counter(run.background for run in screens[0] for _ in run.text).most_common(1)[0][0]
-    groups = _group_by_lifetime([dict.fromkeys(_draw_runs(runs, page)) for runs in screens])
+    groups = _group_by_lifetime(
+        [
+            dict.fromkeys((*_draw_runs(runs, page), *map(_draw_outline, frame.outlines)))
+            for frame, runs in zip(frames, screens, strict=True)
+        ]
+    )
 
     still_index %= len(frames)
-    names = {frame_range: f"a{index}" for index, frame_range in enumerate(dict.fromkeys(key for _, key in groups))}
+    names = {frame_range: f"f{frame_range.start}-{frame_range.stop}" for _, frame_range in groups}
     names.pop(range(len(frames)), None)
     body = []
     for (layer, frame_range), shapes in groups.items():
@@ -153,6 +165,13 @@ def _draw_runs(runs: list[_Run], page: str) -> Iterator[_Shape]:
             position = f'x="{column * CELL_WIDTH_PX}" y="{run.row * CELL_HEIGHT_PX + BASELINE_PX}"'
             markup = f"<text {position}{length}>{_escape_text(text)}</text>"
             yield _Shape(_Layer.TEXT, f'fill="{run.color}"{run.font}', markup)
+
+
+def _draw_outline(region: Region) -> _Shape:
+    left, top = region.x * CELL_WIDTH_PX - 2, region.y * CELL_HEIGHT_PX
+    width, height = region.width * CELL_WIDTH_PX + 4, region.height * CELL_HEIGHT_PX
+    paint = 'stroke="currentColor" stroke-width="2" stroke-linejoin="round"'
+    return _Shape(_Layer.OUTLINES, paint, f"M{left} {top}h{width}v{height}h-{width}z")
 
 
 def _place_path(layer: _Layer, path: GlyphPath, column: int, row: int, color: str) -> _Shape:

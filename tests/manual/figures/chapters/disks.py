@@ -1,0 +1,139 @@
+"""The figures of the chapter "Slow disks"."""
+
+from __future__ import annotations
+
+from tests.manual.figures.drawing import SPACING
+from tests.manual.figures.story import HA_GUESTS, VM_100, A, B, C, Story, set_memory
+from totemviz.sim import interventions as do
+from totemviz.state.stall_detection import find_process_stall
+from totemviz.tui.views.cluster.layout import LayoutRow
+from totemviz.tui.views.cluster.rows import corosync, gather_sets, pmxcfs
+from totemviz.tui.views.cluster.rows.high_availability import LOCK, WATCHDOG
+from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
+
+HANG_DISK = do.InjectDiskFault(node=C, fault="stuck")
+
+
+def tell_article_model(story: Story) -> None:
+    story.start('host_model = "article"', at_s=3)
+    story.show("disk", hide=[VALUE, NOTICE, LayoutRow.PADDING])
+    story.do(HANG_DISK, do.WriteFile(node=A))
+    story.run_until("happened(fsync_started, C)")
+    story.step(
+        "In the **article model**, each write needs an `fsync` on each node. The disk on node C hangs, so C's call "
+        "doesn't return.",
+        story.session.scenario.host_model == "article",
+        "node(C).fsync >= 0s",
+        focus=[(pmxcfs.DISK, C)],
+    )
+    story.wait(2)
+    story.step(
+        "pmxcfs blocks, and in this model, corosync waits for it. The token stops at C.",
+        "node(C).blocked > 1s and token.how == waiting and token.node == C",
+        focus=[(corosync.HEADER, C)],
+    )
+    story.run_until("node(A).members == 2", "happened(sync_completed, B)")
+    story.step(
+        "The token times out, and after about 7 seconds, A and B continue without C. Real nodes don't behave like "
+        "this.",
+        round(story.elapsed_s) == 7,
+    )
+
+
+def tell_hung_disk(story: Story) -> None:
+    story.start(f"seed = 7\n{HA_GUESTS}", at_s=18.5)  # This run is close to the median of the measured ones.
+    story.show("disk", "watchdog", "lock", hide=[VALUE, NOTICE, corosync.ACTIVITY, corosync.QUEUE, *SPACING])
+    story.do(HANG_DISK)
+    story.run_until("node(C).blocked > 500ms")
+    story.step(
+        "In the **measured model**, the disk on node C hangs again. Within seconds, pmxcfs blocks while it writes to "
+        "config.db.",
+        story.elapsed_s < 10,
+        focus=[(pmxcfs.HEADER, C), (pmxcfs.DISK, C)],
+    )
+    story.wait(15)
+    story.run_until("happened(token_received, C)")
+    story.step(
+        "Corosync doesn't wait for pmxcfs, so C keeps passing the token. To A and B, the node looks healthy.",
+        "every(members == 3) and token.node == C and node(C).blocked > 15s",
+        focus=[(corosync.HEADER, C)],
+    )
+    story.wait(20)
+    story.step(
+        "However, the blocked pmxcfs can't renew C's HA lock, so the watchdog counts down.",
+        "every(members == 3) and node(C).reset_in < 40s",
+        focus=[(WATCHDOG, C), (LOCK, C)],
+    )
+    story.run_until("happened(node_fenced, C)")
+    fenced_s = story.elapsed_s
+    story.wait(0.5)
+    story.step(
+        "After 69 seconds, the watchdog resets C. The token didn't stop until this reset.",
+        round(fenced_s) == 69,
+        "node(A).members == 3 and token.lost and token.age < 2s",
+    )
+    story.run_until("node(A).members == 2", "happened(sync_completed, B)")
+    story.step(
+        "After 76 seconds, A and B form a membership without C. The token timeout was a result of the reset.",
+        round(story.elapsed_s) == 76,
+    )
+
+
+def tell_slow_node(story: Story) -> None:
+    story.start(VM_100, at_s=3)
+    story.show("client", "disk", hide=[corosync.ACTIVITY, corosync.QUEUE, *SPACING])
+    story.do(HANG_DISK)
+    story.wait(8)
+    story.do(set_memory(C, 4096))
+    story.wait(5)
+    story.step(
+        "The disk on node C hangs, and pmxcfs blocks. A client on C has been waiting for 5 seconds.",
+        "not write(2).done and node(C).blocked > 4s",
+        round(story.elapsed_s) == 5,
+        focus=[(pmxcfs.CLIENT, C)],
+    )
+    story.do(set_memory(A, 8192))
+    story.run_until("write(3).applied == 2")
+    story.step(
+        "A write on A still succeeds within a millisecond, because A doesn't wait for C to apply it.",
+        "write(3).done and not write(3).failed and write(3).age < 1ms",
+        focus=[(pmxcfs.CLIENT, A)],
+    )
+    story.wait(1)
+    story.do(do.RepairDisk(node=C))
+    story.run_until("write(3).applied == 3")
+    story.wait(0.1)
+    story.step(
+        "The disk responds again. Corosync has queued the messages for C's pmxcfs, which now applies them in order.",
+        story.memory == (8192, 8192, 8192),
+        "write(2).done",
+        focus=[(VALUE, C)],
+    )
+
+
+def tell_ring_id(story: Story) -> None:
+    story.start(at_s=20)
+    story.show("disk", hide=[VALUE, NOTICE, gather_sets.SETS, corosync.QUEUE, *SPACING])
+    story.do(do.StopClusterServices(node=A))
+    story.wait(5)
+    story.do(HANG_DISK)
+    story.wait(1)
+    story.step(
+        "The disk on node C hangs while A's cluster services are stopped. B and C still pass the token.",
+        "not node(A).corosync and node(B).members == 2 and node(C).members == 2 and token.age < 1s",
+        focus=[(pmxcfs.DISK, C)],
+    )
+    story.do(do.StartNode(node=A))
+    story.run_until("node(C).blocked > 500ms")
+    story.step(
+        "A rejoins, which requires a new membership. Corosync on C has to write the membership's ID to the disk, so it "
+        "blocks.",
+        "node(A).corosync",
+        find_process_stall(story.state.nodes[C], "corosync", story.state.time_ns) is not None,
+        focus=[(corosync.HEADER, C)],
+    )
+    story.run_until("node(A).members == 2", "happened(sync_completed, B)")
+    story.step(
+        "C no longer answers, so A and B time out and continue without it.",
+        story.state.nodes[A].members == (A, B),
+    )

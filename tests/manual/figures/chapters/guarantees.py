@@ -1,0 +1,92 @@
+"""The figures of the chapter "What Totem guarantees"."""
+
+from __future__ import annotations
+
+from tests.manual.figures.drawing import COROSYNC, SPACING
+from tests.manual.figures.story import VM_100, A, B, C, Story, set_memory
+from totemviz.sim import interventions as do
+from totemviz.tui.views.cluster.panels.tables import TABLES
+from totemviz.tui.views.cluster.rows import corosync
+from totemviz.tui.views.cluster.rows.pmxcfs import CLIENT, CPG, FUSE
+from totemviz.tui.views.cluster.rows.value import NOTICE, VALUE
+from totemviz.units import SECOND, Duration
+
+
+def tell_paused_node(story: Story) -> None:
+    story.start(VM_100)
+    story.show("corosync", hide=SPACING)
+    story.do(do.PauseProcess(node=C, duration=Duration(10 * SECOND)))
+    story.wait(2)
+    story.step(
+        "Node C hasn't failed, but its corosync is paused for 10 seconds. To A and B, this looks just like a power "
+        "failure.",
+        "node(C).corosync and token.how == waiting and token.node == C",
+        focus=[(corosync.HEADER, C)],
+    )
+    story.run_until("node(A).members == 2", "happened(sync_completed, B)")
+    story.step(
+        "The timeouts expire, and A and B remove C from the membership. C doesn't know that yet.",
+        "node(B).members == 2 and node(C).members == 3",
+    )
+    story.run_until("node(A).members == 3", "happened(sync_completed, C)")
+    story.step("C continues and joins again. Totem treats it like any other node that returns.", "every(members == 3)")
+
+
+def tell_virtual_synchrony(story: Story) -> None:
+    story.start(VM_100)
+    story.show("pmxcfs", "order", hide=[NOTICE, *COROSYNC])
+    story.do(do.DropMessage(target=C), set_memory(A, 4096))
+    story.run_until("write(2).applied == 2")
+    story.step(
+        "Node A sends message 43. B delivers it, but the packet for C is lost.",
+        story.memory == (4096, 4096, 2048),
+        "node(B).aru == 43",
+        focus=[TABLES],
+    )
+    story.do(do.CutPower(node=A))
+    story.wait(2)
+    story.step(
+        "A loses power, and the token stops before C can request the message. B and C now have different histories.",
+        story.memory[1:] == (4096, 2048),
+        "token.lost",
+        focus=[(VALUE, B), (VALUE, C)],
+    )
+    story.run_until("write(2).applied == 3")
+    story.step(
+        "During recovery, B resends its copy. Both nodes deliver 43 **before** the membership change, so they enter "
+        "the new membership with the same history.",
+        story.memory[1:] == (4096, 4096),
+        "node(B).members == 2 and node(C).members == 2",
+        focus=[TABLES],
+    )
+
+
+def tell_lost_write(story: Story) -> None:
+    story.start(VM_100, at_s=45)
+    details = [FUSE, CPG, corosync.ACTIVITY, corosync.QUEUE, *SPACING]
+    story.show("client", "messages", hide=details)
+    story.do(do.DropMessage(), set_memory(A, 4096))
+    story.run_until("write(2).done")
+    story.step(
+        "Node A sends a change, but the packets for both B and C are lost. A delivers its own message and answers "
+        "**OK**.",
+        "not write(2).failed",
+        story.memory == (4096, 2048, 2048),
+        focus=[(CLIENT, A)],
+    )
+    story.do(do.CutPower(node=A))
+    story.wait(2)
+    story.step(
+        "A loses power before it can resend the message. No running node has a copy.",
+        "write(2).delivered == 1",
+        story.memory[1:] == (2048, 2048),
+    )
+    story.wait(8)
+    story.show("client", "quorum", hide=details)
+    story.step(
+        "B and C keep quorum and continue with the old value. The write was acknowledged, but it is lost.",
+        "node(B).quorate and node(B).members == 2",
+        story.memory[1:] == (2048, 2048),
+        bool(story.state.files.lost_writes),
+        focus=[(VALUE, B), (VALUE, C)],
+    )

@@ -1,0 +1,189 @@
+"""Runs a simulation, and collects chosen moments of it as the steps of a figure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from tests.manual.figures.drawing import NARROW_WIDTHS, WIDE, Drawing, Focus, Part, draw_moment, simplify_rings
+from totemviz.debugger.conditions import Condition, compile_condition
+from totemviz.debugger.cursor import StepUnit
+from totemviz.session.jobs import run_job
+from totemviz.session.serialize import serialize_session
+from totemviz.session.simulation import Simulation
+from totemviz.sim.interventions import AnyIntervention, WriteInPlace
+from totemviz.sim.scenario import Scenario, parse_scenario, resolve_scenario
+from totemviz.sim.world import build_node_infos
+from totemviz.state.cluster import ClusterState
+from totemviz.state.kept_copies import CopyStatus, get_copy_status
+from totemviz.state.token import TokenVisit
+from totemviz.state.watched_line import read_watched_value
+from totemviz.totem.effects import Log
+from totemviz.trace.events import Event
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.revealable_layers import resolve_layers
+from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.units import SECOND
+
+A, B, C = 1, 2, 3
+SEARCH_LIMIT_NS = 200 * SECOND
+
+VM_100 = """
+ha = { guests = { 100 = 1 }, managed = false }
+interventions = [{ at = "2s", action = "write_in_place", node = 1, content = "cores: 2\\nmemory: 2048\\n" }]
+"""
+"""Scenario settings that show the memory of VM 100 on every node.
+
+The first write after a start also syncs the header of the write-ahead log, so it happens before the figure begins.
+"""
+
+HA_GUESTS = "ha = { nodes = [1, 2, 3] }\n"
+"""Scenario settings that run the HA-managed VMs 110, 120, and 130 on the nodes A, B, and C."""
+
+
+class Step(NamedTuple):
+    """One step of a figure.
+
+    Attributes:
+        caption: The text, as Markdown.
+        drawings: The picture for each width in cells.
+        event: The event at the cursor.
+        saved_run: A scenario that opens at this moment.
+    """
+
+    caption: str
+    drawings: dict[int, Drawing]
+    event: Event
+    saved_run: Scenario
+
+
+class Story:
+    """The script of a figure calls `start` and `show`, and then alternates between moving on and calling `step`.
+
+    Attributes:
+        session: The simulation. Its cursor is always at an event, because a saved run can't open between two events.
+        steps: The steps so far.
+    """
+
+    session: Simulation
+
+    def __init__(self) -> None:
+        self.steps: list[Step] = []
+        self._layers = resolve_layers(())
+        self._hidden: tuple[Part, ...] = ()
+        self._shows_aru = False
+        self._intervened_ns = 0
+
+    def start(self, settings: str = "", *, at_s: float = 2.003) -> None:
+        """Simulate the scenario with the TOML text `settings` for `at_s` seconds, and until A gets the token.
+
+        At the default time, the ring is still busy from the write in `VM_100`, so no node holds the token back.
+        """
+        self.session = Simulation(*resolve_scenario(parse_scenario(settings, "figure"), "figure"))
+        self.wait(at_s)
+        self.run_until("happened(token_received, A)")
+
+    def show(self, *names: str, hide: Iterable[Part] = (), aru: bool = False) -> None:
+        """Show the layers that a lesson's `show` list would name, without the lines of the parts in `hide`.
+
+        The token's aru appears only if `aru` is true.
+        """
+        self._layers, self._hidden, self._shows_aru = resolve_layers(names), tuple(hide), aru
+
+    def do(self, *interventions: AnyIntervention) -> None:
+        """Apply interventions, and restart `elapsed_s`. The cursor stays where it is, so that no effect is skipped."""
+        position, self._intervened_ns = self.session.cursor.position, self.session.cursor_time_ns
+        for intervention in interventions:
+            self.session.intervene(intervention)
+        self.session.seek(position, self._intervened_ns)
+
+    def wait(self, duration_s: float) -> None:
+        """Go to the first event after `duration_s` seconds."""
+        self.session.advance(round(duration_s * SECOND))
+        self._go_to_event()
+
+    def run_until(self, *conditions: str) -> None:
+        """Go on until each of the conditions has become true, one after the other."""
+        for condition in conditions:
+            job = self.session.run_until_job(self._compile(condition), SEARCH_LIMIT_NS)
+            assert run_job(job), f"{condition} didn't become true"
+            self._go_to_event()
+
+    def step(self, caption: str, claim: str | bool, *claims: str | bool, focus: Iterable[Focus] = ()) -> None:
+        """Add the current moment as a step.
+
+        Args:
+            caption: The text, as Markdown.
+            claim: What the caption says, as a condition or as the result of a comparison. It must be true.
+            claims: More of what the caption says.
+            focus: The parts to outline. They must be in the picture.
+        """
+        self.check(caption, (claim, *claims))
+        scene = build_scene(RenderContext(self.session, self.session.cursor_time_ns), self._layers)
+        scene = simplify_rings(scene, shows_aru=self._shows_aru)
+        drawings = {width: draw_moment(scene, width, self._hidden, tuple(focus)) for width in (WIDE, *NARROW_WIDTHS)}
+        event = self.session.timeline[self.session.cursor.position]
+        self.steps.append(Step(caption, drawings, event, serialize_session(self.session)))
+
+    def check(self, caption: str, claims: Iterable[str | bool]) -> None:
+        """Raise `AssertionError` if one of the claims of a caption is false at the cursor."""
+        moment = self.state, self.state.last_event, self.session.cursor_time_ns
+        for number, claim in enumerate(claims, 1):
+            is_true = self._compile(claim).is_true(*moment) if isinstance(claim, str) else claim
+            assert is_true, f"Claim {number} of this caption is false at +{self.elapsed_s} s: {caption}"
+
+    def _compile(self, condition: str) -> Condition:
+        return compile_condition(condition, build_node_infos(self.session.world.conf))
+
+    def _go_to_event(self) -> None:
+        if self.session.cursor_time_ns > self.state.time_ns:
+            self.session.step_forward(StepUnit.EVENT)
+
+    # Facts for claims that conditions can't express
+
+    @property
+    def state(self) -> ClusterState:
+        return self.session.cursor.state
+
+    @property
+    def elapsed_s(self) -> float:
+        """The time since the latest call of `do`."""
+        return (self.session.cursor_time_ns - self._intervened_ns) / SECOND
+
+    @property
+    def memory(self) -> tuple[int, ...]:
+        """The memory of VM 100 in the files of each node, or 0 for a node that has no files."""
+        lines = (read_watched_value(self.state, nodeid).text for nodeid in sorted(self.state.nodes))
+        return tuple(int(line.removeprefix("memory: ") or 0) for line in lines)
+
+    def has_logged(self, nodeid: int, text: str) -> bool:
+        """Return whether a node has logged a message with this text since the latest call of `do`."""
+        timeline = self.session.timeline
+        events = timeline.iter_range(timeline.position_at(self._intervened_ns), self.session.cursor.position + 1)
+        return any(each.node == nodeid and isinstance(each.body, Log) and text in each.body.text for each in events)
+
+    def find_copies(self, seq: int) -> set[int]:
+        """Return the IDs of the nodes that keep a copy of the message `seq`."""
+        return {nodeid for nodeid in self.state.nodes if get_copy_status(self.state, nodeid, seq) is CopyStatus.KEPT}
+
+    @property
+    def visit(self) -> TokenVisit:
+        """The token visit that is in progress."""
+        assert self.state.visit is not None
+        return self.state.visit
+
+    def get_readings(self, nodeid: int) -> tuple[int, int]:
+        """Return the previous and the latest aru that a node has read."""
+        readings = self.state.nodes[nodeid].aru_readings
+        assert readings is not None
+        return readings.previous, readings.latest
+
+    def find_guest_nodes(self, vmid: int) -> set[int]:
+        """Return the IDs of the nodes that run a VM."""
+        world = self.session.world
+        return {nodeid for nodeid in world.hosts if world.guests.is_running(f"vm:{vmid}", nodeid)}
+
+
+def set_memory(nodeid: int, memory: int) -> AnyIntervention:
+    """Return an intervention that changes the memory of VM 100 with a single message."""
+    return WriteInPlace(node=nodeid, content=f"cores: 2\nmemory: {memory}\n")

@@ -1,0 +1,47 @@
+"""Tests that the figures of "How it works" are current and true, and that their links open the right moments."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
+from tests.manual.figures.drawing import WIDE
+from tests.manual.figures.story import VM_100, A, Story
+from tests.manual.reference import DOCS
+from totemviz.session.serialize import load_scenario_from_share_string, restore_session
+from totemviz.tui.views.cluster.rows.kept_copies import COPIES
+from totemviz.web.figures import FIGURE, list_share_strings
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", FIGURES)
+def test_figure_is_current_and_its_links_open_its_steps(name: str) -> None:
+    steps = record_steps(name)
+    files = render_figure_files(name, steps)
+    stale = [path.name for path, text in files.items() if path.read_text(encoding="utf-8") != text]
+    assert stale == [], f"run: python -m tests.manual.pictures {name}"
+    for step, link in zip(steps, list_share_strings(IMAGES / f"{name}.svg"), strict=True):
+        session = restore_session(*load_scenario_from_share_string(link))
+        assert not session.restore_warning
+        assert (session.timeline[session.cursor.position], session.cursor_time_ns) == (step.event, step.event.time_ns)
+
+
+@pytest.mark.parametrize("page", sorted((DOCS / "how-it-works").glob("*.md")), ids=lambda page: page.name)
+def test_every_picture_in_the_introduction_is_a_figure(page: Path) -> None:
+    text = page.read_text(encoding="utf-8")
+    names = [Path(figure["stem"]).name for figure in FIGURE.finditer(text)]
+    assert len(names) == text.count("![") > 0
+    assert names == [name for name, script in FIGURES.items() if script.__module__.endswith(f".{page.stem}")]
+
+
+def test_step_with_a_false_claim_or_an_invisible_focus_is_refused() -> None:
+    story = Story()
+    story.start(VM_100)
+    story.step("A has the token.", "token.node == A")
+    with pytest.raises(AssertionError, match=r"Claim 2 .*: B has the token"):
+        story.step("B has the token.", True, "token.node == B")
+    with pytest.raises(AssertionError, match="doesn't show"):
+        story.step("A keeps a copy.", True, focus=[(COPIES, A)])
+    assert [step.drawings[WIDE].outlines for step in story.steps] == [[]]

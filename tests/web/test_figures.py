@@ -1,0 +1,81 @@
+"""Steps through a figure of the manual in Chromium."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+from tests.manual.figures.catalog import record_steps
+from tests.web.browser import BROWSER_TEST, open_site
+from totemviz.session.serialize import load_scenario_from_share_string
+
+pytestmark = BROWSER_TEST
+
+PAGE = "manual/how-it-works/totem.html"
+MEASURE_TEXT_HEIGHT_JS = "text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().d"
+
+
+def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> None:
+    """Wait until the first figure shows a step, with a part of its caption and the values on nodes and packets."""
+    from playwright.sync_api import expect
+
+    expect(figure.locator("text:visible", has_text="Step")).to_have_text([f"Step {number} of 6"])
+    expect(figure.get_by_role("slider")).to_have_value(str(number))
+    expect(figure.locator("p")).to_contain_text(caption)
+    texts = figure.locator("text:visible", has_text=re.compile("^memory")).all()
+    in_reading_order = sorted(texts, key=lambda text: [int(text.get_attribute(axis)) for axis in "yx"])
+    assert [text.text_content() for text in in_reading_order] == [f"memory: {value}" for value in memory]
+
+
+def test_reader_controls_a_figure(site: Path) -> None:
+    from playwright.sync_api import expect
+
+    with open_site(site, (390, 844)) as user:
+        page = user.page
+        page.clock.install()
+        page.goto(PAGE)
+        figure = page.locator(".figure").first
+        back, forward, play = (figure.locator(f"[name={name}]") for name in ("back", "next", "play"))
+        page.clock.run_for(60_000)  # Nothing plays on its own.
+        expect_step(figure, 1, "each have a copy", [2048, 2048])
+        expect(back).to_be_disabled()
+        assert figure.locator("text:visible").first.evaluate(MEASURE_TEXT_HEIGHT_JS) >= 14
+        assert page.evaluate("document.documentElement.scrollWidth") <= 390
+
+        forward.tap()
+        expect_step(figure, 2, "An admin on A", [4096, 2048, 4096])
+        user.press("ArrowRight")
+        expect_step(figure, 3, "an admin on B", [4096, 8192, 8192])
+        back.tap()
+        expect_step(figure, 2, "An admin on A", [4096, 2048, 4096])
+        figure.get_by_role("slider").fill("5")
+        expect_step(figure, 5, "B's change reaches A", [8192, 4096])
+        scenario, _ = load_scenario_from_share_string(figure.get_by_role("link").get_attribute("href"))
+        assert scenario == record_steps("disagreement")[4].saved_run
+
+        user.press("Home")
+        play.press("Enter")
+        expect(play).to_have_text("Pause")
+        page.clock.run_for(60_000)
+        expect_step(figure, 6, "different order", [8192, 4096])
+        expect(play).to_have_text("Play")
+
+        page.set_viewport_size({"width": 1280, "height": 800})
+        expect(figure.locator("svg")).not_to_have_attribute("width", "390")
+        expect_step(figure, 6, "different order", [8192, 4096])
+        for scheme, color in ("slate", "rgb(14, 18, 24)"), ("default", "rgb(251, 250, 246)"):
+            page.evaluate("scheme => { document.body.dataset.mdColorScheme = scheme; }", scheme)
+            expect(figure.locator("svg > rect")).to_have_css("fill", color)
+        assert [url for url in user.requested_urls if "pyodide" in url] == []
+
+
+def test_figure_keeps_its_image_and_captions_without_its_script(site: Path) -> None:
+    from playwright.sync_api import expect
+
+    with open_site(site) as user:
+        user.page.route("**/figures.js", lambda route: route.abort())
+        user.page.goto(PAGE)
+        figure = user.page.locator(".figure").first
+        expect(figure.locator("li:visible")).to_have_count(6)
+        assert figure.locator("img:visible").evaluate("image => image.naturalWidth") == 390
