@@ -29,7 +29,7 @@ from totemviz.fileio.atomic import write_atomic
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, identify_process
 from totemviz.sanitize import escape_controls
 from totemviz.totem.effects import Log, LogLevel
-from totemviz.trace.events import ClockSet, ProcessStarted, RunStarted
+from totemviz.trace.events import ClockSet, NodeAdded, ProcessStarted, RunStarted
 from totemviz.trace.timeline import Timeline
 
 MAX_NODE_NAME_LENGTH = 200
@@ -77,6 +77,8 @@ def iter_log_lines(timeline: Timeline, debug: bool = False) -> Iterator[LogLine]
             pids[event.node, body.process] = body.pid
         elif isinstance(body, ClockSet):
             ahead_ns[event.node] = body.ahead_ns
+        elif isinstance(body, NodeAdded):
+            names[event.node] = body.info.name
         elif isinstance(body, RunStarted):
             names.update((info.nodeid, info.name) for info in body.nodes)
 

@@ -191,9 +191,11 @@ class NodeObserver:
             event: The message's `DatagramSent` event, next to which the new events are placed.
             target: For a token, the ID of the node that it was sent to. It is ignored for other messages.
         """
+        if is_new_process := self._is_from_new_process(message):
+            self.handle_restart()
         if not self._appeared:
             self._appeared = True
-            if self._has_just_started(message):
+            if is_new_process or self._has_just_started(message):
                 self._add_before(event, ProcessStarted("corosync", UNKNOWN))
         match message:
             case wire.Token():
@@ -209,6 +211,16 @@ class NodeObserver:
                 self._mark_operational(message.ring_id, event)
             case wire.HoldCancel():
                 self._handle_hold_cancel(message, event)
+
+    def _is_from_new_process(self, message: wire.TotemMessage) -> bool:
+        """Return whether an operational node names a ring that only a new process can be in.
+
+        A new process adds one to the sequence number on its disk, which can be outdated after a power failure.
+        """
+        if self._state != OPERATIONAL or self._ring is None or not isinstance(message, wire.Join | wire.MergeDetect):
+            return False
+        step = (message.ring_seq if isinstance(message, wire.Join) else message.ring_id.seq) - self._ring.seq
+        return step < 0 or (self.is_captured and step == 1 + RING_SEQ_STEP)
 
     def _has_just_started(self, message: wire.TotemMessage) -> bool:
         """Return whether the message comes from a new process, which knows no peers or no observed ring."""
@@ -507,7 +519,10 @@ class NodeObserver:
             members = (self.nodeid,)
         self._state = OPERATIONAL
         entered = self._add_before(event, StateEntered(OPERATIONAL, UNKNOWN, reason, ring, members, ()), cause)
-        if not (members and self.is_captured) or ring == self._installed:
+        if ring == self._installed:
+            return
+        if not (members and self.is_captured):
+            self._members = ()  # Otherwise, the changes that led to this ring would be dated to the next one.
             return
         joined, left = self._compute_membership_changes(ring, members)
         if self._is_quick_commit:
@@ -542,10 +557,10 @@ class NodeObserver:
             same = set()  # A new process has no previous ring.
         joined = tuple(node for node in members if node not in same)
         if old == self._installed:
-            left = tuple(node for node in self._members if node not in same)
-        else:  # An intermediate ring wasn't captured. Nodes that aren't in the new ring have left by now.
-            left = tuple(node for node in self._members if node not in members)
-        return joined, left
+            return joined, tuple(node for node in self._members if node not in same)
+        # The previous ring wasn't captured, or its members became known only when it ended.
+        before = self._members or (old and self._facts.get_members(old)) or ()
+        return joined, tuple(node for node in before if node not in members)
 
 
 def _get_previous_ring(commit: wire.CommitToken, nodeid: int) -> RingId | None:

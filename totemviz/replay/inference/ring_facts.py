@@ -57,8 +57,8 @@ class RingFacts:
     Create it without arguments, pass every message to `add_message`, and set `node_at` before you ask for members.
 
     For a ring that formed before the capture began, two visits at the same node give the number of members, because
-    token_seq increases by one for each hop. The members are known once that many nodes have been seen in the ring. The
-    token of a single-node ring never appears on the wire.
+    token_seq increases by one for each hop. The members are known once that many nodes have been seen in the ring, or
+    are listed in a join message that ends it. The token of a single-node ring never appears on the wire.
 
     Attributes:
         node_at: A function that returns the node ID of an address at a given time.
@@ -81,6 +81,7 @@ class RingFacts:
         self._shared_rings: set[RingId] = set()
         self._ends_ns: dict[tuple[int, RingId], int] = {}
         self._failed_receivers: dict[int, set[int]] = {}
+        self._join_sets: dict[int, set[frozenset[int]]] = {}
 
     def add_message(
         self, time_ns: int, message: wire.TotemMessage, source_ip: str, target_ip: str
@@ -97,6 +98,7 @@ class RingFacts:
             The updated observations of the message's ring, or None for a join message, which belongs to no ring.
         """
         if isinstance(message, wire.Join):
+            self._join_sets.setdefault(message.ring_seq, set()).add(frozenset(message.proc))
             if message.proc == (message.system_from,):
                 self._alone_join_seq[message.system_from] = message.ring_seq
             if message.system_from in message.failed and not message.is_leave:
@@ -188,7 +190,10 @@ class RingFacts:
         if ring.committed:
             return ring.committed
         nodes = {self.node_at(address, ring.first_ns) for address in ring.addresses} - {UNKNOWN}
-        return tuple(sorted(nodes)) if len(nodes) == ring.size else None
+        # One node's capture of an idle ring shows only its two neighbors.
+        listed = [proc for proc in self._join_sets.get(ring_id.seq, ()) if len(proc) == ring.size and nodes < proc]
+        members = listed[0] if len(listed) == 1 else nodes
+        return tuple(sorted(members)) if len(members) == ring.size else None
 
     def get_previous_rings(self, ring_id: RingId) -> dict[int, RingId]:
         """Return the ring that each member came from, by node ID, as far as the commit tokens show it."""

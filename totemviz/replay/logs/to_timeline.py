@@ -133,8 +133,12 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
     assert isinstance(started, ev.RunStarted)
     begin_ns = started.epoch_ns + estimate_log_offset_ns(notable_events, started.epoch_ns, events.history)
     end_ns = begin_ns + capture[-1].time_ns
+    are_timeouts_assumed = capture[0].inferred
     if not all(draft.is_captured or draft.inferred for draft in events.drafts):
         _check_same_period(events.history, begin_ns, end_ns)
+        if are_timeouts_assumed and has_known_timeouts(events.history):
+            started = replace(started, timeouts_ms=infer_timeouts_ms(events.history, len(started.nodes)))
+            are_timeouts_assumed = False
     twins = _match_captured_events(notable_events, events.drafts, begin_ns)
     logged = [draft for draft, twin in twins.items() if _is_log_more_precise(draft, twin, begin_ns)]
     superseded_ids = {twins.pop(draft).id for draft in logged}
@@ -145,7 +149,7 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
     merger = _CaptureMerger(begin_ns, lead_ns, twins, superseded_ids)
     first = replace(started, nodes=_merge_nodes(started, events), epoch_ns=started.epoch_ns - lead_ns)
     merged = merger.merged
-    merged.append(0, ev.WORLD, ev.NO_CAUSE, first, capture[0].inferred)
+    merged.append(0, ev.WORLD, ev.NO_CAUSE, first, are_timeouts_assumed)
     for item in _iter_events_and_runs(capture, sorted(draft.time_ns - begin_ns for draft in pending)):
         while pending and pending[-1].time_ns < begin_ns + item.time_ns:
             merger.insert_draft(pending.pop())
@@ -397,7 +401,7 @@ def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, hi
 def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
     """Find the event at which to open a recording.
 
-    This is the first sign of a failure, or else the first membership or link change in a capture, or else event 0.
+    This is the first sign of a failure, or else the first failed link or, in a capture, membership change, or else 0.
 
     Args:
         events: All events of the recording, or only `Recording.notable_events`. For a simulation, the result is always
@@ -417,14 +421,14 @@ def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
         elif isinstance(body, MembershipInstalled):
             if body.unannounced:
                 return event.id, True
-            if not changed and len(rings.get(event.node, ())) > 1:
+            if not (changed or is_log) and len(rings.get(event.node, ())) > 1:
                 changed = event.id
             rings[event.node] = body.members
         elif _is_sign_of_failure(body):
             return event.id, True
         elif isinstance(body, ev.CaptureGap) or (isinstance(body, ev.HostLinkChanged) and body.change == "down"):
             changed = changed or event.id
-    return 0 if is_log else changed, False
+    return changed, False
 
 
 def _is_sign_of_failure(body: ev.Body) -> bool:
