@@ -90,7 +90,8 @@ def _find_host_gaps(history: LogHistory, host: HostLog) -> Iterator[Finding]:
         and host.starts[0].time_ns - host.entries[0].time_ns < RESTART_S * SECOND
     ):
         yield _make_gap("unexplained_start", host.name, since=host.starts[0])
-    if host.starts and not host.rings and not host.select(*catalog.PMXCFS_HAS_QUORUM):
+    is_in_captured_ring = history.logs.captured_ns is not None and history.latest_full_ring is not None
+    if host.starts and not (host.rings or is_in_captured_ring or host.select(*catalog.PMXCFS_HAS_QUORUM)):
         yield _make_gap("no_membership", host.name)
     if host.entries[-1].template in (*catalog.TOKEN_LATE, *catalog.LINK_DOWN) and history.is_outcome_unknown(
         host, host.entries[-1]

@@ -69,7 +69,7 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
     )
     others = [finding for finding in related if root is None or finding.kind != root.kind]
     effects = sorted(_group_by_kind(others), key=lambda group: group[0].type.rank)[:2]
-    effects.sort(key=lambda group: group[0].time_ns)
+    effects.sort(key=lambda group: min(finding.began_ns for finding in group))
     is_explained = bool(faults) or worst.is_explained
     return IncidentChain(worst, cause, effects, is_explained)
 

@@ -85,6 +85,11 @@ class Finding(msgspec.Struct, eq=False, dict=True):
         return FINDING_TYPES[self.kind]
 
     @property
+    def wording(self) -> tuple[str, str, object]:
+        """A key that is equal for findings that one sentence can describe. A sentence can name only one daemon."""
+        return self.kind, self.case, self.values.get("daemon")
+
+    @property
     def writer(self) -> str:
         """The node that logged the first line of evidence, or "" if that is unknown."""
         return self.evidence[0].node if self.evidence else ""

@@ -169,7 +169,7 @@ def _list_distinct_findings(diagnosis: Diagnosis) -> list[Finding]:
     distinct = []
     for group in groups:
         first = min(group, key=lambda finding: finding.began_ns)  # The others might lack an estimate of the start.
-        alike = [finding for finding in group if finding.case == first.case and finding is not first]
+        alike = [finding for finding in group if finding.wording == first.wording and finding is not first]
         distinct.append(merge_findings(diagnosis, [first, *alike]))
     if any(finding.time_ns == NO_TIME and not finding.is_current for finding in distinct):
         return distinct  # Only the order of the lines is known.
@@ -268,7 +268,7 @@ def _explain_other_lines(diagnosis: Diagnosis) -> tuple[str, ...]:
 def group_findings(diagnosis: Diagnosis) -> list[list[Finding]]:
     """Group the failures, causes, and harmless events of a diagnosis that are alike and occurred close together.
 
-    Findings are alike if they have the same `kind` and `case`. A finding joins a group if it is within `SERIES_S`
+    Findings are alike if they have the same `wording`. A finding joins a group if it is within `SERIES_S`
     of the group's last finding on the same nodes, or within `SETTLING_S` on different nodes.
     """
     groups: list[list[Finding]] = []
@@ -276,7 +276,7 @@ def group_findings(diagnosis: Diagnosis) -> list[list[Finding]]:
         for group in reversed(groups[-20:]):
             apart_ns = abs(finding.time_ns - group[-1].time_ns)
             is_near = apart_ns <= (SERIES_S * SECOND if finding.nodes == group[-1].nodes else SETTLING_S * SECOND)
-            if (group[0].kind, group[0].case) == (finding.kind, finding.case) and is_near:
+            if group[0].wording == finding.wording and is_near:
                 group.append(finding)
                 break
         else:
@@ -468,9 +468,9 @@ def select_actionable(diagnosis: Diagnosis) -> list[Finding]:
     # Harmless findings would distract from the serious ones, and might not be harmless beside unexplained lines.
     if has_unexplained_lines or any(finding.type.category is not FindingCategory.HARMLESS for finding in events):
         events = [finding for finding in events if finding.type.category is not FindingCategory.HARMLESS]
-    groups: dict[tuple[str, str], list[Finding]] = {}
+    groups: dict[object, list[Finding]] = {}
     for finding in events:
-        groups.setdefault((finding.kind, finding.case), []).append(finding)
+        groups.setdefault(finding.wording, []).append(finding)
 
     def get_priority(group: list[Finding]) -> tuple[bool, int, int]:
         kind, is_current = group[0].type, any(finding.is_current for finding in group)

@@ -29,7 +29,7 @@ from totemviz.diagnosis.incident.time_windows import INCIDENT_S, REACTION_S, SER
 from totemviz.diagnosis.incident.unexplained_lines import is_full_journal, might_have_caused
 from totemviz.logcatalog.matcher import HARMLESS_TEMPLATES, catalog
 from totemviz.narration.formatting import join_with_and
-from totemviz.replay.logs import NO_TIME
+from totemviz.replay.logs import CAPTURE_GAP, NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
@@ -80,11 +80,9 @@ def merge_findings(diagnosis: Diagnosis, findings: Sequence[Finding]) -> Finding
 
     The result has the evidence and time of the first finding. Its `values` has the entries that are equal in all
     findings, and the union of those that are collections. Its `case` is "" unless all findings have the same one.
-    `diagnosis` provides the host names.
+    `diagnosis` provides the host names. The findings must be about the same daemon, if they name one.
     """
     first = findings[0]
-    # A sentence and its advice can name only one daemon, so they cover only the findings about the first one.
-    findings = [finding for finding in findings if finding.values.get("daemon") == first.values.get("daemon")]
     names = {name for finding in findings for name in diagnosis.history.resolve_names(finding.nodes)}
     shared = dict(first.values)
     for finding in findings[1:]:
@@ -114,15 +112,16 @@ def _merge_values(value: FindingValue, other: FindingValue | None) -> FindingVal
 
 
 def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
-    """Return one clause that describes a non-empty list of findings of the same kind, and names all their nodes.
+    """Return a clause that describes a non-empty list of findings of the same kind, and names all their nodes.
 
     The clause has no final period and isn't capitalized. Pass it to `finish_sentence` to get a sentence.
     """
-    finding = merge_findings(diagnosis, findings)
-    text = get_finding_templates(finding)
-    return render_finding(
-        text.summary or text.template, finding, diagnosis.history, dates=spans_multiple_days(diagnosis.events)
-    )
+    clauses = []
+    for daemon in dict.fromkeys(finding.values.get("daemon") for finding in findings):
+        finding = merge_findings(diagnosis, [each for each in findings if each.values.get("daemon") == daemon])
+        text, dates = get_finding_templates(finding), spans_multiple_days(diagnosis.events)
+        clauses.append(render_finding(text.summary or text.template, finding, diagnosis.history, dates=dates))
+    return ", and ".join(clauses)
 
 
 def describe_finding(history: LogHistory, finding: Finding) -> str:
@@ -162,17 +161,20 @@ def _describe_incident(diagnosis: Diagnosis) -> str:
         sentences.append("This might be only a symptom, because totemviz can't account for the lines below.")
     elif not chain.is_explained:
         sentences.append(f"{_name_evidence(diagnosis.history)} don't show the root cause.")
-    if diagnosis.is_other_stack:  # The rest of such a report has only log lines.
-        sentences.append(_describe_separate_failure(diagnosis, chain))
+    sentences.append(_describe_separate_failure(diagnosis, chain))
     return " ".join(filter(None, sentences))
 
 
 def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> str:
-    """Return a sentence about the worst failure of another kind that isn't part of the incident, or ""."""
+    """Return a sentence about the worst fencing of another kind that isn't part of the incident, or "".
+
+    For another stack, any failure counts, because the rest of such a report has only log lines.
+    """
     others = [
         finding
         for finding in diagnosis.filter_by_category(FindingCategory.FAILURE)
         if finding.kind != chain.worst.kind and not (finding.is_current or is_same_incident(finding, chain.worst))
+        if diagnosis.is_other_stack or finding.kind in ("fenced_by_watchdog", "self_fenced", "node_fenced")
     ]
     if not others:
         return ""
@@ -253,12 +255,25 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
         first, merged = min(group, key=lambda finding: finding.began_ns), merge_findings(diagnosis, group)
         states_own_time = uses_variable(get_finding_templates(merged).summary, "since") and "since" in merged.values
         when = ""
-        if not states_own_time and (stated_ns is None or abs(first.began_ns - stated_ns) > REACTION_S * SECOND):
-            is_minor = first.type.category is FindingCategory.HARMLESS
-            when = _format_time_range(group, dates) if is_minor else _format_time(first, dates)
-            stated_ns = first.began_ns
+        last, limit_ns = _find_last_onset(diagnosis.history, group), REACTION_S * SECOND
+        is_spread = first.time_ns != NO_TIME and last.began_ns - first.began_ns > limit_ns
+        if not states_own_time and (is_spread or stated_ns is None or abs(first.began_ns - stated_ns) > limit_ns):
+            gap = (entry.time_ns + float(entry.values[0]) * MS for entry in diagnosis.history.iter_entries(CAPTURE_GAP))
+            when, stated_ns = _format_time(first, dates), None if is_spread else first.began_ns
+            if is_spread:
+                when = f"between {_format_time(first, dates, '').rstrip(', ')} and {_format_time(last, dates, '')}"
+            elif any(0 <= first.time_ns - end_ns <= limit_ns for end_ns in gap):
+                when = f"by {_format_time(first, dates, '')}"  # It might have happened while nothing was captured.
         sentences.append(finish_sentence(diagnosis.history, f"{when}{describe_briefly(diagnosis, group)}"))
     return " ".join(sentences)
+
+
+def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Finding:
+    """Return the finding that reached its nodes last. A harmless event counts each time that it happens."""
+    latest_first = sorted(findings, key=lambda finding: -finding.began_ns)
+    onsets = {history.resolve_names(finding.nodes): finding for finding in latest_first}
+    counted = findings if findings[0].type.category is FindingCategory.HARMLESS else onsets.values()
+    return max(counted, key=lambda finding: finding.began_ns)
 
 
 def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
@@ -284,20 +299,13 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
     return " ".join(filter(None, ["No failure is logged.", events, caveat]))
 
 
-def _format_time(finding: Finding, dates: bool) -> str:
+def _format_time(finding: Finding, dates: bool, at: str = "at ") -> str:
+    """Return a phrase such as `on May 30 at 06:01:06, `, or "". If `at` is "", it has no prepositions."""
     first = finding.first_entry
     if first is None or first.time_ns == NO_TIME:
         return ""
-    date = f"on {format_date(first)} " if dates and format_date(first) else ""
-    return f"{date}at {mark_estimate(finding.earlier_ms)}{format_time(first, finding.earlier_ms).partition('.')[0]}, "
-
-
-def _format_time_range(findings: Sequence[Finding], dates: bool) -> str:
-    """Format the time of several findings, as a range if they are more than a minute apart."""
-    first, last = findings[0].first_entry, findings[-1].first_entry
-    if first is None or last is None or last.time_ns - first.time_ns <= SERIES_S * SECOND or dates:
-        return _format_time(findings[0], dates)
-    return f"from {format_time(first).partition('.')[0]} to {format_time(last).partition('.')[0]}, "
+    date = f"{at and 'on '}{format_date(first)} " if dates and format_date(first) else ""
+    return f"{date}{at}{mark_estimate(finding.earlier_ms)}{format_time(first, finding.earlier_ms).partition('.')[0]}, "
 
 
 def _describe_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> Iterator[str]:
@@ -334,11 +342,17 @@ def _describe_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> Iterato
 
 
 def _describe_guest_downtime(diagnosis: Diagnosis) -> str:
-    """Return one sentence about the guests that were down the longest, or ""."""
+    """Return one sentence about the guests that were down the longest, or "".
+
+    A normal failover before the main incident is left out, because it would make that incident seem normal too.
+    """
+    chain = build_incident_chain(diagnosis)
+    since_ns = min(finding.began_ns for finding in chain.groups[0]) - SERIES_S * SECOND if chain else NO_TIME
     outages = [
         finding
         for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
         if get_finding_templates(finding).summary
+        if not (finding.values.get("is_normal") and NO_TIME < finding.time_ns < since_ns)
     ]
     if not outages:
         return ""

@@ -180,7 +180,8 @@ class EpisodeBuilder:
         if not onsets:
             return None
         later = select_draft_events_between(self._memberships, onsets[-1].time_ns + 1, until_ns - SECOND)
-        return None if any(node in get_membership_event_body(draft).joined for draft in later) else onsets[-1]
+        bodies = map(get_membership_event_body, later)  # A node that starts alone hasn't rejoined.
+        return None if any(node in body.joined and body.members[1:] for body in bodies) else onsets[-1]
 
     def add_silence(self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind) -> DraftEvent:
         """Add and return a `NodeSilent` event at the estimated time at which some nodes stopped responding.

@@ -118,8 +118,9 @@ def _add_stated(episodes: EpisodeBuilder, finding: Finding, body_type: type[ev.B
 
 
 def _add_disk_fault(episodes: EpisodeBuilder, finding: Finding) -> None:
-    errors = [entry for entry in finding.evidence if entry.template not in catalog.HUNG_TASK]
-    if not errors:  # A task can hang for other reasons than its disk.
+    stated = (entry for entry in finding.evidence if entry.process != PMXCFS or all(entry.values))
+    errors = [entry for entry in stated if entry.template not in catalog.HUNG_TASK]
+    if not errors:  # A task can hang for other reasons than its disk, and pmxcfs might not say why a write failed.
         episodes.add_card(finding)
         return
     is_full = errors[0].template in catalog.DISK_FULL or phrases.DISK_IS_FULL.search(errors[0].text)
@@ -255,9 +256,10 @@ def _add_crash(episodes: EpisodeBuilder, finding: Finding) -> None:
 
 def _add_power_failure(episodes: EpisodeBuilder, finding: Finding) -> None:
     first = min(finding.evidence, key=episodes.events.locate)
-    cards = episodes.create_cards(replace(finding, nodes=()), first)
+    (card,) = episodes.create_cards(replace(finding, nodes=()), first)
+    card.inferred = True  # The power failed at some time after this line.
     for last in finding.evidence:
-        episodes.add_episode(finding, [*cards, _add_power_off(episodes, last, None)])
+        episodes.add_episode(finding, [card, _add_power_off(episodes, last, None)])
 
 
 # The membership
@@ -417,7 +419,11 @@ def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
     name = finding.nodes[0]
     node = episodes.events.find_node_id(name)
     logged_ns = episodes.events.locate(finding.first_entry)[0]
-    if finding.earlier_ms and episodes.find_onset(node, logged_ns - INCIDENT_S * SECOND, logged_ns) is None:
+    # If only pmxcfs fails, HA misses the node long before the other nodes do.
+    fails_later = select_draft_events_between(episodes.onsets[node], logged_ns, logged_ns + HA_LOCK_S * SECOND)
+    if finding.earlier_ms and not (
+        fails_later or episodes.find_onset(node, logged_ns - INCIDENT_S * SECOND, logged_ns)
+    ):
         episodes.add_episode(finding, [episodes.add_silence(finding, (node,), "gone")])
     for entry in episodes.history.iter_entries(*catalog.HA_TOOK_OVER):
         if entry.values[0] == name and not was_shutdown_planned(episodes.history, name, entry.time_ns):

@@ -324,6 +324,7 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         guests=sorted({outage.guest for outage in group}),
         original_node=[first.original_node],
         target=sorted({outage.node for outage in group if outage.node}),
+        is_scattered=len({outage.node for outage in group if outage.node}) > 1 or None,
         shortest=lengths[0] if lengths[-1] - lengths[0] >= 1000 * SAME_MOMENT_S else None,
         longest=lengths[-1],
         is_upper_bound=(not first.is_start_certain and _is_start_logged(first)) or None,

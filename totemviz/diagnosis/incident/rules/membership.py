@@ -80,7 +80,8 @@ def _find_guest_freezes(history: LogHistory, ring: RingChange) -> list[LogEntry]
         for host in history.hosts
         for entry in host.select(*catalog.GUEST_STATE).find_within(ring.time_ns, BOOT_S, 0)
     )
-    return [entry for entry in states if entry.values[2] == "freeze"]
+    # A guest that has been thawed since then belongs to an earlier restart.
+    return [entry for entry in {entry.values[0]: entry for entry in states}.values() if entry.values[2] == "freeze"]
 
 
 def _follows_token_loss(host: HostLog, ring: RingChange) -> bool:

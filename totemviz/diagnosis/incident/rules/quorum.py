@@ -62,7 +62,7 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
         is_repeat = bool(lost) and lost[-1].process != entry.process and lost[-1].time_ns == entry.time_ns
         if not (is_repeat or corosync_losses.find_possibly_within(entry.time_ns, REACTION_S, REACTION_S)):
             lost.append(entry)
-    lost = lost or [entry for entry in host.iter_entries(*catalog.HA_STATUS) if _is_ha_quorum_loss(entry)]
+    lost = lost or [entry for entry in host.iter_entries(*catalog.HA_STATUS) if _is_ha_quorum_loss(host, entry)]
     has_recovered = bool(lost) and _has_quorum_again(history, host, max(entry.time_ns for entry in lost))
     for entry in lost:
         regained = host.select(*_QUORUM_GAINED_MESSAGES).find_first_since(entry.time_ns + 1)
@@ -121,9 +121,10 @@ def _explain_qdevice_vote(history: LogHistory, host: HostLog, loss: LogEntry) ->
     return {"qdevice_voted_for_other_side": True, **(votes if all(votes.values()) else {})}
 
 
-def _is_ha_quorum_loss(entry: LogEntry) -> bool:
-    """Return whether a CRM that was running started to wait for quorum, which it also does after every start."""
-    return entry.values[0] in ("slave", "master", "lost_manager_lock") and entry.values[1] == "wait_for_quorum"
+def _is_ha_quorum_loss(host: HostLog, entry: LogEntry) -> bool:
+    """Return whether a CRM reports a loss of quorum. It also waits for quorum after a start, and without pmxcfs."""
+    is_wait = entry.values[0] in ("slave", "master", "lost_manager_lock") and entry.values[1] == "wait_for_quorum"
+    return is_wait and not host.select(*catalog.HA_WITHOUT_PMXCFS).has_any_within(entry.time_ns, SAME_MOMENT_S, 0)
 
 
 @register_rule("quorum_lost")

@@ -20,6 +20,7 @@ from totemviz.diagnosis.incident.time_windows import (
 )
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import SEQ_STEP, RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, parse_number
 from totemviz.replay.logs.node_ids_and_timeouts import PAUSE_THRESHOLD_FRACTION
@@ -332,7 +333,9 @@ def detect_failed_to_receive(history: LogHistory, host: HostLog) -> Iterator[Fin
 def detect_unstable_membership(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     """Detect repeated attempts to form a ring, or repeated new rings with the same members."""
     tries = [entry for entry in host.iter_entries(*catalog.NO_COMMIT) if entry.time_ns != NO_TIME]
-    unchanged = [ring for ring in host.rings if ring.ring_id and not (ring.gone or ring.joined)]
+    # The first membership in a capture formed before the capture began.
+    formed = (ring for ring in host.rings if ring is not host.rings[0] or ring.entries[0].channel != CAPTURE_CHANNEL)
+    unchanged = [ring for ring in formed if ring.ring_id and not (ring.gone or ring.joined)]
     if run := _find_longest_burst(tries):
         yield make_finding([host.name], run, "no_commit", summarize_retransmits(host, run[0]), rings=len(run))
     elif run := _find_longest_burst([ring.entries[0] for ring in unchanged]):
