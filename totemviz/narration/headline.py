@@ -200,7 +200,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
 
 def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics, *, is_brief: bool) -> list[Statement]:
     """Return statements about a ring that works. With `is_brief`, leave out where the token is."""
-    if membership := [*ring.report_new_ring(state, now_ns), *ring.report_logged_membership(state)]:
+    if membership := [*ring.report_new_ring(state, now_ns), *ring.report_logged_membership(state, is_brief=is_brief)]:
         return membership
     if state.is_from_logs and is_brief:
         return []

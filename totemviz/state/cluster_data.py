@@ -140,6 +140,12 @@ class ClusterData:
         has_reported = node.quorate is not None or any(key[0] == nodeid for key in self.host_links)
         return has_reported and node.state_text not in (REMOVED, LEFT_CLEANLY)
 
+    def might_be_member(self, peer: int, nodeid: int) -> bool:
+        """Return whether `peer` is in a node's membership, or logs show neither that membership nor its absence."""
+        node, other = self.nodes[nodeid], self.nodes.get(peer)
+        is_unknown = self.is_from_logs and not (node.state or node.state_text)
+        return peer in node.members or (is_unknown and other is not None and not other.state_text)
+
     def find_file_sync(self, nodeid: int, now_ns: int) -> FileSync | None:
         """Return the synchronization of /etc/pve in which a node takes part, or None if there is nothing to catch up.
 
@@ -188,10 +194,12 @@ class ClusterData:
         return any(position.node == nodeid and position.status in ("at", "held", "waiting") for position in positions)
 
     def get_timeout_ms(self, nodeid: int, key: str) -> int:
-        """Return the timeout that is in effect on a node, or 0 if it is unknown.
+        """Return the timeout that is in effect on a node, or 0 if it is unknown or only assumed.
 
         `key` is the name of the timeout in corosync.conf, such as `token` or `consensus`.
         """
+        if self.are_timeouts_assumed:
+            return 0
         node = self.nodes.get(nodeid)
         node_timeouts_ms = node.own_timeouts_ms if node is not None else {}
         return (node_timeouts_ms or (self.run.timeouts_ms if self.run is not None else {})).get(key, 0)

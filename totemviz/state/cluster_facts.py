@@ -142,8 +142,8 @@ class _Network:
         if node.failed_nics:
             names = ", ".join(name for name in node.failed_nics if name != "?")  # A log might not name the NIC.
             return Fact(Status.NIC_HUNG if "hung" in node.failed_nics.values() else Status.NIC_DOWN, name=names)
-        if self._is_isolated(node):
-            return Fact(Status.ISOLATED)
+        if self._is_isolated(node):  # In a recording, some of its links might still work.
+            return Fact(Status.ISOLATED, name="no link works" if state.is_simulated else "")
         if not (state.is_simulated or nodeid in self._witnesses):
             # Only the peers tell about this node, and those that have lost their own connection report all links.
             credible = (peer for peer in self._reports[nodeid] if not self._is_to_blame(self._reports, peer))

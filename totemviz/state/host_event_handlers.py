@@ -112,6 +112,8 @@ def _mark_corosync_down(state: ClusterData, event: ev.Event, reason: str) -> Non
     if state.token.node == event.node and state.token.status in ("at", "held", "waiting"):
         # Do this first, while the node's ring ID is still known.
         state.move_token(TokenPosition("lost", event.node, 0, event.time_ns))
+    if state.is_from_logs:
+        outdated_facts.forget_witnessed(state, state.get_or_add_node(event), event.time_ns)
     state.get_or_add_node(event).mark_corosync_down(event, reason)
     state.multicasts.remove_node(event.node)
     if not state.is_simulated:
@@ -245,6 +247,8 @@ def on_lrm_state_changed(state: ClusterData, event: ev.Event, body: ev.LrmStateC
         node.ha_lock = _LOCK_BY_LRM_STATE.get(body.new, "")
     if body.new == "active":
         _infer_watchdog(state, event, "armed")
+    elif body.new == "lost_agent_lock" and not state.is_simulated and node.watchdog and node.watchdog.reset_ns < 0:
+        node.watchdog = None  # It is counting down, but the log doesn't show since when.
 
 
 def on_watchdog_disarmed(state: ClusterData, event: ev.Event, body: ev.WatchdogDisarmed) -> None:

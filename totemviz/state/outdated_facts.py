@@ -36,6 +36,15 @@ def forget_corosync(state: ClusterData, node: NodeSnapshot) -> None:
         _forget_links(state, node.info.nodeid, peer)
 
 
+def forget_witnessed(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
+    """Forget the memberships that only the log of a node has implied, because its corosync is about to end."""
+    witnesses = [other for other in state.nodes.values() if not (other is node or other.is_inferred)]
+    for peer in () if node.is_inferred else state.nodes.values():
+        is_implied = peer.is_inferred and peer.state == "OPERATIONAL" and node.info.nodeid in peer.members
+        if is_implied and not any(peer.info.nodeid in witness.members for witness in witnesses):
+            forget_membership(state, peer, time_ns)
+
+
 def forget_ha(node: NodeSnapshot) -> None:
     """Make the states of a node's HA daemons unknown. A pending reset stays, because it has a deadline of its own."""
     node.lrm_state = node.crm_state = node.ha_lock = ""
@@ -49,6 +58,7 @@ def forget_host(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
     forget_corosync(state, node)
     forget_ha(node)
     node.watchdog, node.is_powered_off, node.disk_fault = None, False, ""
+    node.failed_nics, node.pmxcfs_exit = {}, ""
     node.forget_waits()
 
 
@@ -81,7 +91,9 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
             continue
         if nodeid in body.members:
             _infer_member(state, event, body, peer)
-        elif nodeid in body.left or (event.node in peer.members and not _is_newer(peer, body)):
+        elif (
+            nodeid in body.left or peer.state == "SILENT" or (event.node in peer.members and not _is_newer(peer, body))
+        ):
             _infer_absence(state, event, body, peer)
     for source in body.members:
         for target in body.members:
@@ -98,6 +110,9 @@ def apply_quorum(state: ClusterData, event: ev.Event, body: QuorumChanged) -> No
         forget_membership(state, node, event.time_ns)
         forget_corosync(state, node)
         end_silence(state, node, event.time_ns)
+        for peer in state.nodes.values():
+            if peer.is_fenced:  # A fenced node reboots, so it might have supplied the vote.
+                forget_host(state, peer, event.time_ns)
     elif state.is_from_logs and node.state == "GATHER":  # Votes are counted only in a complete membership.
         forget_membership(state, node, event.time_ns)
     for peer in state.nodes.values():
@@ -142,14 +157,16 @@ def _infer_member(state: ClusterData, event: ev.Event, body: MembershipInstalled
 def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalled, peer: NodeSnapshot) -> None:
     """Record that a node isn't in the membership that another node reports.
 
-    A minority reports that all other nodes have failed, which doesn't mean that they were removed. A node that is
-    already known to be in another membership, or to be forming one, keeps its state.
+    A minority reports that all other nodes have failed, and a node that has just started is alone. Neither means that
+    the other nodes were removed. A node that is already known to be in another membership, or to be forming
+    one, keeps its state.
     """
     nodeid = peer.info.nodeid
     has_moved_on = peer.state in ("COMMIT", "RECOVERY") or (peer.ring_members and event.node not in peer.members)
     if has_moved_on:
         return
-    is_minority = len(body.unannounced) > len(body.members) and peer.state != "SILENT"
+    has_started = body.joined == (event.node,) == body.members
+    is_minority = has_started or (len(body.unannounced) > len(body.members) and peer.state != "SILENT")
     reason = LEFT_CLEANLY if nodeid in body.left and nodeid not in body.unannounced else "" if is_minority else REMOVED
     if reason:
         forget_ha(peer)

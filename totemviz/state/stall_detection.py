@@ -42,7 +42,8 @@ def measure_token_wait_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) 
     if find_process_stall(node, "corosync", now_ns):
         return 0
     waited_ns = now_ns - node.token_deadline_ns + node.token_ms * MS
-    hold_ns = state.get_timeout_ms(node.info.nodeid, "hold") * MS
+    assumed_ms = state.run.timeouts_ms.get("hold", 0) if state.run else 0
+    hold_ns = (state.get_timeout_ms(node.info.nodeid, "hold") or assumed_ms) * MS
     return waited_ns if waited_ns > HOLD_TOLERANCE * hold_ns > 0 else 0
 
 

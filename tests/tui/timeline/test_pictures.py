@@ -262,4 +262,4 @@ def test_the_title_counts_the_incidents_and_an_assumed_timeout_is_marked():
     first, last = (get_text(draw_timeline(show(history, at_s=at_s), *LARGE).canvas) for at_s in (0, None))
     assert "incident 1 of 2" in first
     assert "incident 2 of 2" in last
-    assert "token timeout ≈ 3 s" in last
+    assert "assumed timeout 3 s" in last

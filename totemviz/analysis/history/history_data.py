@@ -67,6 +67,8 @@ class HistoryData:
         self.queue_depth = LevelSeries()
         self.token_timeouts, self.tokens_resent = CountSeries(), CountSeries()
         self.messages_sent, self.messages_resent = CountSeries(), CountSeries()
+        self.gap_ends_ns: list[int] = []
+        """The virtual times at which a capture continues after a gap."""
         self.log_event_ids: list[int] = []
         self.logged_nodes: set[int] = set()
         self.timeout_changes = [(0, self.start.timeouts_ms)]

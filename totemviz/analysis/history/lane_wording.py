@@ -35,12 +35,13 @@ def _format_fields(fact: Fact, format_nodes: Callable[[Collection[int]], str]) -
         amounts = {"percent": f"{fact.amount:g}%", "duration": format_duration(int(fact.amount))} if fact.amount else {}
         return {"nodes": nodes, "name": fact.name.replace("{node}", nodes), **amounts}
     size = len(fact.memberships[0])
+    are_few_missing = len(fact.nodes) <= min(2, size)
     return {
         "size": size,
         "total": size + len(fact.nodes),
         "everyone": {1: "1 node", 2: "both nodes"}.get(size, f"all {size} nodes"),
-        "missing": nodes if len(fact.nodes) <= 2 else "",
-        "members": format_nodes(fact.memberships[0]) if len(fact.nodes) > 2 else "",
+        "missing": nodes if are_few_missing else "",
+        "members": "" if are_few_missing else format_nodes(fact.memberships[0]),
         "memberships": " │ ".join(map(format_nodes, fact.memberships)),
     }
 

@@ -42,7 +42,7 @@ class PlotBuilder:
             totem.StateEntered: self._on_state_entered,
             totem.MembershipInstalled: self._on_membership_installed,
             ev.TimeoutsChanged: self._on_timeouts_changed,
-            ev.CaptureGap: lambda event, body: data.token_waits.open_waits.clear(),
+            ev.CaptureGap: self._on_capture_gap,
             ev.ProcessStarted: self._on_process_started,
             ev.ProcessKilled: self._on_process_ended,
             DaemonExited: self._on_process_ended,
@@ -149,6 +149,11 @@ class PlotBuilder:
         # A capture doesn't show when the previous process exited and stopped waiting.
         if body.process == Component.COROSYNC and self._data.source is TimelineSource.CAPTURE:
             self._data.token_waits.open_waits.pop(event.node, None)
+
+    def _on_capture_gap(self, event: ev.Event, body: ev.CaptureGap) -> None:
+        self._data.token_waits.open_waits.clear()
+        if body.lasted_ns != ev.UNKNOWN:
+            self._data.gap_ends_ns.append(event.time_ns + body.lasted_ns)
 
     def _on_timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
         """Record the timeouts of the running node that has the shortest token timeout, because it expires first."""

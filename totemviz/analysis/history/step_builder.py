@@ -136,7 +136,7 @@ class StepBuilder:
         if event is None or old is new:
             return
         match change.key.component:
-            case Component.HOST if old in OFFLINE_STATUSES and new not in OFFLINE_STATUSES:
+            case Component.HOST if old in OFFLINE_STATUSES and new is Status.ONLINE:
                 if self._chain.find_causing_action(event) is None:
                     self._chain.add("booted", event, [int(change.key.owner)])
             case Component.PMXCFS | Component.COROSYNC if change.key.owner == event.node:

@@ -414,8 +414,8 @@ def report_nodes_without_quorum(state: ClusterState) -> Iterator[Statement]:
 
     If no node has quorum and no QDevice vote is pending, advice on which nodes to start can follow.
     """
-    nodes = state.nodes.items()
-    if inquorate := tuple(nodeid for nodeid, node in nodes if node.quorate is False and node.state == "OPERATIONAL"):
+    nodes, states = state.nodes.items(), ("OPERATIONAL", "")  # A log can show quorum without the membership.
+    if inquorate := tuple(nodeid for nodeid, node in nodes if node.quorate is False and node.state in states):
         is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in inquorate)
         yield NodesWithoutQuorum(inquorate, is_vote_pending)
         if not is_vote_pending and not any(node.quorate for _, node in nodes):
@@ -529,10 +529,10 @@ def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Sta
 
 
 def report_link_down(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement about the first knet link that is down while its peer is still a member."""
+    """Yield a statement about the first knet link that is down while its peer might still be a member."""
     down = {link_key for link_key, event in state.host_links.items() if getattr(event.body, "change", "") == "down"}
     for nodeid, host, link in sorted(down):
-        if host in state.nodes[nodeid].members:
+        if state.might_be_member(host, nodeid):
             known = {*state.host_links, *((*pair, best) for pair, best in state.best_links.items())}
             up = [other for *pair, other in sorted(known - down) if pair == [nodeid, host]]
             yield KnetLinkDown(nodeid, host, link, up[0] if up else -1)

@@ -97,9 +97,15 @@ class RingFormed(Statement, frozen=True):
 
 
 class NodesSilent(Statement, frozen=True):
-    """A statement that, in a recording, no more packets arrive from the nodes with the IDs `nodes`."""
+    """A statement that, in a recording, no more packets arrive from some nodes.
+
+    Attributes:
+        nodes: The IDs of these nodes.
+        are_isolated: Whether the recording shows that they kept running, so that the network is at fault.
+    """
 
     nodes: tuple[int, ...]
+    are_isolated: bool = False
 
 
 def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> Iterator[Statement]:
@@ -162,7 +168,7 @@ def report_silent_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]
     """
     event = state.silence_event
     if silent := tuple(nodeid for nodeid, node in state.nodes.items() if measure_silence_ns(state, node, now_ns)):
-        yield NodesSilent(silent)
+        yield NodesSilent(silent, all(state.nodes[nodeid].get_silence(now_ns) == "cut off" for nodeid in silent))
     elif event is not None and isinstance(event.body, ev.NodeSilent) and event.body.is_ongoing_at(now_ns):
         yield EventOccurred(event)
 
@@ -254,16 +260,28 @@ class TokenLocated(RoutineActivityStatement, frozen=True):
 
 
 class MembershipLogged(RoutineActivityStatement, frozen=True):
-    """A statement about the most recent membership in logs, which don't show the token. `members` has its node IDs."""
+    """A statement about the most recent membership in logs, which don't show the token.
+
+    Attributes:
+        members: The IDs of its nodes.
+        others: The IDs of the nodes that are in other memberships.
+    """
 
     members: tuple[int, ...]
+    others: tuple[int, ...] = ()
 
 
-def report_logged_membership(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement about the most recent membership if the state was read from logs alone."""
+def report_logged_membership(state: ClusterState, *, is_brief: bool = False) -> Iterator[Statement]:
+    """Yield a statement about the most recent membership if the state was read from logs alone.
+
+    With `is_brief`, leave out that there are several memberships, because the statements about problems show that.
+    """
     nodes = [node for node in state.nodes.values() if node.state == "OPERATIONAL" and node.members]
     if state.is_from_logs and nodes:
-        yield MembershipLogged(max(nodes, key=lambda node: node.state_since_ns).members)
+        members = max(nodes, key=lambda node: node.state_since_ns).members
+        others = tuple(node.info.nodeid for node in nodes if node.info.nodeid not in members)
+        if not (others and is_brief):
+            yield MembershipLogged(members, others)
 
 
 class TokenCirculating(RoutineActivityStatement, frozen=True):

@@ -78,6 +78,9 @@ class CorosyncLabels:
         if node.state == "STARTING" and not stall:
             return create_label("corosync_starting", Tone.MEMBERSHIP, "starting"), NO_LABEL
         if silent_ns := measure_silence_ns(self._state, node, self._now_ns):
+            if node.get_silence(self._now_ns) == "cut off":  # corosync runs, but the other nodes can't hear it.
+                running = create_label("corosync_logged", Tone.DIM, "running"), NO_LABEL
+                return None if node.state in FORMING_STATES else running
             silent = create_label("corosync_silent", Tone.PROBLEM, "silent", solid=True)
             # Logs show neither the packets nor when they stopped. At the first instant, there is no duration yet.
             if self._state.is_from_logs or silent_ns == 1:
@@ -129,7 +132,7 @@ class CorosyncLabels:
         node, position = self._node, self._ring.position
         if waited_ns := measure_token_wait_ns(self._state, node, self._now_ns):
             status = create_label("no_token", Tone.TEXT, f"no token for {format_countdown(waited_ns)}", "no token")
-            if "token_timeout" in self._state.missing_rules:
+            if "token_timeout" in self._state.missing_rules or self._state.are_timeouts_assumed:
                 return status, NO_LABEL
             self.timeout_share = min(1.0, waited_ns / (node.token_ms * MS))
             left_ns = node.token_deadline_ns - self._now_ns
@@ -151,9 +154,8 @@ class CorosyncLabels:
             count = format_count(len(node.members), "member")
             ring_id = node.ring_id if node.ring_id is not None and node.ring_id.seq else None  # A log can lack it.
             wordings = [f"membership {ring_id} with {count}", f"{ring_id}: {count}", count] if ring_id else [count]
-            status = create_label(
-                "corosync_logged", Tone.DIM, "operational (inferred)" if node.is_inferred else "operational", "running"
-            )
+            words = ("operational (inferred)", "≈ running") if node.is_inferred else ("operational", "running")
+            status = create_label("corosync_logged", Tone.DIM, *words)
             return status, create_label("membership", Tone.DIM, *wordings) if node.members else NO_LABEL
         return NO_LABEL, self._label_between_visits()
 

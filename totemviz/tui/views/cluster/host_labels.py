@@ -275,7 +275,7 @@ class HostLabels:
         memdb = create_label("memdb", Tone.FAINT, "memdb")
         if stall := self._pmxcfs_stall:  # A recording shows only that pmxcfs sends nothing.
             wordings = [*self._add_duration(stall.since_ns, "blocked"), "blocked"]
-            silence = create_label("pmxcfs_silent", Tone.PROBLEM, "sends nothing (inferred)", "sends nothing")
+            silence = create_label("pmxcfs_silent", Tone.PROBLEM, "sends nothing (inferred)", "≈ sends nothing")
             return LayerLabels(create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=True), memdb, silence)
         detail = NO_LABEL if self._state.is_from_logs else create_not_recorded_label(self._state)
         return LayerLabels(self._label_pmxcfs_mode(), memdb, detail)

@@ -26,7 +26,8 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
     if LayoutRow.NETWORK not in rows:
         return
     for ring in scene.rings if scene.layers else ():
-        if ring.status is not RingStatus.NONE and _are_cables_of_interest(scene, ring):
+        is_only_evidence = len(scene.rings) == 1 and scene.state.is_from_logs and bool(scene.redundant_links)
+        if is_only_evidence or (ring.status is not RingStatus.NONE and _are_cables_of_interest(scene, ring)):
             _draw_cables(canvas, scene, ring, layout)
     for left, right in scene.splits:
         _draw_split(canvas, scene, layout, left, right)
@@ -75,7 +76,9 @@ def _draw_cables(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: C
         return
     has_link_labels = any(node.link for node in scene.nodes.values())  # They take the place of the caption.
     buses = [(rows[LayoutRow.NETWORK], NO_LABEL if has_link_labels else ring.network)]
-    if scene.redundant_links and LayoutRow.SECOND_LINK in rows:
+    if len(scene.redundant_links) == 1:
+        buses = [(rows[LayoutRow.NETWORK], scene.redundant_links[0])]
+    elif scene.redundant_links and LayoutRow.SECOND_LINK in rows:
         first, *others = scene.redundant_links
         second = next((link for link in others if link.tone is not Tone.FAINT), others[0])
         buses = [(rows[LayoutRow.NETWORK], first), (rows[LayoutRow.SECOND_LINK], second)]

@@ -233,13 +233,13 @@ class NetworkLabels:
         """
         state = self._state
         links = sorted({*configured, *(link for *_, link in state.host_links), *state.best_links.values()})
-        if len(links) < 2:
+        if len(links) < 2 and not (state.is_from_logs and any(links)):  # A log might mention only link 1.
             return ()
         down = {
             (nodeid, host, link)
             for (nodeid, host, link), event in state.host_links.items()
             if isinstance(event.body, ev.HostLinkChanged) and event.body.change == "down"
-            if nodeid in state.nodes and host in state.nodes[nodeid].members
+            if nodeid in state.nodes and state.might_be_member(host, nodeid)
         }
         labels = []
         for link in links:

@@ -178,12 +178,14 @@ class _SceneBuilder:
     def _label_status(self, node: NodeSnapshot, ring: RingGroup) -> Label:
         if node.is_powered_off:
             kind = "fenced" if node.is_fenced else "offline"
-            return create_label(kind, Tone.PROBLEM, kind, solid=True)
+            wordings = [f"{kind} (inferred)", f"≈ {kind}"] if node.is_inferred else [kind]
+            return create_label(kind, Tone.PROBLEM, *wordings, solid=True)
         if node.failed_nics and not self._state.is_simulated:
             word = "hangs" if "hung" in node.failed_nics.values() else "is down"
             return create_label("nic_failed", Tone.PROBLEM, f"NIC {word}", "NIC", solid=True)
         if measure_silence_ns(self._state, node, self._now_ns):
-            return create_label("silent", Tone.PROBLEM, "silent (inferred)", "silent")
+            word = "isolated" if node.get_silence(self._now_ns) == "cut off" else "silent"
+            return create_label("silent", Tone.PROBLEM, f"{word} (inferred)", f"≈ {word}")
         if node.state_text == LEFT_CLEANLY:
             return create_label("left", Tone.TEXT, "left the membership", "left")
         if (

@@ -10,7 +10,7 @@ from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.narration.event_text import describe_event, get_event_style
-from totemviz.narration.formatting import format_node, format_virtual_time
+from totemviz.narration.formatting import format_node, format_virtual_time, format_wall_time
 from totemviz.session.session import Session
 from totemviz.trace.events import Event, get_event_kind
 from totemviz.trace.incremental_index import MAX_EVENTS_PER_SYNC, IncrementalIndex
@@ -107,7 +107,9 @@ class EventListPage(ScrollingPage):
 
     def format_timestamp(self, event: Event, context: RenderContext) -> str:
         """Return the text in the time column of an event's row, 13 cells wide. Subclasses can override this."""
-        return f"{format_virtual_time(event.time_ns):>13}"
+        state = context.state
+        has_date = state.run is not None and state.run.epoch_ns and not state.is_simulated
+        return f"{format_wall_time(state, event.time_ns) if has_date else format_virtual_time(event.time_ns):>13}"
 
     def choose_initial_row(self, context: RenderContext) -> int | None:
         """Return the index of the row to highlight after the cursor has moved, or None to stay at the cursor's event.

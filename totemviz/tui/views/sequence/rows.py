@@ -168,6 +168,8 @@ class RowBuilder:
                 self._add_packet(event, body)
             elif type(body) in _LABELS and (predicate is None or predicate(event)):
                 self._add_event(event, _LABELS[type(body)](body))
+            elif not self._state.is_simulated and (predicate is None or predicate(event)):
+                self._add_event(event, _label_recorded_event(self._state, event))
 
     def _add_row(self, kind: RowKind, event: Event, tone: Tone, *labels: tuple[str, Emphasis]) -> Row:
         self.rows.append(Row(kind, event, tone, labels, self._read_lifelines()))
@@ -352,6 +354,25 @@ def _label_finished_write(body: ev.WriteFinished) -> Span | None:
     if body.result is None or body.result < 0:
         return f"✕ the write {'is aborted' if body.result is None else 'fails'}", Tone.PROBLEM
     return f"✓ OK after {format_duration(body.took_ns)}", Tone.SUCCESS
+
+
+def _label_recorded_event(state: ClusterState, event: ev.Event) -> Span | None:
+    """Label a fault or a repair in a recording, which has no interventions or process exits that would show it."""
+    match event.body:
+        case ev.NodeFenced():
+            text, tone = "fenced", Tone.PROBLEM
+        case ev.NodePoweredOff():
+            text, tone = "offline", Tone.PROBLEM
+        case ev.NodeBooted():
+            text, tone = "boots", Tone.TEXT
+        case ev.NicChanged(change=change):
+            text, tone = f"NIC {change}", Tone.TEXT if change == "up" else Tone.PROBLEM
+        case ev.HostLinkChanged(host=host, link=link, change="up" | "down" as change) if state.is_from_logs:
+            text = f"link {link} to {format_node(state, host)} {change}"
+            tone = Tone.TEXT if change == "up" else Tone.PROBLEM
+        case _:
+            return None
+    return f"≈ {text}" if event.inferred else text, tone
 
 
 _OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})

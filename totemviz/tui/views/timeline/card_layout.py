@@ -215,7 +215,7 @@ def _make_card(surface: RunCanvas, step: IncidentStep, height: int) -> StepCard:
         time = ""
     elif step.kind == "note" and step.event_id < 0:
         time = "not recorded"
-    elif _is_time_inferred(surface, step):
+    elif is_time_inferred(surface, step):
         time = f"≈ {time}"
     widths = {
         1: len(badge) + cell_len(subject) + cell_len(verb) + 3,
@@ -227,7 +227,10 @@ def _make_card(surface: RunCanvas, step: IncidentStep, height: int) -> StepCard:
     return StepCard(step, badge, subject, verb, time, is_ahead, is_selected, widths[height], is_gray=surface.is_gray)
 
 
-def _is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:
+def is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:
+    """Return whether a recording only implies the time of a step."""
+    if any(0 <= step.time_ns - end_ns <= SECOND for end_ns in surface.data.gap_ends_ns):
+        return True  # It might have happened while nothing was captured.
     can_be_stated = surface.data.source is TimelineSource.LOG or step.kind in _INFERABLE_KINDS
     return can_be_stated and step.event_id >= 0 and surface.run.history.timeline[step.event_id].inferred
 

@@ -13,7 +13,7 @@ from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_label
-from totemviz.tui.views.timeline.card_layout import StepCard, arrange_cards, make_shared_cards
+from totemviz.tui.views.timeline.card_layout import StepCard, arrange_cards, is_time_inferred, make_shared_cards
 from totemviz.tui.views.timeline.card_painter import draw_badge, draw_cards
 from totemviz.tui.views.timeline.card_to_lane_connectors import Connector, draw_connectors
 from totemviz.tui.views.timeline.detail_level import DetailLevel
@@ -231,23 +231,24 @@ class PanelRenderer:
             return ["Only the causes of one event are shown", "Causes only"]
         if not surface.data.has_times:
             return ["The log has no times, so only the order is known", "Order only"]
-        outcomes = [
-            f"{' '.join(surface.run.history.describe(step))} {self._format_when(step)}"
-            for step in self._steps
-            if step.type.is_outcome and step.time_ns <= surface.cursor_ns
-        ]
+        steps = [step for step in self._steps if step.type.is_outcome and step.time_ns <= surface.cursor_ns]
+        outcomes = [f"{' '.join(surface.run.history.describe(step))} {self._format_when(step)}" for step in steps]
+        fencings = [text for step, text in zip(steps, outcomes, strict=True) if step.kind == "fenced"]
         if is_comparison and (fencing := next(filter(self._is_pending_fencing, self._steps), None)):
             nodes, verb = surface.data.format_nodes(fencing.nodes), "might" if fencing.detail else "will"
             outcomes.append(f"{nodes} {verb} be fenced {self._format_when(fencing)}")
         if is_comparison and not self._steps:
             return ["Nothing has gone wrong"]
         complete = choose_label([" · ".join(outcomes)], surface.canvas.width * 2 // 3)  # The title needs room too.
-        return [*filter(None, [complete]), " · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
+        # A later fencing is worse than the first outcome, so no summary leaves it out.
+        first = fencings[:1] or outcomes[:1]
+        return [*filter(None, [complete]), " · ".join(dict.fromkeys(first + outcomes[-1:])), *first]
 
     def _format_when(self, step: IncidentStep) -> str:
         """Return a phrase such as `at +63.0 s`, or `from +63.0 s` if the step reached its nodes at different times."""
         time = self.surface.scene.format_step_time(step.time_ns - self.surface.run.origin_ns).removeprefix("at ")
-        return f"{'from' if step.spread_ns >= SECOND else 'at'} {time}"
+        mark = "≈ " if is_time_inferred(self.surface, step) else ""
+        return f"{'from' if step.spread_ns >= SECOND else 'at'} {mark}{time}"
 
     def _is_pending_fencing(self, step: IncidentStep) -> bool:
         """Return whether a step is a reset after the cursor, and its watchdog already has a problem at the cursor."""

@@ -241,8 +241,10 @@ class TokenPlot:
 
     def _label_timeout(self, timeout_ns: int, columns: range) -> None:
         surface = self._surface
-        limit = f"{'≈ ' * surface.data.facts.state.are_timeouts_assumed}{timeout_ns / SECOND:g} s"
+        limit = f"{timeout_ns / SECOND:g} s"
         labels = (f"token timeout {limit}", f"timeout {limit}", limit)
+        if surface.data.facts.state.are_timeouts_assumed:
+            labels = (f"token timeout unknown, {limit} assumed", f"assumed timeout {limit}", "timeout ?")
         if not timeout_ns:
             labels = ("the token timeout is unknown after the reload", "timeout unknown", "timeout ?")
         allowed = [column in columns for column in range(surface.axis.width)]

@@ -1,0 +1,230 @@
+"""Tests that the headline, the cards, and the summary of a recording claim only what its evidence shows."""
+
+from pathlib import Path
+from textwrap import dedent
+
+import pytest
+
+from tests.diagnosis.incident.test_timeline_events import open_files, open_log
+from tests.replay.read_back import export_capture, read_back
+from tests.replay.test_read_back import ISOLATION, fold
+from tests.sim.runs import seconds
+from totemviz.export.logfiles import write_logs
+from totemviz.export.pcapng import encode_packet_block, write_capture
+from totemviz.lessons.recordings import find_recording
+from totemviz.narration.headline import render_headline
+from totemviz.replay.capture.pcap import Capture
+from totemviz.session.input_loading import InputOpener, Inputs
+from totemviz.session.session import Session
+from totemviz.sim import interventions as act
+from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
+from totemviz.sim.world import World
+from totemviz.state.cluster import ClusterState
+from totemviz.totem.effects import MembershipInstalled
+from totemviz.trace import events as ev
+from totemviz.trace.timeline import Timeline
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.svg.timeline import build_incident_scene
+from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.tui.views.cluster.scene_renderer import draw_scene
+from totemviz.tui.views.sequence.rows import RowBuilder
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+from totemviz.units import SECOND
+
+EXPIRY = "{}+00:00 pve{} watchdog-mux[7]: client (PID 9) watchdog expired - disable watchdog updates"
+
+
+def simulate(nodes: int, until_s: int, *faults: act.AnyIntervention, has_ha: bool = False) -> World:
+    ha = HaSpec(tuple(range(1, nodes + 1)) if has_ha else ())
+    scenario = Scenario(interventions=faults, seed=7, cluster=ClusterSpec(nodes=nodes), ha=ha)
+    world = World(scenario, build_cluster_conf(scenario))
+    world.run_until(seconds(until_s))
+    return world
+
+
+def open_capture(world: World, tmp_path: Path) -> Inputs:
+    export_capture(world, 1, tmp_path / "pve1.pcapng")
+    return open_files(tmp_path / "pve1.pcapng")
+
+
+def open_logs(world: World, tmp_path: Path) -> Inputs:
+    return open_files(*write_logs(world.timeline, tmp_path, world.epoch_s))
+
+
+def draw_cluster(timeline: Timeline, time_s: float, width: int = 120) -> str:
+    session = Session(timeline)
+    session.cursor.move_to(fold(timeline, seconds(time_s)).event_id)
+    canvas = draw_scene(build_scene(RenderContext(session, seconds(time_s))), width, 20, flat=True)
+    headline = render_headline(session.cursor.state, seconds(time_s))
+    return "\n".join([headline, *map(canvas.get_text, range(canvas.height))])
+
+
+def draw_lanes(timeline: Timeline) -> str:
+    canvas = draw_timeline(build_incident_scene(timeline), 120, None, flat=True).canvas
+    return "\n".join(map(canvas.get_text, range(canvas.height)))
+
+
+# Captures
+
+
+@pytest.mark.slow
+def test_capture_of_one_node_shows_the_removal_of_nodes_that_it_never_heard(tmp_path: Path) -> None:
+    world = simulate(5, 25, act.CutPower(at=seconds(12), node=3), act.CutPower(at=seconds(12), node=4))
+    timeline = open_capture(world, tmp_path).timeline
+
+    def list_removals(events: Timeline) -> list[tuple[int, ...]]:
+        bodies = (event.body for event in events if event.node == 1)
+        return [body.left for body in bodies if isinstance(body, MembershipInstalled) and body.left]
+
+    assert list_removals(timeline) == list_removals(world.timeline) == [(3, 4)]
+    assert "can't complete a lap" not in render_headline(fold(timeline))
+
+
+@pytest.mark.slow
+def test_assumed_timeouts_get_no_countdown_until_a_log_states_them() -> None:
+    world = simulate(3, 22, act.CutPower(at=seconds(12), node=3))
+    capture, with_logs = read_back(world, "capture"), read_back(world, "capture and logs")
+    for time_s in (8.5, 11):
+        screen = draw_cluster(capture, time_s)
+        assert "silent" in screen
+        assert not any(words in screen for words in ("expires in", "timeout in", "every 50 ms"))
+    assert "token timeout unknown, 3.65 s assumed" in draw_lanes(capture)
+    assert fold(with_logs).get_timeout_ms(1, "token") == fold(world.timeline).get_timeout_ms(1, "token") == 3125
+
+
+@pytest.mark.slow
+def test_reboot_with_an_outdated_ring_number_is_no_split(tmp_path: Path) -> None:
+    world = simulate(2, 32, act.CutPower(at=seconds(12), node=2), act.StartNode(at=seconds(24), node=2))
+    headline = open_capture(world, tmp_path).build_report().headline
+    assert "node 2 stopped responding and came back with a new corosync process" in headline
+
+
+@pytest.mark.slow
+def test_unstable_membership_does_not_begin_with_the_capture(tmp_path: Path) -> None:
+    world = simulate(3, 65, act.FlapLink(at=seconds(15), node=3, duration=seconds(45)))
+    inputs = open_capture(world, tmp_path)
+    (unstable,) = (finding for finding in inputs.diagnosis.events if finding.kind == "no_stable_ring")
+    assert unstable.time_ns - world.epoch_s * SECOND > seconds(15)
+    assert "?" not in inputs.build_report().headline
+
+
+@pytest.mark.slow
+def test_failure_during_a_gap_is_not_dated_to_its_end(tmp_path: Path) -> None:
+    directory = find_recording("power-loss").directory
+    blocks = [
+        encode_packet_block(packet.time_ns, packet.source_ip, packet.target_ip, (5405, 5405), packet.payload, "")
+        for packet in Capture(directory / "pve1.pcap.gz").iter_datagrams()
+        if not 15 < packet.time_ns / SECOND % 60 < 30
+    ]
+    write_capture(tmp_path / "pve1.pcapng", blocks)
+    inputs = open_files(tmp_path / "pve1.pcapng", directory / "authkey")
+    assert inputs.build_report().headline.startswith("By 18:53:30, ")
+    assert "≈ 18:53:30" in draw_lanes(inputs.timeline)
+
+
+# Logs
+
+
+def test_inferred_facts_are_marked_at_every_width(tmp_path: Path) -> None:
+    timeline = open_log(tmp_path, *ISOLATION, EXPIRY.format("10:02:00", 2)).timeline
+    assert "pve2 fenced at ≈ 10:02:11" in draw_lanes(timeline)
+    for width in (80, 120):
+        for time_s, word in ((1, "running|operational"), (132, "fenced")):
+            cards = draw_cluster(timeline, time_s, width).partition("\n")[2]
+            assert any(f"≈ {each}" in cards or f"{each} (inferred)" in cards for each in word.split("|"))
+
+
+def test_log_of_an_isolated_node_names_that_node(tmp_path: Path) -> None:
+    timeline = open_log(tmp_path, *(line for line in ISOLATION if " pve2 " in line)).timeline
+    assert "only pve2" in draw_lanes(timeline)
+    screen = draw_cluster(timeline, 61)
+    assert "pve2 has lost contact with the other nodes (inferred)." in screen
+    assert "silent" not in screen
+
+
+def test_excerpt_about_one_link_shows_only_that_link(tmp_path: Path) -> None:
+    timeline = open_log(
+        tmp_path,
+        "10:00:00+00:00 pve4 corosync[5]:  [KNET  ] link: host: 1 link: 1 is down",
+        "10:00:05+00:00 pve4 corosync[5]:  [KNET  ] rx: host: 1 link: 1 is up",
+    ).timeline
+    screen = draw_cluster(timeline, 1)
+    assert screen.startswith("Link 1 from pve4 to node 1 is down.")
+    assert "✕ link 1" in screen
+    assert "✕" not in draw_cluster(timeline, 5)
+
+
+def test_membership_that_only_a_fenced_node_has_logged_is_outdated(tmp_path: Path) -> None:
+    timeline = open_log(
+        tmp_path,
+        "10:00:00+00:00 pve1 corosync[10]:   [QUORUM] Sync members[3]: 1 2 3",
+        "10:00:00+00:00 pve1 corosync[10]:   [TOTEM ] A new membership (1.d) was formed. Members joined: 2 3",
+        EXPIRY.format("10:05:00", 1),
+    ).timeline
+    assert [fold(timeline, time_s * SECOND).nodes[2].members for time_s in (305, 315)] == [(1, 2, 3), ()]
+
+
+def test_regained_quorum_outdates_a_fenced_peer(tmp_path: Path) -> None:
+    regained = "10:06:00+00:00 pve2 pmxcfs[21]: [status] notice: node has quorum"
+    timeline = open_log(tmp_path, *ISOLATION, EXPIRY.format("10:02:00", 3), regained).timeline
+    assert [fold(timeline, time_s * SECOND).nodes[3].is_fenced for time_s in (200, 360)] == [True, False]
+
+
+@pytest.mark.slow
+def test_node_that_starts_alone_removes_no_other_node(tmp_path: Path) -> None:
+    cuts = (act.CutPower(at=seconds(12), node=node) for node in (1, 2, 3))
+    timeline = open_logs(simulate(3, 25, *cuts, act.StartNode(at=seconds(20), node=1)), tmp_path).timeline
+    assert "removed" not in draw_cluster(timeline, 25)
+
+
+@pytest.mark.slow
+def test_crash_of_pmxcfs_is_neither_a_silence_nor_a_loss_of_quorum(tmp_path: Path) -> None:
+    world = simulate(3, 170, act.KillProcess(at=seconds(20), node=2, process="pmxcfs"), has_ha=True)
+    inputs = open_logs(world, tmp_path)
+    assert not any(isinstance(event.body, ev.NodeSilent) for event in inputs.timeline)
+    assert "lost quorum" not in inputs.build_report().headline
+    assert fold(inputs.timeline, seconds(40)).nodes[2].watchdog is None, "it is counting down, so it is not just armed"
+
+
+@pytest.mark.slow
+def test_summary_keeps_two_failures_apart(tmp_path: Path) -> None:
+    faults = (
+        act.CutPower(at=seconds(20), node=3),
+        act.StartNode(at=seconds(200), node=3),
+        act.CutLinks(at=seconds(260), nodes=(2,)),
+    )
+    world = simulate(3, 410, *faults, has_ha=True)
+    paths = write_logs(world.timeline, tmp_path, world.epoch_s)
+    inputs = open_files(*paths)
+    assert "vm:120 was down" in inputs.build_report().headline
+    assert "vm:130" not in inputs.build_report().headline, "its failover belongs to the earlier failure"
+    assert "pve2 fenced at" in draw_lanes(inputs.timeline)
+    witness = open_files(*(path for path in paths if path.stem.endswith("1")))
+    assert witness.build_report().headline.startswith("Between")
+
+
+def test_sequence_of_a_log_shows_links_and_fencing(tmp_path: Path) -> None:
+    builder = RowBuilder(ClusterState())
+    builder.add_events(open_log(tmp_path, *ISOLATION, EXPIRY.format("10:02:00", 2)).timeline)
+    assert {"link 0 to pve1 down", "≈ fenced"} <= {row.text for row in builder.rows}
+
+
+def test_summary_mentions_a_fencing_after_another_incident(tmp_path: Path) -> None:
+    error = "10:00:00+00:00 pve1 pve-ha-crm[12]: service 'vm:100': state changed from 'started' to 'error'"
+    headline = open_log(tmp_path, error, EXPIRY.format("12:00:00", 2)).build_report().headline
+    assert "at about 12:00:11, pve2 was fenced" in headline
+
+
+def test_report_names_each_failed_daemon(tmp_path: Path) -> None:
+    status = """\
+        root@pve1:~# systemctl status {0}
+        × {0}.service - A service
+             Loaded: loaded (/lib/systemd/system/{0}.service; enabled; preset: enabled)
+             Active: failed (Result: exit-code) since Mon 2026-01-05 10:00:00 UTC; 1min ago
+    """
+    path = tmp_path / "status.txt"
+    path.write_text("".join(dedent(status).format(unit) for unit in ("pve-ha-lrm", "pve-ha-crm")), encoding="utf-8")
+    with InputOpener() as opener:
+        headline = opener.open_inputs([str(path)]).build_report().headline
+    assert "pve-ha-lrm on pve1 has failed" in headline
+    assert "pve-ha-crm on pve1 has failed" in headline
