@@ -122,7 +122,7 @@ def _draw_fsync_history(now_ns: int, recent_events: list[Event]) -> list[Line]:
             case ev.ProcessKilled(process=process):
                 waiting.pop(process, None)
     queue = ", ".join(f"{process} for {format_duration(now_ns - event.time_ns)}" for process, event in waiting.items())
-    lines = [_draw_field("disk queue", queue or "empty", Tone.TEXT if queue else Tone.DIM)]
+    lines = [_draw_field("waiting in fsync", queue)] if queue else []
     if durations_ns:
         heights = (
             round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in durations_ns[-FSYNC_HISTORY_LENGTH:]
@@ -195,6 +195,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         blocked = " and ".join(node.blocked_processes) or "a thread"
         since = format_duration(now_ns - node.blocked_since_ns)
         lines.append(_draw_field("blocked", f"{blocked} for {since}: {node.blocked_reason}", Tone.PROBLEM))
+    if node.is_blocked and node.queued_packets:
         lines.append(_draw_field("", f"{format_count(node.queued_packets, 'packet')} queued", Tone.PROBLEM))
     if node.state == "DOWN":
         return lines
@@ -215,12 +216,14 @@ def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[
         is_sum = len(parts) > 1 and sum(count for _, count in parts) == node.votes
         summed = f"{' + '.join(f'{name} {count}' for name, count in parts)} = " if is_sum else ""
         lines = [[*_draw_field("quorum", f"{summed}{format_votes(node)}"), status]]
+        if not context.is_recording and node.state == "OPERATIONAL" and node.quorum_ring_id != node.ring_id:
+            lines.append(_draw_field("", "counted in the previous membership", Tone.DIM))
     mode = node.dcdb_mode.lower().replace("_", " ") or (
         "running" if node.pmxcfs_alive else "?" if context.is_recording else "down"
     )
-    lines.append(_draw_field("pmxcfs", mode, Tone.PROBLEM if mode == "down" else Tone.TEXT))
-    version, durable = map(_format_if_known, (node.version, node.durable_version))
-    lines.append(_draw_field("/etc/pve", f"version {version}, durable up to version {durable}"))
+    lines.append(_draw_field("pmxcfs", mode, Tone.PROBLEM if mode in ("down", "error", "leave") else Tone.TEXT))
+    durable = f", durable up to version {node.durable_version}" if node.durable_version >= 0 else ""
+    lines.append(_draw_field("/etc/pve", f"version {_format_if_known(node.version)}{durable}"))
     if node.lrm_state:
         lines.append(_draw_ha_status(node, context.now_ns))
     if node.clock_ahead_ns:

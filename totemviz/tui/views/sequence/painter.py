@@ -130,11 +130,12 @@ class SequencePainter:
         self._canvas.put(room.start, y, truncate(label, len(room)), self._fade(row.event.id, row.tone))
 
     def _avoid_marks(self, x: int, width: int, marks: set[int]) -> range:
-        """Return `width` columns from `x`, or if those would cover a mark, as many as the widest free stretch has."""
+        """Return the `width` columns nearest to `x` that cover no mark, or else the widest stretch between marks."""
         if marks.isdisjoint(wanted := range(x, min(x + width, self._canvas.width))):
             return wanted
         edges = TIME_WIDTH - 1, *sorted(marks), self._canvas.width
-        return max((range(left + 1, right) for left, right in pairwise(edges)), key=len)[:width]
+        places = (range(max(left + 1, min(x, right - width)), right)[:width] for left, right in pairwise(edges))
+        return max(places, key=lambda place: (len(place), -abs(place.start - x)))
 
     def _put_marker(self, x: int, y: int, glyph: str, color: Paint, event_id: int) -> None:
         self._canvas.put(x, y, glyph, self._fade(event_id, color))
@@ -194,7 +195,8 @@ class SequencePainter:
     def _draw_labels(self, row: Row, columns: range, y: int) -> None:
         """Draw the labels of a packet in `columns`, and shorten or omit those that don't fit."""
         x = columns.start
-        for label, emphasis in row.labels:
+        is_cramped_join = row.kind is RowKind.JOIN and len(columns) < cell_len(row.text) + 2
+        for label, emphasis in row.labels[is_cramped_join:]:  # The sets matter more than the word "join".
             if not (text := truncate(label, columns.stop - x - 2)):
                 return
             if row.event.id > self._context.position:

@@ -379,7 +379,7 @@ _OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.Datagram
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.Intervened: lambda body: None if body.action.startswith("write") else (f"▲ {body.text}", Tone.HEAD),
     ev.ProcessStarted: lambda body: (f"{body.process} starts", Tone.TEXT),
-    ev.ProcessKilled: lambda body: (f"{body.process} exits", Tone.PROBLEM),
+    ev.ProcessKilled: lambda body: (f"{body.process} stops abruptly", Tone.PROBLEM),
     ev.ProcessBlocked: lambda body: (f"{_name_processes(body.processes)} blocked: {body.reason}", Tone.PROBLEM),
     ev.ProcessResumed: lambda body: (
         f"{_name_processes(body.processes)} resumed after {format_duration(body.blocked_ns)}",
