@@ -135,7 +135,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     **dict.fromkeys(
         (
             *(ev.TimeoutsChanged, ev.DiskFaulted, ev.DiskLoadStarted, ev.DiskRepaired),
-            *(ev.NodeFenced, ev.WatchdogExpired, ev.QdeviceVoted, corosync.ConfigReloaded),
+            *(ev.NodeFenced, ev.BootStalled, ev.WatchdogExpired, ev.QdeviceVoted, corosync.ConfigReloaded),
         ),
         lambda event, body, _: (event.node,),
     ),

@@ -349,7 +349,10 @@ class CausalRules(CausalIndex):
         return Cause(edit, "the node missed this change")
 
     def _why_node_booted(self, event: Event, body: ev.NodeBooted) -> Cause | None:
-        """Attribute a boot that follows a clean exit of corosync to the `shutdown` intervention."""
+        """Attribute a boot to the repair of the disk that it waited for, or to the `shutdown` intervention."""
+        repaired = self._find_latest(ev.DiskRepaired, [event.node], event, SECOND)
+        if 0 <= event.cause < self._find_previous(ev.BootStalled, event.node, event) < repaired:
+            return Cause(repaired, "the disk responds again")
         if event.cause < 0 or not isinstance(self.timeline[event.cause].body, corosync.DaemonExited):
             return None
         return Cause(self._find_previous(ev.Intervened, ("shutdown", event.node), event))
@@ -360,7 +363,10 @@ class CausalRules(CausalIndex):
             return None
         if -body.result == Errno.ENOTCONN:
             ended = self._find_previous((ev.ProcessKilled, pmxcfs.PmxcfsExited), ("pmxcfs", event.node), event)
-            return Cause(ended, "pmxcfs isn't running") if ended >= 0 else None
+            stop = self._find_previous(ev.Intervened, ("stop_services", event.node), event)  # It unmounts first.
+            return Cause(max(ended, stop), "pmxcfs isn't running")
+        if -body.result == Errno.EBUSY and (left := self._find_exit_from_group(event)) >= 0:
+            return Cause(left, "pmxcfs can't send changes")
         if -body.result in (Errno.EACCES, Errno.EPERM):
             quorum = self._find_previous(corosync.QuorumChanged, event.node, event)
             lacks_quorum = quorum >= 0 and not self.timeline[quorum].body.quorate
@@ -376,6 +382,18 @@ class CausalRules(CausalIndex):
         installed = self._find_latest(totem.MembershipInstalled, [event.node], event, body.took_ns)
         return Cause(installed, "the write had to wait for it")
 
+    def _why_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
+        """Attribute a simulated pmxcfs that leaves its group to a loss of quorum at the same moment."""
+        keys = [("lost", event.node)] if body.mode == "LEAVE" and self._is_simulated else []
+        return Cause(self._find_latest(corosync.QuorumChanged, keys, event, BRIEF_NS), "a change was still in transit")
+
+    def _find_exit_from_group(self, event: Event) -> int:
+        """Return the ID of the event in which a simulated pmxcfs left its CPG group, or -1 if it is a member again."""
+        keys = [("dcdb", mode, event.node) for mode in ("LEAVE", "ERROR")]
+        left = self._find_latest(pmxcfs.DfsmModeChanged, keys, event, event.time_ns)
+        joined = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+        return left if left > joined and self._is_simulated else -1
+
     def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
         """Attribute a lost HA lock to a daemon that has ended and not started again, or to a fault of the ring."""
         if body.new != "lost_agent_lock":
@@ -387,6 +405,8 @@ class CausalRules(CausalIndex):
         if not self._is_simulated:
             return None
         cause, write = self._find_ring_fault(event), self.timeline[event.cause].body
+        if cause is None and getattr(write, "quorate", True) and (left := self._find_exit_from_group(event)) >= 0:
+            return Cause(left, "the lock can't be renewed without pmxcfs")
         if cause is None and isinstance(write, ev.WriteFinished) and write.result == -Errno.EBUSY:
             during = self._find_obstacle_to_writes(event, write.took_ns)
             return during or self._find_obstacle_to_writes(event, write.took_ns + HA_DELAY_NS)

@@ -82,7 +82,10 @@ def _read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     voters = [node for node in nodes if node.qdevice_votes or not node.is_starting(now_ns)]
     if not voters or state.is_from_logs:  # A log shows too few of the votes.
         return UNKNOWN_FACT
-    if waiting := tuple(node.info.nodeid for node in voters if node.qdevice_vote == "asked"):
+    # A node that has already given up on an unreachable QNetd host asks for each membership, but expects no answer.
+    connected = state.nodes if state.qdevice is None else state.qdevice.nodes
+    hopeful = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)
+    if waiting := tuple(node.info.nodeid for node in hopeful if node.qdevice_vote == "asked"):
         return Fact(Status.AWAITING_VOTE, waiting)
     supported = tuple(node.info.nodeid for node in voters if node.qdevice_votes)
     if len(supported) == len(voters):

@@ -36,6 +36,9 @@ from totemviz.units import MS, SECOND
 BRIEF_NS = 250 * MS
 """In a simulation, an interruption that is shorter than this is routine, such as a block or a membership change."""
 
+RECONNECT_NS = 3 * SECOND
+"""After a repair, the knet links of a node usually come up within this time of each other."""
+
 NEVER_NS = 2**62
 
 _Reader: TypeAlias = Callable[[ClusterState, int], dict[FactKey, Fact]]
@@ -286,6 +289,8 @@ class FactLog:
         is_interruption = status is Status.FORMING or (status in _ROUTINE_IF_BRIEF and old_status in _WORKING)
         if not (self.state.is_simulated and is_interruption):
             return 0
+        if old_status is Status.OTHER_LINKS_UP and change.fact.nodes == self.get_fact(*change.key).nodes:
+            return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.
         if status in BLOCKED_STATUSES and node is not None and node.disk_fault == "stuck":
             return 0  # There is no need to wait and see.
         return change.time_ns + BRIEF_NS

@@ -9,13 +9,15 @@ from functools import cache
 import pytest
 
 from tests.analysis.histories import list_arrows, run_demo, simulate
+from tests.interop.qdevice_recorder import build_conf
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import HA, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
+from totemviz.analysis.history.state_lanes import Lane
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, generate_proxmox_conf
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.tui.views.timeline.scene import EventExplanation, TimedTextLine
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
@@ -29,6 +31,10 @@ def draw(history: History, width: int = 120, height: int = 35) -> str:
     return get_text(draw_timeline(show(history), width, height).canvas)
 
 
+def get_lane(history: History, node: int, component: Component) -> Lane:
+    return history.data.lanes[FactKey(node, component)]
+
+
 @cache
 def fail_the_only_switch() -> History:
     fault = do.FailSwitch(at=START, duration=seconds(40))
@@ -39,7 +45,7 @@ def fail_the_only_switch() -> History:
 def test_a_lock_is_never_lost_on_a_healthy_watchdog_lane():
     history = fail_the_only_switch()
     step = history.data.chain.get_latest("lock_lost")
-    assert history.data.lanes[FactKey(step.nodes[0], Component.WATCHDOG)].get_state(step.time_ns).is_problem
+    assert get_lane(history, step.nodes[0], Component.WATCHDOG).get_state(step.time_ns).is_problem
 
 
 @pytest.mark.slow
@@ -99,3 +105,37 @@ def test_an_explanation_never_resumes_in_the_middle_of_a_sentence(height):
     scene = replace(show(history), cursor_event_id=11, explanation=EventExplanation(history.steps, lines))
     words = re.findall(r"Begin|word|end\.", get_text(draw_timeline(scene, 80, height).canvas))
     assert re.fullmatch(r"(Begin (word )+end\. )+", " ".join(words) + " ")
+
+
+def test_the_last_node_that_reconnects_gets_no_lane_of_its_own():
+    history = simulate(30, do.CutLinks(at=START, nodes=(3,)), do.RestoreLinks(at=seconds(25)), seed=1)
+    assert not any(state.is_problem for node in (1, 2) for state in get_lane(history, node, Component.NETWORK).states)
+
+
+def test_nodes_that_cannot_reach_the_qdevice_await_no_answer():
+    cuts = do.CutLinkOneWay(at=START, source=1, target="qnetd"), do.CutLinks(at=seconds(25), nodes=(2,))
+    history = simulate(45, *cuts, cluster=ClusterSpec(conf_text=build_conf(2, "ffsplit")))
+    assert history.data.facts.get_fact(0, Component.QDEVICE).status is Status.VOTES_FOR_NONE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("until_s", "actions", "arrow"),
+    [
+        (
+            170,
+            (do.InjectDiskFault(at=START, node=2, fault="stuck"), do.RepairDisk(at=seconds(161), node=2)),
+            "B disk repaired > B boots",
+        ),
+        (
+            31,
+            (
+                do.InjectDiskFault(at=START, node=1, fault="io_error"),
+                do.RestartService(at=seconds(30), node=1, process="pmxcfs"),
+            ),
+            "A pmxcfs fails > A HA lock lost",
+        ),
+    ],
+)
+def test_a_step_leads_back_to_what_it_waited_for(until_s, actions, arrow):
+    assert arrow in list_arrows(simulate(until_s, *actions, ha=HA, seed=1))
