@@ -176,6 +176,13 @@ def test_undo_returns_to_the_same_turn_and_moves_replay_the_same_run(name: str, 
     assert not game.can_undo
 
 
+def test_no_move_is_offered_after_damage_that_cannot_be_undone() -> None:
+    attack = Attack(LEVELS["break-lost-token"])
+    for _ in attack.follow(SOLUTIONS["break-lost-token"]):
+        assert not attack.cluster.has_new_membership
+    assert attack.is_won
+
+
 def test_a_move_whose_moment_never_comes_is_skipped() -> None:
     resend = tamper("drop", 4096, "C", transmission=2)
     assert Attack.play(LEVELS["break-resend"], [tamper("drop", 4096, "C"), resend]).moves == [tamper("drop", 4096, "C")]

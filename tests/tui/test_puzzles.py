@@ -21,31 +21,26 @@ from totemviz.lessons.puzzles.sharing import decode_solution, split_solution
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.puzzle import screen as puzzle_screen
-from totemviz.tui.puzzle.text import build_puzzle_text
+from totemviz.tui.puzzle.text import VERB_KEYS, build_puzzle_text
 from totemviz.units import SECOND, US, Duration
 from totemviz.web.html_panels import render_page_state
-
-KEYS = {
-    "break-order": "2 d enter enter",
-    "break-resend": "2 x enter enter",
-    "break-lost-token": "3 x enter enter",
-    "break-freeze": "c x a w",
-    "break-recovery": "b x enter a x",
-    "break-two-laps": "c x enter a x",
-    "break-catch-up": "c x a w c o",
-    "break-quorum": "c i a w c w",
-    "break-fencing": "c i enter",
-    "break-lost-ok": "x x x",
-}
-"""The keys that solve each level after it has started."""
 
 
 def open_level(name: str, *, is_shared: bool = False) -> TotemvizApp:
     return TotemvizApp(on_start=lambda app: app.open_level(LEVELS[name], SOLUTIONS[name] if is_shared else ()))
 
 
-async def solve(user: User, name: str) -> None:
-    await user.press("enter", *KEYS[name].split())
+async def solve(user: User, name: str, start_key: str = "enter") -> None:
+    """Play the intended solution with the keyboard. Packets are chosen by their number, and nodes by their letter."""
+    await user.press(start_key)
+    game = user.app.screen.game
+    while game.attack.turn is not None:
+        move = next(iter(SOLUTIONS[name][len(game.attack.moves) :]), None)
+        if move not in game.attack.turn.moves:
+            await user.press("enter")
+            continue
+        number = [(target.cue, target.node) for target in game.targets].index((move.cue, move.node)) + 1
+        await user.press(str(number) if move.cue.is_packet else move.node.lower(), VERB_KEYS[move.verb][0])
     assert "You broke it." in user.text, user.text
 
 
@@ -65,7 +60,9 @@ async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
             await user.press("enter")
             assert level.explanation.source in user.text
             await user.press("enter")
-        assert "Break the protocol (10/10)" in user.text
+        assert user.text.count("✓ Without ") == len(LEVELS) - 1 and "✓ Even with every rule on" in user.text
+        await user.press("enter")
+        assert f"Break the protocol ({len(LEVELS)}/{len(LEVELS)})" in user.text
 
 
 @pytest.mark.parametrize(
@@ -111,7 +108,7 @@ async def test_a_shared_solution_is_not_the_viewers_progress() -> None:
         await user.press("enter")
         assert "You broke it." in user.text
         assert not user.workspace.progress.finished_names
-        await user.press("r", *KEYS["break-order"].split())
+        await solve(user, "break-order", "r")
         assert user.workspace.progress.finished_names == {"break-order"}
 
 

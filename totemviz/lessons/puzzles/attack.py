@@ -147,7 +147,12 @@ class Attack:
         return [Target(cue, node, (), node) for node in NODE_IDS]
 
     def _offer(self, candidates: Sequence[Target]) -> _Turns:
-        """Wait for moves until the learner passes or none is possible. A move on a node ends its turn."""
+        """Wait for moves until the learner passes or none is possible. A move on a node ends its turn.
+
+        Once the attack is certain to win, there are no more turns.
+        """
+        if self.level.goal.is_permanent and self.level.goal.check(self.cluster).is_won:
+            return
         number = next(self._turn_numbers)
         candidates = [target for target in candidates if not target.cue.is_packet or self._list_verbs(target)]
         while len(self.moves) < MAX_MOVES:

@@ -33,6 +33,11 @@ class Goal(StrEnum):
     GUEST_RUNS_TWICE = "guest_runs_twice"
     ACKNOWLEDGED_WRITE_LOST = "acknowledged_write_lost"
 
+    @property
+    def is_permanent(self) -> bool:
+        """Whether this damage is something that has happened, so that no later move or repair can undo it."""
+        return self in (Goal.NEW_MEMBERSHIP, Goal.BOTH_SIDES_WRITE, Goal.GUEST_RUNS_TWICE)
+
     def check(self, cluster: PuzzleCluster) -> Verdict:
         """Return whether the cluster has suffered this damage."""
         return _RULEBOOK[self][0](cluster)

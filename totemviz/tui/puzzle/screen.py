@@ -12,7 +12,7 @@ from textual.reactive import var
 from textual.screen import Screen
 from textual.timer import Timer
 
-from totemviz.lessons.catalog import find_level
+from totemviz.lessons.catalog import find_level, load_all_levels
 from totemviz.lessons.puzzles.game import Game, Phase
 from totemviz.lessons.puzzles.goals import Goal
 from totemviz.lessons.puzzles.level import SAFE_DELIVERY, Level
@@ -25,7 +25,15 @@ from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Palette, create_palette
 from totemviz.tui.drawing.theme import DARK
 from totemviz.tui.puzzle.panel import PuzzleHeadline, PuzzlePanel
-from totemviz.tui.puzzle.text import RESTART_KEY, SANDBOX_KEY, SHARE_KEY, VERB_KEYS, PuzzleText, build_puzzle_text
+from totemviz.tui.puzzle.text import (
+    RESTART_KEY,
+    SANDBOX_KEY,
+    SHARE_KEY,
+    VERB_KEYS,
+    PuzzleText,
+    build_puzzle_text,
+    build_recap,
+)
 from totemviz.tui.screens.dialogs import TextDialog
 from totemviz.tui.views.cluster.revealable_layers import Layer, resolve_layers
 from totemviz.tui.views.cluster.scene import MarkedPacket
@@ -267,6 +275,8 @@ class PuzzleScreen(Screen[None]):
         elif self._next_level is not None:
             self.game = Game(self._next_level)
             self._next_level = self._find_next_level()
+        elif game.level.number:
+            self._show_recap()
         else:
             self._leave()
 
@@ -320,6 +330,10 @@ class PuzzleScreen(Screen[None]):
         if self.is_active:
             self.dismiss()
             self.app.post_message(CommandRequested("menu"))
+
+    def _show_recap(self) -> None:
+        lines = build_recap(load_all_levels(), self._workspace.progress.finished_names, self._workspace.text_width)
+        self.app.push_screen(TextDialog("Why the protocol needs its rules", lines), lambda _: self._leave())
 
     def _share(self) -> None:
         game, page = self.game, self._workspace.settings.page

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import textwrap
+from collections.abc import Collection, Iterable, Iterator
 from typing import Literal, NamedTuple, TypeAlias
 
+from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
 from totemviz.lessons.puzzles.game import Game, Phase, Review
-from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY
+from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY, Level
 from totemviz.lessons.puzzles.moves import CueKind, Target, Verb
 from totemviz.narration.formatting import format_count, format_sentence, join_with_and
 from totemviz.tui.commands.table import Keymap
@@ -78,6 +80,16 @@ def build_puzzle_text(game: Game, keymap: Keymap, *, is_playing: bool = False, n
         next_title: The title of the next level, or "" if there is none.
     """
     return _TextBuilder(game, keymap, next_title).build(is_playing=is_playing)
+
+
+def build_recap(levels: Iterable[Level], solved_names: Collection[str], width: int) -> Iterator[str]:
+    """Yield lines of at most `width` cells that say which damage each level allows, and mark the solved levels."""
+    for level in levels:
+        missing = join_with_and(PUZZLE_RULE_NAMES[rule] for rule in (level.rule, *level.also_without))
+        condition = "Even with every rule on" if level.rule == SAFE_DELIVERY else f"Without {missing}"
+        mark = GLYPH_FINISHED if level.name in solved_names else GLYPH_NOT_STARTED
+        sentence = f"{condition}, you can {level.task[0].lower()}{level.task[1:]}"
+        yield from textwrap.wrap(sentence, width, initial_indent=f"{mark} ", subsequent_indent="  ")
 
 
 def describe_target(target: Target) -> str:
