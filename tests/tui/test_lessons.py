@@ -20,6 +20,7 @@ from totemviz.lessons.task_solver import choose_answers, wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.session.jobs import run_job
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.lesson.text import build_lesson_text
 from totemviz.tui.views.names import Page
 from totemviz.units import SECOND
 
@@ -158,6 +159,20 @@ async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name
                     assert_view_uses_only_defined_terms(user)
             checked = run.progress_key
             await (follow_instruction(user) if run.phase is Phase.TASK else finish_phase(user))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
+async def test_every_summary_fits_without_scrolling(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("token"), size) as user:
+        run, panel, too_long = user.workspace.lesson, user.simulator.lesson_panel, []
+        for lesson in map(find_lesson, COURSE_ORDER):
+            run.lesson, run.index = lesson, len(lesson.steps)
+            panel.text = build_lesson_text(run, user.workspace.keymap)
+            await user.settle()
+            assert lesson.summary[:20] in user.text
+            too_long += [lesson.name] if panel.can_scroll else []
+        assert too_long == []
 
 
 def test_every_step_of_the_first_track_ends_with_an_explanation() -> None:

@@ -9,8 +9,9 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.errors import UserError
+from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.recordings import find_recording
-from totemviz.lessons.tracks import COURSE_ORDER
+from totemviz.lessons.tracks import COURSE_ORDER, MENU_TRACKS
 from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
@@ -53,6 +54,16 @@ async def test_picture_shows_a_write_and_escape_has_nowhere_to_go() -> None:
         await user.press("escape", "x", "1")
         assert isinstance(user.app.screen, StartScreen)
         assert "Resume" not in user.text
+
+
+@pytest.mark.parametrize("width", [72, 80])
+async def test_menu_shows_each_description_in_full_or_not_at_all(width: int) -> None:
+    ProgressStore().save_solution("break-order", 1)
+    async with drive(TotemvizApp(start_screen=True), (width, 24)) as user:
+        assert "(1/" in user.text
+        for track in MENU_TRACKS:
+            after_title = user.lines[user.find(track.title)[1]].partition(")")[2].strip()
+            assert after_title == (track.summary if width == 80 else "")
 
 
 @pytest.mark.parametrize(("entry", "lesson"), [("How a cluster stays", COURSE_ORDER[0]), ("Failures and", "rebooted")])

@@ -37,7 +37,9 @@ LOGO = (
 )
 TAGLINE = "See how corosync and pmxcfs keep a Proxmox VE cluster in sync."
 RETURN_COMMAND = Command("back", "Continue", "", description="Return to where you were")
-MIN_WIDTH_FOR_DESCRIPTIONS = 72
+MENU_CHROME_WIDTH = 6
+"""The columns that the gap before the descriptions, the padding, and the scrollbar need."""
+
 FRAME_INTERVAL_S, BOOT_SLICE_S = 0.7, 0.03
 MAX_FRAMES = 40
 FIRST_WRITE_NS = 50 * MS
@@ -128,7 +130,11 @@ class StartScreen(Screen[None]):
             self._picture.palette = palette
 
     def _fill_menu(self) -> None:
-        is_wide = self.size.width >= MIN_WIDTH_FOR_DESCRIPTIONS
+        """Fill the menu, with descriptions only if all of them fit. The user's progress makes the titles longer."""
+        title_width = max(len(entry.title) for entry in self._entries) + MENU_CHROME_WIDTH
+        full_width = title_width + max(len(entry.description) for entry in self._entries)
+        is_wide = self.size.width >= full_width
+        self._menu.styles.max_width = full_width if is_wide else title_width
         items = [MenuItem(entry, entry.title, entry.description if is_wide else "") for entry in self._entries]
         highlighted = self._menu.highlighted or 0
         self._menu.set_options(build_menu_options(items, self.size.width))
