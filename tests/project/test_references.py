@@ -24,7 +24,7 @@ MODULE_NAME = re.compile(r"(?<![\w/.-])(?:totemviz|tests)(?:\.\w+)+")
 
 OTHER_NAMES = {
     *("Node.js", "xterm.js"),
-    *("FILE.toml", "NAME.toml", "SCENARIO.toml", "tests/PACKAGE"),
+    *("FILE.toml", "NAME.toml", "lessons/break-NAME.toml", "SCENARIO.toml", "tests/PACKAGE"),
     *("answer.toml", "isolated.toml", "mine.toml", "session.toml", "session-2.toml"),
     *("my-assignment.toml", "my-lesson.toml", "my-level.toml"),
 }

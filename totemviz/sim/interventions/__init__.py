@@ -1,8 +1,7 @@
 """Interventions: the faults and commands that can be applied to a simulated cluster.
 
 Each intervention is a class that defines its fields, its validation (`validate_fields`), and its effect (`apply`). To
-add one, define the class in the module for its subject, and add its description to `descriptions.toml`. To offer it in
-the TUI, add it to `tui/commands/faults.toml`. `totemviz run --actions` shows the class and module docstrings to
+add one, follow the recipe in `CONTRIBUTING.md`. `totemviz run --actions` shows the class and module docstrings to
 users.
 
 In a scenario file, each intervention is an `[[interventions]]` table in which `action` selects the class.
