@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import NamedTuple, TypeAlias
 
 from textual.geometry import Region
@@ -58,7 +59,7 @@ def draw_moment(scene: ClusterScene, width: int, hidden: Sequence[Part], focus: 
     omitted = {y for part in (*hidden, LayoutRow.RING_GAP) for y in _find_lines(layout, part)}
     lines = [y for y in range(height) if y not in omitted]
     outlines: list[Region] = []
-    for x, y, columns, rows in (_find_region(canvas, layout, lines, each) for each in focus):
+    for x, y, columns, rows in chain.from_iterable(_find_regions(canvas, layout, lines, each) for each in focus):
         outline = Region(x, lines.index(y), columns, rows)
         touches_previous = outlines and outlines[-1].grow((1, 0, 1, 0)).overlaps(outline)
         outlines.append(outlines.pop().union(outline) if touches_previous else outline)
@@ -95,7 +96,7 @@ def _find_lines(layout: CardLayout, part: Part) -> range:
     return plan.card_rows.get(part, range(0)) if isinstance(part, CardRow) else plan.panels.get(part, range(0))
 
 
-def _find_region(canvas: Canvas, layout: CardLayout, lines: list[int], focus: Focus) -> Region:
+def _find_regions(canvas: Canvas, layout: CardLayout, lines: list[int], focus: Focus) -> list[Region]:
     part, columns = (
         (focus[0], [layout.columns[focus[1]]]) if isinstance(focus, tuple) else (focus, layout.columns.values())
     )
@@ -106,4 +107,4 @@ def _find_region(canvas: Canvas, layout: CardLayout, lines: list[int], focus: Fo
         regions = [Region(area.x, y, area.width, 1) for y in _find_lines(layout, part)]
     regions = [region for region in regions if region.overlaps(area) and region.y in lines]
     assert regions, f"the picture doesn't show {focus}"
-    return Region.from_union(regions)
+    return regions

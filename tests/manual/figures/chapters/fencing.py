@@ -83,7 +83,7 @@ def tell_failover(story: Story) -> None:
         round(story.elapsed_s) == 100,
         story.state.nodes[A].crm_state == "master",
         not story.find_guest_nodes(130),
-        focus=[(GUESTS, C)],
+        focus=["HA master"],
     )
     story.run_until("happened(guest_placed, A)")
     story.step(

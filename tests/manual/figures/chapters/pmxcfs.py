@@ -64,7 +64,7 @@ def tell_write(story: Story) -> None:
         "not write(2).failed and node(B).seq == 42 and node(C).seq == 42",
         focus=[(CLIENT, A)],
     )
-    story.run_until("write(2).applied == 3")
+    story.run_until("write(2).applied == 3", "happened(change_committed, C)")
     story.step(
         "The message reaches B and C, which deliver and apply it in the same way. The whole write took less than a "
         "millisecond.",

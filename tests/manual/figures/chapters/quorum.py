@@ -49,8 +49,8 @@ def tell_membership(story: Story) -> None:
     )
     story.run_until("node(B).state == COMMIT")
     story.step(
-        "**Commit.** A has the lowest ID, so it sends a **commit token** around the new ring twice. Each member "
-        "records in it which of the old messages it has.",
+        "**Commit.** A has the lowest ID, so it sends a **commit token** around the new ring twice. Each member adds "
+        "the ID of its old ring, and its aru, which shows which of the old messages it has.",
         "node(A).state == COMMIT",
         focus=[COMMIT_TOKEN],
     )
@@ -62,7 +62,7 @@ def tell_membership(story: Story) -> None:
     )
     story.run_until("node(A).members == 2", "happened(sync_completed, B)", "happened(token_received, A)")
     story.step(
-        "**Operational.** Corosync logs `A new membership was formed`, about 7 seconds after the failure. The token "
+        "**Operational.** Corosync logs that a new membership was formed, about 7 seconds after the failure. The token "
         "now travels between A and B.",
         "node(A).state == OPERATIONAL and node(B).members == 2",
         round(story.elapsed_s) == 7,

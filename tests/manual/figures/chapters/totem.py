@@ -92,7 +92,8 @@ def tell_token(story: Story) -> None:
 
 def tell_order(story: Story) -> None:
     story.start(VM_100)
-    story.show("pmxcfs", "order", hide=[NOTICE, CPG, *SPACING])
+    details = [NOTICE, CPG, *SPACING]
+    story.show("pmxcfs", "messages", "token", hide=details)
     story.run_until("happened(token_received, B)")
     story.do(set_memory(A, 4096), set_memory(B, 8192))
     story.run_until("happened(token_received, C)")
@@ -105,8 +106,7 @@ def tell_order(story: Story) -> None:
     )
     story.run_until("happened(token_received, A)")
     story.step(
-        "The token reaches A first. Its `seq` field says that the last message had the number 42. The table shows "
-        "which messages each node has delivered so far.",
+        "The token reaches A first. Its `seq` field says that the last message had the number 42.",
         "token.seq == 42 and node(A).queue == 1",
         focus=["seq"],
     )
@@ -118,8 +118,10 @@ def tell_order(story: Story) -> None:
         "token.seq == 43 and node(A).queue == 0",
     )
     story.run_until("happened(token_passed, B)")
+    story.show("pmxcfs", "order", hide=details)
     story.step(
-        "B reads 43 from the token, so its own change becomes message 44. The order of the two changes is now settled.",
+        "B reads 43 from the token, so its own change becomes message 44. That settles the order. The table shows "
+        "which messages each node has delivered so far.",
         "token.seq == 44 and node(B).queue == 0",
     )
     story.run_until("write(3).applied == 2")
