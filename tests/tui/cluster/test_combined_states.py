@@ -185,3 +185,18 @@ def test_link_labels_do_not_run_into_the_caption_of_the_network() -> None:
 def test_temporary_file_is_called_by_its_own_name() -> None:
     session = simulate(3, do.EditConf(at=at(3), node=1, key="totem.token", value="2000"))
     assert "creates corosync.conf.new." in read_narration(session)
+
+
+@pytest.mark.parametrize(
+    ("action", "reason"),
+    [
+        (do.WriteFile(node=3), "is off"),
+        (do.ShutDownNode(node=3), "is off"),
+        (do.PauseProcess(node=3, process="host", duration=at(1)), "is off"),
+        (do.PauseProcess(node=3, duration=at(1)), "not running"),
+        (do.RestoreLinks(), "no link is cut"),
+    ],
+)
+def test_action_without_an_effect_is_refused_instead_of_reported_as_done(action: Any, reason: str) -> None:
+    session = simulate(3, *cut_power(3), do.SetPacketLoss(at=at(3), percent=5.0))
+    assert reason in session.find_intervention_error(action)

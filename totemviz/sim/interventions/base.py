@@ -62,6 +62,9 @@ class Intervention(
     valid_processes: ClassVar[tuple[str, ...]] = ()
     """The values that are allowed in the `process` field."""
 
+    needs_power: ClassVar[bool] = False
+    """Whether the intervention has no effect while the host with the ID `node` is off."""
+
     settle_ns: ClassVar[int] = 0
     """The virtual time until the immediate effects, such as corosync's reply to a command, are visible."""
 
@@ -104,9 +107,11 @@ class Intervention(
     def explain_no_effect(self, world: SimulationApi) -> str:
         """Return why the intervention would have no effect on `world` right now, or "" if no reason is known.
 
-        Only some subclasses check this. An example is starting a node that is already running.
+        Subclasses can add their own reasons. An example is starting a node that is already running.
         """
-        return ""
+        nodeid = getattr(self, "node", 0)
+        is_off = self.needs_power and not world.hosts[nodeid].processes.powered
+        return f"node {nodeid} is off; start it first" if is_off else ""
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
         """Return `conf` as it is after this intervention, so that later interventions can be validated against it.

@@ -69,6 +69,8 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     reload. `increment_version` increments `config_version`, which is required for the change to be distributed.
     """
 
+    needs_power = True
+
     node: int
     key: str
     value: str = ""
@@ -104,6 +106,7 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
 class ReloadConf(Intervention, frozen=True, kw_only=True, tag="reload_conf"):
     """Run `corosync-cfgtool -R` on `node`, which makes all nodes reload their corosync.conf."""
 
+    needs_power = True
     settle_ns = IPC_NS
     node: int
 
@@ -137,6 +140,7 @@ class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_powe
 class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_votes"):
     """Run `pvecm expected` on `node` to set the expected votes to `votes`."""
 
+    needs_power = True
     settle_ns = IPC_NS
     node: int
     votes: int

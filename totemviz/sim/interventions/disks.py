@@ -43,6 +43,8 @@ class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
     `kind` is `backup` (large requests) or `vm-io` (small writes by guests).
     """
 
+    needs_power = True
+
     node: int
     duration: Duration = Duration(60 * SECOND)
     kind: Literal["backup", "vm-io"] = "backup"

@@ -22,6 +22,8 @@ _DISK_CREATION_TIME = Duration(200 * MS)
 class GuestIntervention(Intervention, frozen=True, kw_only=True):
     """The base class for commands that run on the node with the ID `node` and apply to the guest with the ID `vmid`."""
 
+    needs_power = True
+
     node: int
     vmid: int = 100
 

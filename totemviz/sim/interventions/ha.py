@@ -38,6 +38,8 @@ class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
     the cluster isn't using HA yet, the HA daemons are started on all nodes.
     """
 
+    needs_power = True
+
     node: int
     command: str
 
@@ -91,6 +93,8 @@ class CrashGuest(Intervention, frozen=True, kw_only=True, tag="crash_guest"):
     other nodes), or `nowhere`.
     """
 
+    needs_power = True
+
     node: int
     vmid: int = 0
     can_start: Literal["anywhere", "elsewhere", "nowhere"] = "anywhere"
@@ -121,6 +125,8 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
     empty, the current setting applies.
     """
 
+    needs_power = True
+
     node: int
     reboot: bool = False
     policy: Literal["", "freeze", "failover", "migrate", "conditional"] = ""
@@ -148,6 +154,7 @@ class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_servi
     `process` is `corosync`, `pmxcfs`, `pve-ha-crm`, or `pve-ha-lrm`.
     """
 
+    needs_power = True
     valid_processes = (COROSYNC, PMXCFS, *HA_DAEMONS[1:])
     node: int
     process: str = PMXCFS

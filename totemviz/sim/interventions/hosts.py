@@ -133,10 +133,16 @@ class PauseProcess(Intervention, frozen=True, kw_only=True, tag="pause"):
     node, like pausing a VM.
     """
 
+    needs_power = True
     valid_processes = (COROSYNC, PMXCFS, *HA_DAEMONS, HOST)
     node: int
     duration: Duration
     process: str = COROSYNC
+
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        if self.process == HOST:
+            return super().explain_no_effect(world)
+        return _explain_not_running(world, self.node, self.process)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         processes = world.hosts[self.node].processes

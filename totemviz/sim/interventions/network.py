@@ -143,6 +143,12 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
     If all links are selected, a failed switch is also repaired. Packet loss and delays remain.
     """
 
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        links = [link for pair, link in world.network.links.items() if self.selects(*pair)]
+        is_only_lossy = any(link.loss_percent for link in links) and not any(link.cut for link in links)
+        can_repair_switch = len(world.conf.links) > 1
+        return "no link is cut; to end the packet loss, set it to 0" if is_only_lossy and not can_repair_switch else ""
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, lambda *link: self.selects(*link) and world.network.links[link].cut, cut=False)
         if world.knet is not None and self.selects_all:

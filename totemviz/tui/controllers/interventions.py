@@ -121,9 +121,10 @@ class InterventionController:
     def prompt_for_write(self, nodeid: int) -> None:
         """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.
 
-        `nodeid` is the node to suggest. If it is 0, the node in the lesson's task or the first node is suggested.
+        `nodeid` is the node to suggest. For 0, it is the node in the lesson's task, or else the first online node.
         """
         nodes, nodeid = self.workspace.nodes, nodeid or self._find_node_in_task("write")
+        nodeid = nodeid or next((node.info.nodeid for node in nodes if not node.is_powered_off), 0)
         path, content = self._suggest_write(nodeid or nodes[0].info.nodeid) if nodes else ("", "")
         default_node = next((get_node_letter(node) for node in nodes if nodeid in (0, node.info.nodeid)), "")
         fields = (
