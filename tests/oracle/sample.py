@@ -92,7 +92,7 @@ class Sample:
         return bool(events) and isinstance(events[-1].body, ev.NodeFenced)
 
     def is_shutting_down(self, nodeid: int) -> bool:
-        """Return whether a node has had power ever since it was told to shut down."""
+        """Return whether a node has had power ever since its shutdown began."""
         events = self.list_events(ev.Intervened, ev.NodeBooted)
         actions = [getattr(event.body, "action", "boot") for event in events if event.node == nodeid]
         latest = [action for action in actions if action in ("shutdown", "boot")][-1:]

@@ -186,6 +186,7 @@ def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePowere
     """Mark the event's node as powered off. In a recording, also mark all its processes and guests as stopped."""
     if state.is_simulated:  # A simulation has an event for each process and guest.
         _mark_powered_off(state, state.get_or_add_node(event))
+        state.get_or_add_node(event).is_rebooting = body.will_reboot
     else:
         _stop_host(state, event)
 
@@ -193,7 +194,8 @@ def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePowere
 def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> None:
     """Mark the event's node as powered on. In a recording, also forget what it was doing before."""
     node = state.get_or_add_node(event)
-    node.is_powered_off, node.is_boot_stalled, node.booted_ns = False, False, event.time_ns
+    node.is_powered_off = node.is_boot_stalled = node.is_rebooting = False
+    node.booted_ns = event.time_ns
     node.failed_nics, node.pmxcfs_exit, node.is_booting = {}, "", state.is_simulated
     if not state.is_simulated:
         outdated_facts.forget_host(state, node, event.time_ns)

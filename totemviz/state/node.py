@@ -142,6 +142,8 @@ class NodeSnapshot(msgspec.Struct):
     sent_last_visit: int = 0
     """The number of messages that the node sent or resent in its last complete token visit. It is part of the fcc."""
     token_deadline_ns: int = -1
+    token_armed_ns: int = -1
+    """When the token timer was last started. A running timer keeps its deadline if `token_ms` changes."""
     blocked_since_ns: int = -1
     blocked_reason: str = ""
     waits_for_disk: bool = False
@@ -205,6 +207,8 @@ class NodeSnapshot(msgspec.Struct):
     is_booting: bool = False
     """Whether the simulated node has been started, and is about to start corosync."""
     is_shutting_down: bool = False
+    is_rebooting: bool = False
+    """Whether the simulated node has shut down for a planned reboot, and hasn't booted yet."""
     booted_ns: int = -1
     failed_nics: dict[str, str] = {}
     """The NICs that are `down` or `hung`, by name. Copies of the node share this dict too."""
@@ -228,6 +232,11 @@ class NodeSnapshot(msgspec.Struct):
     def is_fenced(self) -> bool:
         """Whether the node is down because its watchdog reset it. A fenced node reboots automatically."""
         return self.state == "DOWN" and self.fenced_ns >= self.state_since_ns
+
+    @property
+    def is_returning(self) -> bool:
+        """Whether corosync isn't running, but will start automatically."""
+        return (self.is_fenced or self.is_rebooting or self.is_booting) and not self.is_boot_stalled
 
     @property
     def is_blocked(self) -> bool:

@@ -311,4 +311,4 @@ def _is_token_in_flight(state: ClusterData, source: int, target: int) -> bool:
 
 
 def _arm_token_timer(state: ClusterData, node: NodeSnapshot) -> None:
-    node.token_deadline_ns = state.time_ns + node.token_ms * MS
+    node.token_armed_ns, node.token_deadline_ns = state.time_ns, state.time_ns + node.token_ms * MS

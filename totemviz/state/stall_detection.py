@@ -41,9 +41,11 @@ def measure_token_wait_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) 
         return 0
     if find_process_stall(node, "corosync", now_ns):
         return 0
-    waited_ns = now_ns - node.token_deadline_ns + node.token_ms * MS
+    waited_ns, timeout_ns = now_ns - node.token_armed_ns, node.token_deadline_ns - node.token_armed_ns
     assumed_ms = state.run.timeouts_ms.get("hold", 0) if state.run else 0
     hold_ns = (state.get_timeout_ms(node.info.nodeid, "hold") or assumed_ms) * MS
+    if 0 < node.token_ms * MS < timeout_ns:  # The timeouts were shortened, but the current hold might still be long.
+        hold_ns = hold_ns * timeout_ns // (node.token_ms * MS)
     return waited_ns if waited_ns > HOLD_TOLERANCE * hold_ns > 0 else 0
 
 

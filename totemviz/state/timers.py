@@ -60,7 +60,7 @@ def list_running_timers(
             timers.append(RunningTimer(name, length_ns, since_ns + length_ns))
 
     if node.token_deadline_ns >= 0:
-        since_ns = node.token_deadline_ns - node.token_ms * MS
+        since_ns = node.token_armed_ns
         add(totem.TotemTimer.TOKEN_LOSS.value, "token", since_ns)
         add(
             totem.TotemTimer.TOKEN_WARNING.value,

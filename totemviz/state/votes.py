@@ -37,11 +37,7 @@ def count_reachable_votes(state: ClusterState, nodeid: int, excluded: Collection
 def count_missing_votes(state: ClusterState, nodeid: int) -> int:
     """Return how many votes a node without quorum will still lack once the nodes that are booting have joined it."""
     node, unreachable = state.nodes[nodeid], find_unreachable_peers(state, nodeid)
-    returning = [
-        peer_id
-        for peer_id, peer in state.nodes.items()
-        if peer_id not in unreachable and (peer.is_booting or peer.is_fenced) and not peer.is_boot_stalled
-    ]
+    returning = [peer_id for peer_id, peer in state.nodes.items() if peer_id not in unreachable and peer.is_returning]
     has_qdevice = state.qdevice is not None and state.qdevice.powered and QDEVICE_NODEID not in unreachable
     qdevice_votes = count_qdevice_votes(state) if has_qdevice and node.state == "DOWN" else 0
     # Only `two_node` makes half of the votes enough, and it implies `wait_for_all`.

@@ -200,3 +200,23 @@ def test_temporary_file_is_called_by_its_own_name() -> None:
 def test_action_without_an_effect_is_refused_instead_of_reported_as_done(action: Any, reason: str) -> None:
     session = simulate(3, *cut_power(3), do.SetPacketLoss(at=at(3), percent=5.0))
     assert reason in session.find_intervention_error(action)
+
+
+@pytest.mark.parametrize("token_ms", [1000, 10_000])
+def test_new_token_timeout_does_not_look_like_a_stopped_token(token_ms: int) -> None:
+    session = simulate(3, do.SetTimeout(at=at(3), key="token", value=token_ms))
+    for _ in range(12):
+        assert not get_scene(session).rings[0].is_stalled
+        session.advance(50 * MS)
+
+
+def test_nodes_that_reboot_need_not_be_started() -> None:
+    narration = read_narration(simulate(12, *(do.ShutDownNode(at=at(3), node=node, reboot=True) for node in (2, 3))))
+    assert "B and C are rebooting" in narration
+    assert "To restore quorum" not in narration
+
+
+def test_ring_does_not_count_the_vote_of_a_member_that_has_restarted() -> None:
+    session = simulate(5, do.KillProcess(at=at(3), node=3), do.StartNode(at=at(3.1), node=3))
+    assert "1 of 3 votes" in draw(session, 200)
+    assert "3 of 3 votes" not in draw(session, 200)

@@ -203,8 +203,9 @@ class NodesOffline(Statement, frozen=True):
     Attributes:
         nodes: The IDs of the nodes.
         cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
-            `reset` or `reset_on_hung_disk` (fenced), `booting`, `boot_stalled`, `old_conf` (outdated corosync.conf),
-            `removed` (down, and no longer a member), or `out` (removed for an unknown reason).
+            `reset` or `reset_on_hung_disk` (fenced), `rebooting` (as planned), `booting`, `boot_stalled`, `old_conf`
+            (outdated corosync.conf), `removed` (down, and no longer a member), or `out` (removed for an unknown
+            reason).
         ago_ns: How long ago the nodes went offline.
         is_powered_off: Whether the whole hosts are off, and not only corosync.
         has_token: Whether the token is in flight to the only node.
@@ -253,6 +254,8 @@ def _classify_offline_node(state: ClusterState, node: NodeSnapshot, now_ns: int)
         return "reset_on_hung_disk" if node.is_disk_hung(now_ns) else "reset"
     if node.is_boot_stalled:
         return "boot_stalled"
+    if node.is_rebooting:
+        return "rebooting"
     if node.has_outdated_conf and not node.is_powered_off:
         return "old_conf"
     running_count = sum(map(is_corosync_running, state.nodes.values()))
@@ -425,7 +428,7 @@ def report_nodes_without_quorum(state: ClusterState) -> Iterator[Statement]:
 def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int]) -> Iterator[Statement]:
     """Yield a statement that names the fewest offline nodes whose start would make one of `nodeids` quorate.
 
-    Nodes that are fenced or already booting are left out, as are those that can't be reached. Nothing is yielded for a
+    Nodes that start automatically are left out, as are those that can't be reached. Nothing is yielded for a
     recording, if no votes are missing, or if the offline nodes have too few votes.
     """
     if not state.is_simulated:
@@ -434,7 +437,7 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int]) -> Itera
     votes = {
         peer_id: peer.info.votes
         for peer_id, peer in state.nodes.items()
-        if peer.state == "DOWN" and not (peer.is_fenced or peer.is_booting or peer.is_boot_stalled)
+        if peer.state == "DOWN" and not (peer.is_returning or peer.is_boot_stalled)
     }
     if state.qdevice is not None and not state.qdevice.powered:
         votes[QDEVICE_NODEID] = count_qdevice_votes(state)

@@ -134,7 +134,7 @@ class CorosyncLabels:
             status = create_label("no_token", Tone.TEXT, f"no token for {format_countdown(waited_ns)}", "no token")
             if "token_timeout" in self._state.missing_rules or self._state.are_timeouts_assumed:
                 return status, NO_LABEL
-            self.timeout_share = min(1.0, waited_ns / (node.token_ms * MS))
+            self.timeout_share = min(1.0, waited_ns / max(1, node.token_deadline_ns - node.token_armed_ns))
             left_ns = node.token_deadline_ns - self._now_ns
             left = format_countdown(left_ns)
             wordings = [f"token timeout in {left}", f"timeout in {left}", left]
@@ -271,6 +271,7 @@ def label_ring(
         Layer.QUORUM in layers
         and witness.quorate is not None
         and witness.quorum_ring_id == witness.ring_id
+        and (witness.members == ring.nodeids or not state.is_simulated)  # A member might have restarted unnoticed.
         and is_of_interest
     ):
         yield _label_votes(state, witness)
