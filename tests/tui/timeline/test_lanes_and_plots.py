@@ -15,6 +15,7 @@ from tests.tui.timeline.situations import HA, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
 from totemviz.analysis.history.state_lanes import Lane
+from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, generate_proxmox_conf
 from totemviz.state.facts import Component, FactKey, Status
@@ -139,3 +140,10 @@ def test_nodes_that_cannot_reach_the_qdevice_await_no_answer():
 )
 def test_a_step_leads_back_to_what_it_waited_for(until_s, actions, arrow):
     assert arrow in list_arrows(simulate(until_s, *actions, ha=HA, seed=1))
+
+
+def test_the_card_of_a_working_network_leads_to_a_moment_without_cut_links():
+    history = simulate(8, do.FailSwitch(at=START, duration=seconds(1)))
+    cursor = Cursor(history.timeline)
+    cursor.move_to(history.data.chain.get_latest("links_restored").event_id)
+    assert not any(link.cut for link in cursor.state.links.values())

@@ -193,7 +193,9 @@ class StepBuilder:
         if (action := self._chain.find_causing_action(event)) is None:
             return
         if action.kind in _TEMPORARY_FAULTS and is_restored:
-            self._chain.add("links_restored", event, action.nodes, causes=[], ends=action)
+            step = self._chain.add("links_restored", event, action.nodes, causes=[], ends=action)
+            if step.time_ns == event.time_ns:  # Each link has an event, and the network works only after the last one.
+                step.event_id = event.id
         elif action.kind == "loss" and body.loss_percent:
             action.detail = f"{body.loss_percent:g}% loss"
         elif action.kind == "delay":
