@@ -77,8 +77,8 @@ class StepBuilder:
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
         self._cut_links: set[tuple[int, int]] = set()
         self._failovers: dict[int, IncidentStep] = {}
-        self._link_choices: dict[int, ev.Event] = {}
-        """For each node, the latest event in which knet chose one of several links to or from it."""
+        self._link_choices: dict[int, tuple[ev.Event, int]] = {}
+        """For each node, the latest event in which knet chose one of several links to or from it, and that link."""
         self._supported_by_qdevice: set[int] = set()
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each node in a capture was first seen in a membership with others."""
@@ -263,16 +263,17 @@ class StepBuilder:
 
     def _on_knet_link_changed(self, event: ev.Event, body: ev.HostLinkChanged) -> None:
         if body.change == "best" and self._data.is_simulation:
-            self._link_choices[event.node] = self._link_choices[body.host] = event
+            self._link_choices[event.node] = self._link_choices[body.host] = event, body.link
 
     def _add_link_change(self, change: FactChange) -> None:
         """Add the failure or the return of one of several knet links. Its fact appears only if another link works."""
         node, new = int(change.key.owner), change.fact
-        if (choice := self._link_choices.get(node)) is None or choice.time_ns < change.time_ns:
+        choice, link = self._link_choices.get(node, (None, 0))
+        if choice is None or choice.time_ns < change.time_ns:
             return
-        if new.status is Status.KNET_LINK_DOWN and new.name not in ("", str(choice.body.link)):
+        if new.status is Status.KNET_LINK_DOWN and new.name not in ("", str(link)):
             step = self._chain.add("failed_over", choice, [node])
-            step.process, step.detail = f"link {new.name}", f"link {choice.body.link}"
+            step.process, step.detail = f"link {new.name}", f"link {link}"
             self._failovers[node] = step
         elif new.status is Status.LINKS_UP and (failover := self._failovers.pop(node, None)) is not None:
             causes = self._find_recovery_causes(choice)
