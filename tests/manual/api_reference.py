@@ -66,7 +66,8 @@ def _format_signature(name: str, function: Callable[..., object]) -> str:
     text = str(inspect.Signature(parameters))
     if len(text) > _MAX_SIGNATURE_LENGTH:
         text = "(\n    " + text[1:-1].replace(", ", ",\n    ") + ",\n)"
-    return f"```python\n{name}{text} -> {signature.return_annotation.replace('Self', 'Run')}\n```"
+    returned = inspect.formatannotation(signature.return_annotation).strip("'")  # It can be a string or a type.
+    return f"```python\n{name}{text} -> {returned.replace('Self', 'Run')}\n```"
 
 
 def render_api() -> Iterator[str]:
