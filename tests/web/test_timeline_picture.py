@@ -11,6 +11,9 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
+from totemviz.diagnosis.anonymize import Anonymizer
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
+from totemviz.session.input_loading import InputOpener
 from totemviz.web.log_analyzer import analyze_files, render_shared_timeline_picture
 
 DIAGNOSIS_TESTS = Path(__file__).parents[1] / "diagnosis"
@@ -56,6 +59,15 @@ def test_shared_link_has_the_picture_and_hides_names_if_anonymous() -> None:
         assert (shared["chart"] == result["chart"]) == (expected_name == "alpha")
     for damaged in ("", "!", encoded[:50], "eJyLjgUAARUAuQ=="):
         assert "Copy the entire link" in json.loads(render_shared_timeline_picture(damaged))["error"]
+
+
+@pytest.mark.parametrize("log", ALL_LOGS, ids=lambda log: f"{log.parent.name}-{log.stem}")
+def test_pseudonyms_do_not_change_which_nodes_the_picture_has(log: Path) -> None:
+    with InputOpener() as opener:
+        inputs, anonymizer = opener.open_inputs([str(log)]), Anonymizer()
+        masked = assign_node_ids(inputs.anonymize_diagnosis(anonymizer).history)
+        original = assign_node_ids(inputs.diagnosis.history)
+    assert sorted(masked, key=masked.get) == [anonymizer.mask(name) for name in sorted(original, key=original.get)]
 
 
 def test_a_forged_link_cannot_inject_markup() -> None:

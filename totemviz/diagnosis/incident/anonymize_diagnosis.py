@@ -22,6 +22,7 @@ from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM, catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, CommandOutput
 from totemviz.replay.logs.node_history import LogHistory
+from totemviz.replay.logs.node_ids_and_timeouts import find_host_numbers
 
 _OWN_FIELDS = frozenset(("kind", "case", "verdict", "error_name", "programs"))
 """The fields whose values are identifiers from totemviz."""
@@ -56,6 +57,7 @@ def anonymize_diagnosis(diagnosis: Diagnosis, anonymizer: Anonymizer) -> Diagnos
 
     The copy has no corosync.conf and no `conf_errors`. To get those, parse the result of `Anonymizer.mask_conf`.
     """
+    find_host_numbers(diagnosis.history)  # The copy needs the cached result, because pseudonyms have no numbers.
     masked: Diagnosis = _MaskingCopier(anonymizer, diagnosis.history).copy(diagnosis)
     masked.conf_errors = ()
     return masked

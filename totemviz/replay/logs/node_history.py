@@ -217,6 +217,7 @@ class LogHistory(msgspec.Struct, dict=True):
         is_excerpt: Whether the user selected these lines from a longer log.
         outages: The cached result of `find_guest_outages`.
         timeouts_ms: The cached result of `infer_timeouts_ms`.
+        host_numbers: The cached result of `find_host_numbers`.
     """
 
     logs: MergedLogs
@@ -228,6 +229,7 @@ class LogHistory(msgspec.Struct, dict=True):
     is_excerpt: bool = False
     outages: list[GuestOutage] | None = None
     timeouts_ms: dict[str, int] | None = None
+    host_numbers: dict[str, int] | None = None
 
     def iter_entries(self, *templates: str) -> Iterator[LogEntry]:
         """Iterate over all nodes' entries for the given message templates, such as `*catalog.TOKEN_LOST`.

@@ -37,7 +37,8 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     ids = sorted((node for node in known if node.isdecimal()), key=int)
     numbers = {history.names[node]: int(node) for node in ids if node in history.names}
     unnamed = [node for node in ids if node not in history.names]
-    offsets = {suffix - number for name, number in numbers.items() if (suffix := _parse_suffix(name)) is not None}
+    suffixes = find_host_numbers(history)
+    offsets = {suffixes[name] - number for name, number in numbers.items() if name in suffixes}
     hosts: dict[str, HostLog | None] = {host.name: host for host in history.hosts}
     hosts |= {name: None for name in _iter_names_in_ha_lines(history) if name not in hosts}
     candidates = {name: _list_possible_ids(host, unnamed) for name, host in hosts.items()}
@@ -51,7 +52,7 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
         if host is not None and host.local_id.isdecimal():
             numbers.setdefault(name, int(host.local_id))
             unnamed = [node for node in unnamed if node != host.local_id]
-    for name, node in _iter_numbered_pairs(hosts, offsets):
+    for name, node in _iter_numbered_pairs(hosts, suffixes, offsets):
         assign(name, node)
     for name, host in hosts.items():
         if host is not None and find_candidate_node_ids(host):  # The host is certainly one of its memberships' nodes.
@@ -65,20 +66,31 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     for name, node in _iter_healthy_pairs(history, candidates):
         assign(name, node)
     numbers |= {f"node {node}": int(node) for node in unnamed}
-    for name in sorted(hosts, key=lambda name: (len(name), name)):
+    for name in sorted(hosts, key=lambda name: (suffixes.get(name, 0), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
 
 
-def _iter_numbered_pairs(names: Iterable[str], offsets: set[int]) -> Iterator[tuple[str, str]]:
+def find_host_numbers(history: LogHistory) -> dict[str, int]:
+    """Return the number at the end of each host name that has one, such as 3 for pve3, by name."""
+    if history.host_numbers is None:
+        names = (*history.names.values(), *(host.name for host in history.hosts), *_iter_names_in_ha_lines(history))
+        digits = {name: name[len(name.rstrip("0123456789")) :] for name in names}
+        history.host_numbers = {name: int(number[-9:]) for name, number in digits.items() if number}
+    return history.host_numbers
+
+
+def _iter_numbered_pairs(
+    names: Iterable[str], suffixes: dict[str, int], offsets: set[int]
+) -> Iterator[tuple[str, str]]:
     """Yield each host name that ends in a number, with the node ID that this number suggests.
 
     Most admins number their hosts in the order in which they join, such as pve1 or pve11 for node 1. `offsets` has the
     differences between the number and the ID of the known nodes. If they disagree, nothing is yielded.
     """
     for name in names:
-        if (suffix := _parse_suffix(name)) is not None and len(offsets) <= 1:
-            yield name, str(suffix - min(offsets, default=0))
+        if name in suffixes and len(offsets) <= 1:
+            yield name, str(suffixes[name] - min(offsets, default=0))
 
 
 def _iter_healthy_pairs(history: LogHistory, candidates: dict[str, list[str]]) -> Iterator[tuple[str, str]]:
@@ -111,12 +123,6 @@ def _iter_coinciding_failures(history: LogHistory) -> Iterator[tuple[str, str]]:
         gone = {node for ring in rings.find_within(entry.time_ns, _HA_DETECTION_S, 0) for node in ring.gone}
         gone = gone or {link.values[0] for link in links.find_within(entry.time_ns, _HA_DETECTION_S, 0)}
         yield from ((entry.values[0], node) for node in sorted(gone))
-
-
-def _parse_suffix(name: str) -> int | None:
-    """Return the number at the end of a host name, or None if there is none."""
-    digits = name[len(name.rstrip("0123456789")) :]
-    return int(digits[-9:]) if digits else None
 
 
 def _iter_names_in_ha_lines(history: LogHistory) -> Iterator[str]:
