@@ -3,7 +3,7 @@
 Usage: `python -m tests.web.build_fonts DEJAVU_DIRECTORY`. This needs the packages `fonttools` and `brotli`.
 
 Every glyph must be exactly one cell wide. DejaVu Sans Mono lacks the circled digits and the braille patterns, so those
-are copied from DejaVu Sans and scaled to fit. The hourglass ⏳ is two cells wide, and is outline by this script.
+are copied from DejaVu Sans and scaled to fit. The hourglass ⏳ is two cells wide, and is drawn by this script.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ INCLUDED_CODE_POINTS = (
     *range(0x2010, 0x2040),
     *range(0x2190, 0x2200),
     *range(0x2500, 0x2600),
-    *map(ord, "−≠≤≥⋯✎✓✖✗❚"),
+    *map(ord, "−≈≠≤≥⊕⋯✎✓✕✖✗❚"),
 )
 """Latin letters, punctuation, arrows, and drawing characters. The browser's own fonts supply all other glyphs."""
 
