@@ -16,7 +16,11 @@ from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.controllers import session_opener
+from totemviz.tui.drawing.palette import Tone
+from totemviz.tui.drawing.theme import LIGHT
 from totemviz.tui.screens.start import StartScreen
+from totemviz.tui.settings import Settings
+from totemviz.tui.views.cluster.view import ClusterView
 from totemviz.tui.views.names import Page
 
 LOG = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden" / "node-dies.log"
@@ -41,6 +45,13 @@ nodelist {
   }
 }
 """
+
+
+async def test_picture_is_centered_and_has_the_colors_of_the_theme() -> None:
+    async with drive(TotemvizApp(settings=Settings(theme=LIGHT.name), start_screen=True), (150, 40)) as user:
+        picture = user.app.screen.query_one(ClusterView)
+        assert picture.palette.color(Tone.PAGE).hex.lower() == LIGHT.background
+        assert picture.region.x == 150 - picture.region.right
 
 
 async def test_picture_shows_a_write_and_escape_has_nowhere_to_go() -> None:

@@ -91,6 +91,10 @@ class StartScreen(Screen[None]):
         keymap: The commands and their keys.
         entries: The commands in the menu.
         can_return: Whether a session is open behind this screen.
+
+    Attributes:
+        entries: The commands in the menu, beginning with "Continue" if a session is open.
+        menu: The widget that lists them.
     """
 
     AUTO_FOCUS = "OptionList"
@@ -99,9 +103,9 @@ class StartScreen(Screen[None]):
 
     def __init__(self, keymap: Keymap, entries: Sequence[Command], *, can_return: bool) -> None:
         super().__init__()
-        self._entries = [RETURN_COMMAND, *entries] if can_return else entries
+        self.entries = [RETURN_COMMAND, *entries] if can_return else entries
         self._can_return = can_return
-        self._picture, self._caption, self._menu = ClusterView(), Static(id="caption"), OptionList(compact=True)
+        self._picture, self._caption, self.menu = ClusterView(), Static(id="caption"), OptionList(compact=True)
         self._footer = KeyFooter(keymap)
         self._footer.hints = (KeyHint("down"), KeyHint("lesson.next", "open"))
         self._session: Simulation | None = None
@@ -114,10 +118,11 @@ class StartScreen(Screen[None]):
         yield Static(TAGLINE, id="tagline")
         yield self._picture
         yield self._caption
-        yield Center(self._menu)
+        yield Center(self.menu)
         yield self._footer
 
     def on_mount(self) -> None:
+        self.watch_palette(self.palette)
         self._fill_menu()
         self.call_after_refresh(self._prepare_picture, _get_write_recorder())
 
@@ -131,14 +136,14 @@ class StartScreen(Screen[None]):
 
     def _fill_menu(self) -> None:
         """Fill the menu, with descriptions only if all of them fit. The user's progress makes the titles longer."""
-        title_width = max(len(entry.title) for entry in self._entries) + MENU_CHROME_WIDTH
-        full_width = title_width + max(len(entry.description) for entry in self._entries)
+        title_width = max(len(entry.title) for entry in self.entries) + MENU_CHROME_WIDTH
+        full_width = title_width + max(len(entry.description) for entry in self.entries)
         is_wide = self.size.width >= full_width
-        self._menu.styles.max_width = full_width if is_wide else title_width
-        items = [MenuItem(entry, entry.title, entry.description if is_wide else "") for entry in self._entries]
-        highlighted = self._menu.highlighted or 0
-        self._menu.set_options(build_menu_options(items, self.size.width))
-        self._menu.highlighted = highlighted
+        self.menu.styles.max_width = full_width if is_wide else title_width
+        items = [MenuItem(entry, entry.title, entry.description if is_wide else "") for entry in self.entries]
+        highlighted = self.menu.highlighted or 0
+        self.menu.set_options(build_menu_options(items, self.size.width))
+        self.menu.highlighted = highlighted
 
     def _prepare_picture(self, runner: JobRunner) -> None:
         """Run the simulation in short slices, so that the menu responds in the meantime."""
@@ -166,7 +171,7 @@ class StartScreen(Screen[None]):
 
     @on(OptionList.OptionSelected)
     def run_entry(self, event: OptionList.OptionSelected) -> None:
-        if (entry := self._entries[event.option_index]) is RETURN_COMMAND:
+        if (entry := self.entries[event.option_index]) is RETURN_COMMAND:
             self.action_back()
         else:
             self.post_message(CommandRequested(entry.id))
