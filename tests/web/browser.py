@@ -15,20 +15,21 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Thread
 from typing import Any
-from urllib.parse import urljoin, urlsplit
+from urllib.parse import urljoin
 
 import click
 import pytest
 
 from totemviz.lessons.catalog import find_lesson
 from totemviz.web.build import build_site
+from totemviz.web.dependencies import fetch_dependencies
+from totemviz.web.pages import Addresses
 from totemviz.web.preview_server import create_server
 
 CHROMIUM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
 TIMEOUT_S = 90
 LESSON_TIMEOUT_S = 300
-SITE_URL = "https://example.org/sub/"
-SOURCE_URL = "https://github.com/example/totemviz"
+ADDRESSES = Addresses("https://example.org/sub/", "https://github.com/example/totemviz")
 
 CHROMIUM_OPTIONS = (
     "--no-sandbox",
@@ -60,6 +61,20 @@ READ_TERMINAL_JS = """(() => {
 
 READ_PANELS_JS = """lessonOnly => [...document.querySelectorAll(lessonOnly ? "#lesson" : "#lesson, #dialog, #headline")]
     .map(element => element.innerHTML).join()"""
+
+RUN_AXE_JS = """async () => {
+    const { violations } = await axe.run({ resultTypes: ["violations"] });
+    return violations
+        .filter(({ impact }) => impact === "serious" || impact === "critical")
+        .flatMap(({ id, nodes }) => nodes.map(({ target, failureSummary }) => `${id}: ${target}: ${failureSummary}`));
+}"""
+
+SET_COLOR_SCHEME_JS = """async scheme => {
+    const { style } = document.documentElement;
+    if (style.colorScheme) style.colorScheme = scheme; // The simulator sets this from its theme.
+    await new Promise(resolve => requestAnimationFrame(() => requestAnimationFrame(resolve)));
+    for (const animation of document.getAnimations()) if (animation instanceof CSSTransition) animation.finish();
+}"""
 
 OPEN_TASK_SELECTOR = "body:has(#dialog[hidden]) #lesson > div + div > :not(.done, .later)"
 ACTION_SELECTORS = (
@@ -125,6 +140,16 @@ class BrowserUser:
         self.page.touchscreen.tap(
             box["x"] + box["width"] * column / columns, box["y"] + box["height"] * (row + 0.5) / rows
         )
+
+    def check_accessibility(self) -> None:
+        """Assert that axe-core finds no serious or critical violation on the current page, in dark and light mode."""
+        if not self.page.evaluate("'axe' in window"):
+            self.page.evaluate((fetch_dependencies(print) / "tools/axe-core/axe.min.js").read_text(encoding="utf-8"))
+        for scheme in ("dark", "light"):
+            self.page.emulate_media(color_scheme=scheme)
+            self.page.evaluate(SET_COLOR_SCHEME_JS, scheme)
+            violations = self.page.evaluate(RUN_AXE_JS)
+            assert not violations, "\n".join((f"{self.page.url} in {scheme} mode:", *violations))
 
     def complete_lesson(self, name: str) -> None:
         """Finish the open lesson by pressing the buttons that it offers, and by asking for hints if there are none."""
@@ -200,9 +225,9 @@ def open_site(
     from playwright.sync_api import sync_playwright
 
     if not directory.exists():
-        build_site(directory, SITE_URL, SOURCE_URL)
+        build_site(directory, ADDRESSES)
     device = {"viewport": {"width": size[0], "height": size[1]}, "has_touch": not uses_keyboard}
-    root = urlsplit(SITE_URL).path
+    root = ADDRESSES.root_path
     with serve(directory, root) as url, sync_playwright() as playwright, TemporaryDirectory() as profile:
         if firefox:
             browser = playwright.firefox.launch(executable_path=firefox, channel="moz-firefox")

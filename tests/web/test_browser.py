@@ -1,7 +1,7 @@
 """Builds the website and uses it in Chromium.
 
-All checks share one browser session, because building and starting the site takes a long time. The test is skipped if
-its tools, which aren't part of the `test` extra, are missing.
+Most checks share one browser session, because starting the simulator takes a long time. The tests are skipped if their
+tools, which aren't part of the `test` extra, are missing.
 """
 
 from __future__ import annotations
@@ -12,17 +12,24 @@ import shutil
 import time
 from pathlib import Path
 
+import pytest
+
 from tests.commands import run_totemviz
 from tests.replay.test_crypto import write_encrypted_capture
-from tests.web.browser import BROWSER_TEST, TIMEOUT_S, BrowserUser, open_site, serve
-from totemviz.lessons.catalog import find_lesson
+from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, TIMEOUT_S, BrowserUser, open_site, serve
+from totemviz.lessons.catalog import find_lesson, find_level
+from totemviz.narration.glossary import GLOSSARY
 from totemviz.web.build import RELEASE_GLOB
 
 pytestmark = BROWSER_TEST
 
 EXAMPLE_LOGS = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden"
+SWITCH_OUTAGE_LOG = Path(__file__).parents[1] / "diagnosis/cases/log-switch-outage-two-fenced/journal.txt"
+MIN_TAP_SIZE_PX = 44
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
 
+USES_WEBGL_JS = """() => !document.querySelector(".xterm-rows") && [...document.querySelectorAll("#terminal canvas")]
+    .some(canvas => canvas.getContext("webgl2")?.isContextLost() === false)"""
 DROP_FILE_JS = """([name, text]) => {
     const dataTransfer = new DataTransfer();
     dataTransfer.items.add(new File([text], name));
@@ -38,9 +45,11 @@ FETCH_CACHED_RELEASE_JS = """async () => {
 }"""
 
 
-def test_site_works_in_chromium(site: Path, tmp_path: Path) -> None:
+def test_site_works_in_chromium(site: Path, tmp_path: Path, sent_bytes: list[int]) -> None:
     shutil.copytree(site, tmp_path / "site")  # The last check changes the files.
     with open_site(tmp_path / "site") as user:
+        check_first_lesson_on_a_phone(user, sent_bytes)
+        check_dialogs_on_a_phone(user)
         check_lesson_on_a_phone(user)
         check_puzzle_on_a_phone(user)
         user.page.set_viewport_size({"width": 1280, "height": 800})
@@ -53,19 +62,104 @@ def test_site_works_in_chromium(site: Path, tmp_path: Path) -> None:
         check_updates_and_offline_use(user, tmp_path / "site")
 
 
-def check_lesson_on_a_phone(user: BrowserUser) -> None:
+def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_bytes: list[int]) -> None:
+    with open_site(site) as user:
+        page = user.page
+        page.goto("analyze.html")
+        sent_bytes.clear()
+        page.fill("#pasted", SWITCH_OUTAGE_LOG.read_text())
+        message = page.inner_text("#report.loading")
+        page.wait_for_selector("#report figure >> text=pve4")
+        check_download_size(message, sent_bytes)
+        user.check_accessibility()
+        page.tap("text=Open in the simulator")
+        page.wait_for_selector(FREE_PLAY_SELECTOR)
+        user.wait_for_text("REAL LOGS")
+        assert "pve4" in page.evaluate(READ_TERMINAL_JS)
+
+
+def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:
+    with open_site(site) as user:
+        page = user.page
+        page.context.route("**/*.wasm", lambda _: None)  # The request is never answered.
+        page.goto("#lesson=the-problem")
+        user.wait_for_text(find_lesson("the-problem").steps[0].title)
+        assert page.locator("#preview svg >> text=memory: 2048").first.is_visible()
+        assert page.is_disabled("#lesson [data-key=space]")
+        check_term_shows_its_definition(user)
+        page.goto("#lesson=break-order")
+        user.wait_for_text(find_level("break-order").task)
+        page.goto("#lessons")
+        page.wait_for_selector("#start")
+        assert not page.is_visible("#preview")
+
+
+def check_download_size(message: str, sent_bytes: list[int]) -> None:
+    """The message must give the size to the nearest megabyte. The margin allows for the small files of the page."""
+    (stated_mb,) = re.findall(r"about (\d+) MB", message)
+    assert sum(sent_bytes) / 1e6 == pytest.approx(int(stated_mb), abs=0.6)
+
+
+def check_term_shows_its_definition(user: BrowserUser) -> None:
+    user.page.tap("#lesson .term >> text=pmxcfs")
+    user.wait_for_text(GLOSSARY["pmxcfs"])
+    user.page.tap("#lesson h2")
+    user.page.wait_for_selector("#definition", state="hidden")
+
+
+def check_buttons_fit_a_finger(user: BrowserUser, selector: str) -> None:
+    boxes = [button.bounding_box() for button in user.page.locator(f"{selector} button:visible").all()]
+    assert min(min(box["width"], box["height"]) for box in boxes) >= MIN_TAP_SIZE_PX
+
+
+def check_first_lesson_on_a_phone(user: BrowserUser, sent_bytes: list[int]) -> None:
     page = user.page
     page.goto(".")
-    assert page.locator("figure svg >> text=reset in").is_visible()
-    assert {url.rpartition("/")[2] for url in user.requested_urls} == {"", "page.css", "page.js"}
-    page.tap("[href='#lesson=rebooted']")
+    downloads = {url.rpartition("/")[2] for url in user.requested_urls}
+    assert downloads == {"", "shared.css", "page.css", "page.js", "logo.svg", "overview-narrow.svg"}
+    sent_bytes.clear()
+    page.tap("text=Start the first lesson")
+    message = page.inner_text("#status.loading")
     page.wait_for_selector(".running")
-    assert not [url for url in user.requested_urls if re.search("(rare|analyzer)[.]bundle", url)]
-    user.complete_lesson("rebooted")
+    assert page.evaluate(USES_WEBGL_JS)
+    check_term_shows_its_definition(user)
+    user.check_accessibility()
+    user.complete_lesson("the-problem")
+    assert "finished\nThe problem" in page.inner_text("#lesson")
+    wait_until_cached(user)
+    check_download_size(message, sent_bytes)
+
+
+def check_dialogs_on_a_phone(user: BrowserUser) -> None:
+    """The buttons of dialogs lie above the terminal's canvases, which must not take their taps."""
+    page = user.page
+    page.tap("#more")
+    page.tap("#toolbar >> text=Menu")
+    page.wait_for_selector("#menu")
+    check_buttons_fit_a_finger(user, "#menu")
+    page.tap("#menu >> text=How a cluster stays in sync")
+    page.tap("#dialog >> text=Recovering from packet loss")
+    user.wait_for_text(find_lesson("lost-packet").steps[0].title)
+    page.tap("#more")
+    page.tap("#toolbar >> text=Write file")
+    page.get_by_label("Path in /etc/pve").wait_for()
+    check_buttons_fit_a_finger(user, "#dialog")
+    user.check_accessibility()
+    page.tap("#dialog >> text=cancel")
+    page.wait_for_selector("#dialog", state="hidden")
+
+
+def check_lesson_on_a_phone(user: BrowserUser) -> None:
+    page = user.page
     page.go_back()
-    page.wait_for_selector("figure svg:visible")
+    page.tap("[href='#lesson=rebooted']")
+    user.complete_lesson("rebooted")
+    assert not [url for url in user.requested_urls if re.search("(rare|analyzer)[.]bundle", url)]
+    page.go_back()
+    page.wait_for_selector("figure img")
     assert not page.inner_text("#status"), "the loading message is gone"
-    page.tap("#start")
+    page.tap("text=Open the simulator")
+    page.tap("#menu >> text=Sandbox")
     page.wait_for_selector(FREE_PLAY_SELECTOR)
     assert page.locator("#toolbar").bounding_box()["y"] > 600, "the toolbar is at the bottom of the screen"
 
@@ -81,6 +175,7 @@ def check_puzzle_on_a_phone(user: BrowserUser) -> None:
     user.wait_for_text("Two packets are in flight.")
     user.tap_terminal_text("○  B")  # A phone shows one line for each node, which selects the packet to that node.
     page.wait_for_selector("#lesson .selected >> text=8192 to B")
+    user.check_accessibility()
     for caption in ("delay", "deliver", "deliver all", "share"):
         tap(caption)
     user.wait_for_text("#lesson=break-order:")
@@ -192,7 +287,6 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
     assert not [url for url in user.requested_urls[first_request:] if re.search("(later|rare)[.]bundle", url)]
     (link,) = re.findall('href="(.*?)"', html)
     assert markdown.endswith(f"({link})")
-    wait_until_cached(user)  # Leaving the page would cancel the delayed registration of the service worker.
 
     page.goto(link)
     page.wait_for_selector("#report figure >> text=node-a")
@@ -221,3 +315,4 @@ def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:
     assert page.evaluate(FETCH_CACHED_RELEASE_JS)
     page.goto("analyze.html")
     assert page.locator("#drop").is_visible()
+    assert page.evaluate(f"caches.match('{old_release.name}/analyzer.bundle').then(Boolean)"), "it was cached on use"

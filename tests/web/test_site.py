@@ -11,33 +11,29 @@ from contextvars import Context
 from http.client import HTTPConnection, HTTPMessage
 from pathlib import Path
 from urllib.parse import urlsplit
-from xml.etree import ElementTree as ET
 
 import pytest
 from click.testing import CliRunner
 
 from tests.tui.harness import drive
 from tests.tui.sessions import started
-from tests.web.browser import SITE_URL, serve
+from tests.web.browser import ADDRESSES, serve
 from totemviz.lessons.catalog import find_lesson, find_level, load_all_lessons
 from totemviz.lessons.tracks import PUZZLE_TRACK
-from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import WriteFile
-from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
-from totemviz.units import SECOND, Duration
 from totemviz.web import bundler
 from totemviz.web.__main__ import main
 from totemviz.web.html_panels import render_page_state
-from totemviz.web.pages import render_pages
-from totemviz.web.ring_svg import render_ring
+from totemviz.web.pages import Addresses, render_pages
 from totemviz.web.textual_driver import BrowserDriver, dispatch_input
+
+DOWNLOAD_MB = {"simulator": 12, "analyzer": 9}
 
 
 @pytest.fixture(scope="module")
 def pages() -> dict[str, str]:
-    return render_pages(SITE_URL, "https://example.org/source")
+    return render_pages(ADDRESSES, "release", DOWNLOAD_MB, [])
 
 
 @pytest.mark.parametrize(("options", "message"), [([], "install Node.js"), (["--url", "example.org"], "valid URL")])
@@ -50,30 +46,23 @@ def test_build_errors_are_one_line(
     assert message in result.stderr
 
 
-def test_pages_are_small_and_listed_in_the_sitemap(pages: dict[str, str]) -> None:
-    html_by_url = {SITE_URL + name.removesuffix("index.html"): pages[name] for name in pages if name.endswith(".html")}
-    assert {*re.findall("<loc>(.*?)</loc>", pages["sitemap.xml"])} == {*html_by_url}
-    for url, html in html_by_url.items():
-        assert len(gzip.compress(html.encode())) <= 13_000
-        assert f'<link rel="canonical" href="{url}">' in html
+def test_pages_are_small(pages: dict[str, str]) -> None:
+    assert max(len(gzip.compress(text.encode())) for text in pages.values()) <= 13_000
+
+
+def test_pages_invent_no_address() -> None:
+    pages = render_pages(Addresses(), "release", DOWNLOAD_MB, [])
+    assert {*pages} == {"index.html", "analyze.html", "404.html"}
+    assert not [name for name, html in pages.items() if "://" in html or "og:image" in html]
 
 
 def test_front_page_links_to_the_simulator_the_analyzer_and_every_lesson(pages: dict[str, str]) -> None:
-    links = set(re.findall('<a [^>]*href="(.*?)"', pages["index.html"]))
+    links = {link.removeprefix("./") for link in re.findall('<a [^>]*href="(.*?)"', pages["index.html"])}
     assert {"#play", "analyze.html"} <= links
     assert {link for link in links if link.endswith(".html") and not link.startswith("manual/")} <= {*pages}
     names = (link.removeprefix("#lesson=") for link in links if link.startswith("#lesson="))
     lessons = {(find_level(name) or find_lesson(name)).name for name in names}
     assert lessons == {*load_all_lessons(), *PUZZLE_TRACK.lessons, "challenge-1"}
-
-
-def test_ring_shows_the_token_and_a_written_file_on_every_node() -> None:
-    scenario = Scenario(interventions=(WriteFile(at=Duration(3 * SECOND), node=1),))
-    simulation = Simulation(scenario, build_cluster_conf(scenario))
-    simulation.advance(4 * SECOND)
-    svg = ET.fromstring(render_ring(simulation.cursor.state, simulation.cursor_time_ns))
-    classes = [element.get("class", "").strip() for element in svg]
-    assert [classes.count(name) for name in ("node", "arc", "token", "file-0", "cross")] == [3, 3, 1, 3, 0]
 
 
 def http_get(url: str, **headers: str) -> tuple[int, HTTPMessage, bytes]:
@@ -128,6 +117,13 @@ async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
         driver.select_option(int(option[1]))
         await user.settle()
         assert user.workspace.simulation.world.applied[0].intervention.nodes == (3,)
+
+
+async def test_start_menu_is_mirrored_and_keeps_its_keys() -> None:
+    async with drive(TotemvizApp(start_screen=True), (100, 32)) as user:
+        BrowserDriver(user.app)  # This hides the menu in the terminal.
+        await user.press("down")
+        assert re.findall(r'data-option="(\d+)" class="selected"', render_page_state(user.app)["lesson"]) == ["1"]
 
 
 async def test_app_exits_while_it_waits_for_the_terminal(monkeypatch: pytest.MonkeyPatch) -> None:

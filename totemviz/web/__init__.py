@@ -9,6 +9,7 @@ Building the site:
   locally.
 - `pages` renders the HTML pages from `templates/`, and `paper_differences` generates the page about the Totem paper.
 - `manual` builds the manual from `assets/docs`, and `figures` adds the controls to its figures.
+- `previews` draws the image for link previews, and what each lesson shows while Python is loading.
 - `bundler` packs the Python modules into bundles, so that the browser downloads only what it needs.
 
 In the browser:
@@ -16,7 +17,7 @@ In the browser:
 - `site/page.js` runs on every page, and loads the simulator or the log analyzer on demand.
 - The simulator runs in `site/app-worker.js`, which calls `totemviz.cli.run_in_browser`. `textual_driver` connects
   Textual to the xterm.js terminal in `site/app.js`. `html_panels` also renders lessons and dialogs as HTML, so that
-  they work with a touch screen and a screen reader, and `ring_svg` draws the cluster on narrow screens.
+  they work with a touch screen and a screen reader.
 - The log analyzer runs in `site/analyzer-worker.js`. `log_analyzer` and `timeline_picture` render its results as HTML.
 
 Progress, sessions, and settings are stored in the browser. A content security policy prevents the pages and their

@@ -10,13 +10,19 @@ import click
 from totemviz.errors import UserError
 from totemviz.sanitize import escape_controls
 from totemviz.web.build import build_site
+from totemviz.web.pages import parse_addresses
 from totemviz.web.preview_server import create_server
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("directory", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
-@click.option("--url", default="", metavar="URL", help="The public URL of the site, for canonical links and a sitemap.")
-@click.option("--source", default="", metavar="URL", help="The URL of the source repository, for the page footer.")
+@click.option(
+    "--url",
+    default="",
+    metavar="URL",
+    help="The public URL of the site, for link previews, the sitemap, and the 404 page.",
+)
+@click.option("--source", default="", metavar="URL", help="The URL of the source repository, for the navigation.")
 @click.option("--serve", is_flag=True, help="After the build, serve the site on 127.0.0.1.")
 @click.option("--port", default=8765, type=click.IntRange(0, 65535), show_default=True, help="The port for --serve.")
 def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None:
@@ -28,14 +34,15 @@ def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None
     The build needs Node.js, pip, and the "web" extra of totemviz. The first build downloads packages from npm and PyPI.
     """
     try:
-        build_site(directory, url, source, lambda message: click.echo(message, err=True))
+        addresses = parse_addresses(url, source)
+        build_site(directory, addresses, lambda message: click.echo(message, err=True))
         if not serve:
             click.echo(
                 escape_controls(f"Built the site in {directory}. To preview it, run this command again with --serve.")
             )
             return
-        with create_server(directory, port) as server:
-            click.echo(f"Serving on http://127.0.0.1:{server.server_port}/ (press Ctrl+C to stop).")
+        with create_server(directory, port, addresses.root_path) as server:
+            click.echo(f"Serving on http://127.0.0.1:{server.server_port}{addresses.root_path} (press Ctrl+C to stop).")
             server.serve_forever()
     except (UserError, OSError) as error:
         message = f"{error.filename or directory}: {error.strerror}" if isinstance(error, OSError) else error

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import gzip
 import hashlib
 import json
-import re
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,7 +18,9 @@ from totemviz.version import COMMIT_FILE, read_commit
 from totemviz.web.bundler import RECORDING_PREFIX
 from totemviz.web.dependencies import fetch_dependencies, run_build_tool
 from totemviz.web.manual import build_manual, check_manual_tools
-from totemviz.web.pages import render_pages
+from totemviz.web.pages import Addresses, read_page_assets, render_pages
+from totemviz.web.preview_server import COMPRESSIBLE_SUFFIXES
+from totemviz.web.previews import PREVIEW_PREFIX, record_lesson_previews, write_link_preview
 
 WEB_PACKAGE = Path(__file__).parent
 
@@ -27,57 +29,70 @@ RELEASE_GLOB = f"totemviz-{'[0-9a-f]' * 12}"
 
 SERVICE_WORKER = "service-worker.js"
 
+ON_DEMAND_PREFIXES = ("analyzer", "rare.", "licenses.", RECORDING_PREFIX, PREVIEW_PREFIX)
+"""The files that the service worker caches only when a page uses them. It downloads all others in advance."""
 
-def build_site(
-    directory: Path, site_url: str = "", source_url: str = "", log: Callable[[str], None] = lambda _: None
-) -> None:
+ANALYZER_PREFIXES = ("analyzer", "pyodide", "python.")
+"""The files that the log analyzer downloads."""
+
+
+def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None] = lambda _: None) -> None:
     """Write the website into a directory.
 
-    Only the HTML pages, the manual, and the service worker have fixed names. All other files go into a release
-    directory that is named after their hash, so a cache can never mix two releases. The previous release is kept,
-    because open or cached pages might still refer to it.
+    Only the HTML pages, the manual, the image for link previews, and the service worker have fixed names. All other
+    files go into a release directory that is named after their hash, so a cache can never mix two releases. The
+    previous release is kept, because open or cached pages might still refer to it.
 
     Args:
         directory: The output directory, which is created if necessary.
-        site_url: The public URL of the site, or "" if it is unknown.
-        source_url: The URL of the source repository, or "" if it is unknown.
+        addresses: Where the site and its source are published.
         log: Receives progress messages.
 
     Raises:
-        UserError: A URL is invalid, Node.js or Zensical is missing, or a build tool failed.
+        UserError: Node.js or Zensical is missing, or a build tool failed.
         OSError: The directory can't be written.
     """
-    for url in filter(None, (site_url, source_url)):
-        if not re.fullmatch(r"https?://[^\s\"<>]+", url):
-            raise UserError(f"{url!r} isn't a valid URL. Use a complete URL, such as https://example.org/totemviz/.")
     if not (shutil.which("node") and shutil.which("npm")):
         raise UserError("Can't find node and npm. To build the website, install Node.js 20 or newer.")
     check_manual_tools()
     dependencies = fetch_dependencies(log)
     log("Building the site...")
-    with ThreadPoolExecutor() as pool:  # Render the pages while Node.js builds the bundles.
+    with ThreadPoolExecutor() as pool:  # Do everything else while Node.js builds the bundles.
         bundles = pool.submit(_build_bundles, dependencies)
-        pages = render_pages(site_url and f"{site_url.rstrip('/')}/", source_url)
-        build_manual(directory / "manual")
+        manual_pages = build_manual(directory / "manual", addresses)
+        asyncio.run(write_link_preview(directory / "link-preview.png", dependencies))
         assets = {path.name: path.read_bytes() for path in (WEB_PACKAGE / "site").iterdir()}
+        assets |= read_page_assets() | asyncio.run(record_lesson_previews())
         assets |= _read_runtime(dependencies) | bundles.result()
 
     service_worker = assets.pop(SERVICE_WORKER).decode()
     release = f"totemviz-{hashlib.sha256(b''.join(assets[name] for name in sorted(assets))).hexdigest()[:12]}"
-    offline_files = [".", *(name for name in pages if name.endswith(".html"))]
-    offline_files += [
-        f"{release}/{name}" for name in sorted(assets) if not name.startswith(("rare.", RECORDING_PREFIX))
-    ]
-    pages[SERVICE_WORKER] = service_worker.replace("[]", json.dumps(offline_files))
+    precached = [name for name in sorted(assets) if not name.startswith(ON_DEMAND_PREFIXES)]
+    download_mb = {
+        "simulator": _measure_download_mb(assets, precached),
+        "analyzer": _measure_download_mb(assets, [name for name in assets if name.startswith(ANALYZER_PREFIXES)]),
+    }
+    pages = render_pages(addresses, release, download_mb, manual_pages)
+    offline_files = [".", "index.html", "analyze.html", *(f"{release}/{name}" for name in precached)]
+    pages[SERVICE_WORKER] = service_worker.replace("[]", json.dumps(offline_files)).replace("RELEASE", release)
 
     (directory / release).mkdir(parents=True, exist_ok=True)
     for name, content in assets.items():
         (directory / release / name).write_bytes(content)
     for name, text in pages.items():
-        (directory / name).write_text(text.replace("RELEASE", release), encoding="utf-8")
+        (directory / name).write_text(text, encoding="utf-8")
     (directory / release).touch()
     for outdated in sorted(directory.glob(RELEASE_GLOB), key=lambda path: path.stat().st_mtime)[:-2]:
         shutil.rmtree(outdated)
+
+
+def _measure_download_mb(assets: Mapping[str, bytes], names: list[str]) -> int:
+    """Return the rounded size of some files in megabytes, as a server with gzip encoding sends them."""
+    sizes = (
+        len(gzip.compress(assets[name], 6) if Path(name).suffix in COMPRESSIBLE_SUFFIXES else assets[name])
+        for name in names
+    )
+    return round(sum(sizes) / 1e6)
 
 
 def _read_runtime(dependencies: Path) -> dict[str, bytes]:

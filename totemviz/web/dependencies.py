@@ -38,7 +38,8 @@ def fetch_dependencies(log: Callable[[str], None]) -> Path:
     """Return the cache directory that holds the dependencies, after downloading them if necessary.
 
     Its subdirectory `runtime` has the files that are served unchanged, and `library` has the Python standard library
-    and the Python packages. `log` receives progress messages.
+    and the Python packages. `tools` has the npm packages that only the build and the tests use. `log` receives
+    progress messages.
 
     Raises:
         UserError: npm or pip failed.
@@ -63,9 +64,11 @@ def fetch_dependencies(log: Callable[[str], None]) -> Path:
 
 
 def _install_npm_packages(prefix: Path, runtime: Path, library: Path) -> None:
-    """Install the npm packages in `prefix`, move the needed files to `runtime`, and unpack the standard library."""
+    """Install the npm packages in `prefix`, sort their files into the cache, and unpack the standard library."""
     shutil.copy(NPM_MANIFEST, prefix)
-    run_build_tool("npm", "install", "--silent", "--ignore-scripts", "--prefix", prefix)
+    run_build_tool("npm", "install", "--silent", "--ignore-scripts", "--include=dev", "--prefix", prefix)
+    for name in json.loads(NPM_MANIFEST.read_bytes())["devDependencies"]:
+        shutil.move(prefix / "node_modules" / name, runtime.with_name("tools") / name)
     for path in (prefix / "node_modules").rglob("*"):
         if RUNTIME_FILE_PATTERN.fullmatch(path.name):
             path.rename(runtime / path.name)

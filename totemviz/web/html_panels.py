@@ -1,25 +1,30 @@
-"""Renders the lesson, the dialogs, and the narration of the terminal UI as HTML.
+"""Renders the lesson, the start menu, the dialogs, and the narration of the terminal UI as HTML.
 
 Each action becomes a button with a `data-key` attribute (the Textual name of a key), a `data-command` attribute (the ID
 of a command), a `data-option` attribute (an index into a list), or a `data-node` attribute (a node in the fault menu).
+A glossary term becomes a button with a `data-definition` attribute, which works without Python.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from html import escape
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from textual.content import Content
+from textual.style import Style
 from textual.widget import Widget
-from textual.widgets import Input, OptionList, Static
+from textual.widgets import Input, Label, OptionList, Static
 
+from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.lesson.panel import CODE_STYLE, render_inline_markup
 from totemviz.tui.lesson.text import Paragraph
 from totemviz.tui.puzzle.screen import PuzzleScreen
 from totemviz.tui.screens.dialogs import Dialog, KeyButton
 from totemviz.tui.screens.fault_menu import NodeButton
+from totemviz.tui.screens.start import StartScreen
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
@@ -34,8 +39,9 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
 
     Returns:
         A dict with the keys `colorScheme` ("dark" or "light"), `headline` (the narration as text, or "" during
-            playback), `lessonInfo` (a dict with `name` and `summary`), `lesson` (HTML), and `dialog` (HTML). Each key
-            is the name of a handler in `site/app.js`. An empty value hides that part of the page.
+            playback), `lessonInfo` (a dict with `name` and `summary`), `lesson` (the HTML of the lesson, the level, or
+            the start menu), and `dialog` (HTML). Each key is the name of a handler in `site/app.js`. An empty value
+            hides that part of the page.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
@@ -52,11 +58,22 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
             "lesson": _render_puzzle(puzzle, app.workspace.keymap),
         }
     is_lesson_visible = run is not None and (screen is app.simulator or screen.is_modal)
+    start = next((each for each in app.screen_stack if isinstance(each, StartScreen)), None)
+    if start is not None and (screen is start or screen.is_modal):
+        return state | {"headline": "", "lessonInfo": {}, "lesson": _render_start_menu(start)}
     return state | {
         "headline": "" if app.workspace.clock.playing else app.simulator.narration.text,
         "lessonInfo": {"name": run.lesson.name, "summary": run.lesson.summary} if run is not None else {},
         "lesson": _render_lesson(app.simulator) if is_lesson_visible else "",
     }
+
+
+def _render_start_menu(start: StartScreen) -> str:
+    buttons = "".join(
+        _render_option(index, f"<b>{escape(entry.title)}</b><small>{escape(entry.description)}</small>", start.menu)
+        for index, entry in enumerate(start.entries)
+    )
+    return f'<nav id="menu" aria-label="Start menu">{buttons}</nav>'
 
 
 def _render_lesson(simulator: SimulatorScreen) -> str:
@@ -66,7 +83,7 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
     text, keymap, footer = simulator.lessons.text, simulator.workspace.keymap, simulator.footer
     body, prompt = ("".join(_render_paragraph(each, keymap) for each in part) for part in (text.body, text.prompt))
     if text.asks_for_time:
-        prompt += '<input id="field-time" placeholder="For example, 5 s or 20 ms" autocapitalize="off">'
+        prompt += '<input id="field-time" aria-label="Time" placeholder="For example, 5 s" autocapitalize="off">'
     hints = [hint for hint in footer.hints if hint.command_id not in COMMANDS_SHOWN_ELSEWHERE]
     buttons = "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)
     heading = f"<h2><small>{text.position}</small> {escape(text.title)}</h2>"
@@ -77,14 +94,13 @@ def _render_puzzle(puzzle: PuzzleScreen, keymap: Keymap) -> str:
     """Return the rows and the buttons of a level. The terminal shows its headline."""
     text, footer = puzzle.text, puzzle.footer
     rows = "".join(
-        f'<dt>{escape(label)}</dt><dd class="{mood}">{"".join(_render_text(render_inline_markup(words)))}</dd>'
-        for label, words, mood in text.rows
+        f'<dt>{escape(label)}</dt><dd class="{mood}">{_render_markdown(words)}</dd>' for label, words, mood in text.rows
     )
     targets, actions = (
         "".join(_render_button("key", key, caption, selected=is_selected) for key, caption, is_selected in buttons)
         for buttons in (text.targets, text.actions)
     )
-    prompt = "".join(_render_text(render_inline_markup(text.prompt)))
+    prompt = _render_markdown(text.prompt)
     hints = [hint for hint in footer.hints if hint.command_id not in COMMANDS_SHOWN_ELSEWHERE]
     commands = "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)
     return (
@@ -94,12 +110,11 @@ def _render_puzzle(puzzle: PuzzleScreen, keymap: Keymap) -> str:
 
 
 def _render_paragraph(paragraph: Paragraph, keymap: Keymap) -> str:
-    content = render_inline_markup(paragraph.text)
-    is_choice = paragraph.kind == "choice"
     mark = f'<span class="mark">{paragraph.mark}</span>' if paragraph.mark else ""
-    html = f'{mark}<span class="words">{"".join(_render_text(content, None if is_choice else keymap))}</span>'
-    if is_choice:
-        return f'<button data-key="{paragraph.mark}" class="choice">{html}</button>'
+    if paragraph.kind == "choice":  # A button can't contain the buttons of keys and terms.
+        words = _render_text(render_inline_markup(paragraph.text))
+        return f'<button data-key="{paragraph.mark}" class="choice">{mark}<span class="words">{words}</span></button>'
+    html = f'{mark}<span class="words">{_render_markdown(paragraph.text, keymap)}</span>'
     return f'<div class="{paragraph.kind}{" apart" if paragraph.has_gap else ""}">{html}</div>'
 
 
@@ -116,34 +131,57 @@ def _render_widget(widget: Widget) -> Iterator[str]:
         yield f'<input id="field-{widget.id}" {attributes} autocapitalize="off" spellcheck="false">'
     elif isinstance(widget, OptionList):
         for index, option in enumerate(widget.options):
-            html = "".join(_render_text(option.prompt))
-            selected = ' class="selected"' if index == widget.highlighted else ""
-            yield f"<h3>{html}</h3>" if option.disabled else f'<button data-option="{index}"{selected}>{html}</button>'
+            html = _render_text(option.prompt)
+            yield f"<h3>{html}</h3>" if option.disabled else _render_option(index, html, widget)
+    elif isinstance(widget, Label) and (field := _find_labeled_input(widget)) is not None:
+        yield f'<label for="field-{field.id}">{_render_text(widget.visual)}</label>'
     elif isinstance(widget, Static):
         tag = "h2" if widget.has_class("heading") else "span"
-        yield f"<{tag}>{''.join(_render_text(widget.visual))}</{tag}>"
+        yield f"<{tag}>{_render_text(widget.visual)}</{tag}>"
     else:
         html = "".join(fragment for child in widget.children for fragment in _render_widget(child))
         yield html if isinstance(widget, Dialog) or widget.has_class("box") else f"<div>{html}</div>"
 
 
-def _render_text(content: object, keymap: Keymap | None = None) -> Iterator[str]:
-    """Yield the HTML of styled text. The keys of `keymap` become buttons, and other spans become bold or small."""
-    assert isinstance(content, Content)
-    command_ids = {keymap.describe(command_id): command_id for command_id in keymap} if keymap else {}
-    position = 0
+def _find_labeled_input(label: Label) -> Input | None:
+    """Return the text field that directly follows a label, or None. The heading of a dialog labels no field."""
+    siblings = [*label.parent.children] if label.parent is not None and not label.has_class("heading") else []
+    return next((after for each, after in pairwise(siblings) if each is label and isinstance(after, Input)), None)
+
+
+def _render_option(index: int, html: str, menu: OptionList) -> str:
+    class_attribute = ' class="selected"' if index == menu.highlighted else ""
+    return f'<button data-option="{index}"{class_attribute}>{html}</button>'
+
+
+def _render_markdown(text: str, keymap: Keymap | None = None) -> str:
+    """Return the HTML of a line of a lesson. Glossary terms and the keys of `keymap` become buttons."""
+    content, buttons = render_inline_markup(text), dict[int, str]()
+    commands = {keymap.describe(command.id): command for command in keymap.values()} if keymap else {}
     for start, end, style in content.spans:
-        if start < position:
-            continue
-        text, tag = content.plain[start:end], "small" if "dim" in str(style) else "b"
-        yield escape(content.plain[position:start])
-        if keymap and style == CODE_STYLE and text in command_ids:
-            command = keymap[command_ids[text]]
-            yield _render_command(keymap, command.id, text if command.keys else command.title)
-        else:
-            yield f"<{tag}>{escape(text)}</{tag}>"
-        position = end
-    yield escape(content.plain[position:])
+        words = content.plain[start:end]
+        if isinstance(style, Style) and (term := style.meta.get("term")):
+            definition = f'data-definition="{escape(GLOSSARY[term])}"'
+            buttons[start] = f'<button class="term" popovertarget="definition" {definition}>{escape(words)}</button>'
+        elif keymap and style == CODE_STYLE and (command := commands.get(words)):
+            buttons[start] = _render_command(keymap, command.id, words if command.keys else command.title)
+    return _render_text(content, buttons)
+
+
+def _render_text(content: object, replacements: Mapping[int, str] | None = None) -> str:
+    """Return the HTML of styled text, in which each span is bold or small.
+
+    `replacements` has the HTML to use instead for some spans, by the index of their first character.
+    """
+    assert isinstance(content, Content)
+    html, position = "", 0
+    for start, end, style in content.spans:
+        if start >= position:
+            tag = "small" if "dim" in str(style) else "b"
+            html += escape(content.plain[position:start])
+            html += (replacements or {}).get(start) or f"<{tag}>{escape(content.plain[start:end])}</{tag}>"
+            position = end
+    return html + escape(content.plain[position:])
 
 
 def _render_command(keymap: Keymap, command_id: str, label: str) -> str:

@@ -12,6 +12,7 @@ from html import escape
 from typing import Any
 
 import msgspec
+from textual.theme import Theme
 
 from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.report import Report, render_markdown
@@ -19,6 +20,7 @@ from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import LogError
 from totemviz.session.input_loading import InputOpener, Inputs
+from totemviz.tui.drawing.theme import DARK, LIGHT
 from totemviz.web.timeline_picture import TimelinePicture, draw_incident_picture, render_picture_svg
 
 ANALYZER_PAGE = "analyze.html"
@@ -30,10 +32,10 @@ MAX_SHARED_CHART_BYTES = 100_000
 """Maximum decompressed size of the chart in a link."""
 
 
-def analyze_files(names: list[str]) -> str:
+def analyze_files(names: list[str], prefers_light: bool = False) -> str:
     """Diagnose the inputs in `names`, which are paths or literal log text, and return the result as a JSON object.
 
-    The object has one of three forms:
+    The timeline is dark, unless `prefers_light` is true. The object has one of three forms:
 
     - `error` is a message that says why the input can't be analyzed.
     - `openInSimulator` is true, because the input is a capture, a scenario, or a saved run.
@@ -42,7 +44,7 @@ def analyze_files(names: list[str]) -> str:
     """
     try:
         with InputOpener() as opener:
-            return json.dumps(_analyze(opener.open_inputs(names)))
+            return json.dumps(_analyze(opener.open_inputs(names), LIGHT if prefers_light else DARK))
     except UserError as error:
         return json.dumps({"error": str(error)})
     except OSError as error:
@@ -67,24 +69,25 @@ def render_shared_timeline_picture(encoded: str) -> str:
     return json.dumps({"html": f"<h2>{_render_inline(headline)}</h2>", "chart": svg})
 
 
-def _analyze(inputs: Inputs) -> dict[str, Any]:
+def _analyze(inputs: Inputs, theme: Theme) -> dict[str, Any]:
     if inputs.primary_type not in (FileType.LOG, FileType.STATUS, FileType.CONF):
         return {"openInSimulator": True}
-    report, chart = inputs.build_report(), _build_chart(inputs)
+    report, chart = inputs.build_report(), _build_chart(inputs, theme)
+    anonymous_chart = _build_chart(inputs, theme, anonymous=True)
     return {
         "html": "".join(_render_report(report)),
         "chart": render_picture_svg(chart) if chart is not None else "",
         "post": _render_forum_post(report, chart),
-        "anonymousPost": _render_forum_post(inputs.build_report(anonymous=True), _build_chart(inputs, anonymous=True)),
+        "anonymousPost": _render_forum_post(inputs.build_report(anonymous=True), anonymous_chart),
     }
 
 
-def _build_chart(inputs: Inputs, *, anonymous: bool = False) -> TimelinePicture | None:
+def _build_chart(inputs: Inputs, theme: Theme, *, anonymous: bool = False) -> TimelinePicture | None:
     """Return the timeline picture, or None if the input shows no sequence of events."""
     if inputs.primary_type is FileType.CONF:
         return None
     try:
-        return draw_incident_picture(inputs.anonymize_diagnosis(Anonymizer()) if anonymous else inputs.diagnosis)
+        return draw_incident_picture(inputs.anonymize_diagnosis(Anonymizer()) if anonymous else inputs.diagnosis, theme)
     except LogError:  # The input is a corosync.conf together with a text file that isn't a log.
         return None
 

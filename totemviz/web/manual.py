@@ -1,7 +1,8 @@
 """Builds the manual with Zensical.
 
 The pages in `assets/docs` are written to be read on GitHub. Before the build, their links to lesson files are changed
-to open the lesson in the browser, and each picture that has a narrow variant uses that variant on a phone.
+to open the lesson in the browser, and each picture that has a narrow variant uses that variant on a phone. A
+comment of the form `<!-- website: TEXT -->` becomes TEXT, in which `SITE/` stands for the root of the website.
 """
 
 from __future__ import annotations
@@ -14,15 +15,19 @@ from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import tomlkit
+
 from totemviz.errors import UserError
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.web import paper_differences
 from totemviz.web.dependencies import run_build_tool
 from totemviz.web.figures import add_figure_players
+from totemviz.web.pages import TEMPLATES, Addresses, render_shared_css
 
 NARROW_SUFFIX = "-narrow.svg"
 _LESSON_LINK = re.compile(r"\]\((?:\.\./)+lessons/([\w-]+)\.toml\)")
 _SIMULATOR_LINK = re.compile(r"\]\((#(?:lesson|run)=)")
+_WEBSITE_ONLY = re.compile(r"<!-- website: (.*?) -->", re.DOTALL)
 _PICTURE = re.compile(r"(?m)^!\[([^\]]*)\]\(([^)]+)\.svg\)$")
 
 
@@ -32,8 +37,11 @@ def check_manual_tools() -> None:
         raise UserError("Can't find Zensical, which builds the manual. In the repository, run: pip install '.[web]'")
 
 
-def build_manual(directory: Path) -> None:
+def build_manual(directory: Path, addresses: Addresses) -> list[str]:
     """Write the manual into `directory`, which must be directly below the root of the site.
+
+    Returns:
+        The paths of its pages, relative to the root of the site.
 
     Raises:
         UserError: The build failed, for example because of a broken link.
@@ -41,8 +49,8 @@ def build_manual(directory: Path) -> None:
     assets = find_lessons_dir().with_name("assets")
     with TemporaryDirectory(prefix="totemviz-") as temporary:
         project = Path(temporary)
-        shutil.copy(assets / "zensical.toml", project)
         shutil.copytree(assets / "docs", project / "docs")
+        _configure_theme(project, assets / "zensical.toml", addresses)
         shutil.copytree(find_lessons_dir() / "assignments", project / "docs/assignments")
         paper = paper_differences.render_markdown(paper_differences.render_quirk_demo_links)
         (project / "docs/accuracy/totem-paper.md").write_text(paper, encoding="utf-8")
@@ -52,7 +60,23 @@ def build_manual(directory: Path) -> None:
         run_build_tool(
             sys.executable, "-m", "zensical", "build", "--strict", "--config-file", project / "zensical.toml"
         )
+        for name in ("404.html", "sitemap.xml"):  # The site has one of each, in its root directory.
+            (project / "site" / name).unlink()
         shutil.copytree(project / "site", directory, dirs_exist_ok=True)
+        pages = (page.relative_to(project / "site") for page in (project / "site").rglob("*.html"))
+        return sorted(f"{directory.name}/{page.as_posix()}" for page in pages)
+
+
+def _configure_theme(project: Path, config_file: Path, addresses: Addresses) -> None:
+    """Give a Zensical project the addresses, the colors, the logo, and the navigation of the site."""
+    config = tomlkit.parse(config_file.read_text(encoding="utf-8")).unwrap()
+    config["project"].setdefault("extra", {}).update(addresses._asdict())
+    (project / "zensical.toml").write_text(tomlkit.dumps(config), encoding="utf-8")
+    (project / "theme").mkdir()
+    shutil.copy(TEMPLATES / "manual.html", project / "theme/main.html")
+    shutil.copy(TEMPLATES / "shared.html", project / "theme")
+    shutil.copy(TEMPLATES.with_name("site") / "logo.svg", project / "docs")
+    (project / "docs/shared.css").write_text(render_shared_css(), encoding="utf-8")
 
 
 def _adapt_page(page: Path, site_root: str) -> str:
@@ -69,6 +93,7 @@ def _adapt_page(page: Path, site_root: str) -> str:
 
     text = _LESSON_LINK.sub(r"](#lesson=\1)", page.read_text(encoding="utf-8"))
     text = text.replace("](../../../lessons/assignments/", "](../assignments/")
+    text = _WEBSITE_ONLY.sub(lambda comment: comment[1].replace("SITE/", site_root), text)
     text = _SIMULATOR_LINK.sub(rf"]({site_root}index.html\1", text)
     text = add_figure_players(text, page.parent, f"{site_root}index.html")
     return _PICTURE.sub(add_narrow_variant, text)

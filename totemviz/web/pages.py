@@ -1,95 +1,110 @@
-"""Renders the HTML pages of the website from the files in `templates/`."""
+"""Renders the HTML pages of the website from the Jinja2 templates in `templates/`."""
 
 from __future__ import annotations
 
-from html import escape
+import re
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from string import Template
+from typing import NamedTuple
+from urllib.parse import urlsplit
+from xml.etree import ElementTree as ET
 
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+
+from totemviz.errors import UserError
 from totemviz.lessons.catalog import load_all_lessons, load_all_levels
-from totemviz.lessons.tracks import TRACKS
-from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import CutLinks
-from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
-from totemviz.units import SECOND, Duration
-from totemviz.web.ring_svg import render_ring
+from totemviz.lessons.lessons_directory import find_lessons_dir
+from totemviz.lessons.tracks import COURSE_ORDER, TRACKS
+from totemviz.tui.drawing.theme import DARK, LIGHT
 
 TEMPLATES = Path(__file__).parent / "templates"
 
-PAGE_METADATA = {
-    "index.html": (
-        "totemviz: see how a Proxmox VE cluster works",
-        "Step through a simulated Proxmox VE cluster in your browser, inject faults, and analyze your own logs.",
-    ),
-    "analyze.html": (
-        "Analyze Proxmox VE cluster logs · totemviz",
-        "Find out why a node rebooted or /etc/pve became read-only. Your logs never leave your browser.",
-    ),
-}
-"""The title and the description of each page, for search engines and link previews."""
+OVERVIEW_PICTURES = ("overview.svg", "overview-narrow.svg")
+"""The recording of the program on the home page, for wide and for narrow screens."""
+
+_ENVIRONMENT = Environment(
+    loader=FileSystemLoader(TEMPLATES), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
+)
 
 
-def render_pages(site_url: str = "", source_url: str = "") -> dict[str, str]:
-    """Return the text of `index.html`, `analyze.html`, and any sitemap, by file name.
+class Addresses(NamedTuple):
+    """Where the website is published. Use `parse_addresses` to get an instance.
 
-    The pages contain the placeholder `RELEASE`, which the caller replaces with the directory that has the scripts and
-    styles.
+    Attributes:
+        site_url: The public URL of the site with a trailing slash, or "" if it is unknown.
+        source_url: The URL of the source repository, or "" if it is unknown.
+    """
+
+    site_url: str = ""
+    source_url: str = ""
+
+    @property
+    def root_path(self) -> str:
+        """The path of `site_url`, or "/" if it is unknown."""
+        return urlsplit(self.site_url).path or "/"
+
+
+def parse_addresses(site_url: str, source_url: str) -> Addresses:
+    """Check the URLs of the site and of its repository. Each can be "" if it is unknown.
+
+    Raises:
+        UserError: A URL is invalid.
+    """
+    for url in filter(None, (site_url, source_url)):
+        if not re.fullmatch(r"https?://[\w.:-]+(/[\w.~%+/-]*)?", url):
+            raise UserError(f"{url!r} isn't a valid URL. Use a complete URL, such as https://example.org/totemviz/.")
+    return Addresses(site_url and f"{site_url.rstrip('/')}/", source_url)
+
+
+def render_pages(
+    addresses: Addresses, release: str, download_mb: Mapping[str, int], manual_pages: Sequence[str]
+) -> dict[str, str]:
+    """Return the text of the files in the site's root directory, by name. A sitemap requires the site's URL.
 
     Args:
-        site_url: The public URL of the site, with a trailing slash. If given, canonical links and a sitemap are added.
-        source_url: The URL of the source repository. If given, the footer shows how to install totemviz.
+        addresses: Where the site and its source are published.
+        release: The name of the directory that has the scripts, the styles, and the pictures.
+        download_mb: How much the first use of the `simulator` and of the `analyzer` downloads.
+        manual_pages: The paths of the manual's pages, relative to the root directory.
     """
-    contents = {
-        "index.html": _render_template(
-            "index.html", ring=_render_example_ring(), lessons=_render_lesson_list(), levels=_render_level_list()
-        ),
-        "analyze.html": _render_template("analyze.html"),
+    variables = {
+        "addresses": addresses,
+        "release": release,
+        "download_mb": download_mb,
+        "manual_pages": manual_pages,
+        "tracks": TRACKS.values(),
+        "lessons": load_all_lessons(),
+        "first_lesson": COURSE_ORDER[0],
+        "levels": load_all_levels(),
+        "pictures": {name: ET.fromstring(_read_picture(name)).attrib for name in OVERVIEW_PICTURES},
     }
-    urls = {name: escape(site_url + name.removesuffix("index.html")) for name in contents}
-    pages = {
-        name: _render_template(
-            "base.html",
-            title=escape(title),
-            description=escape(description),
-            canonical=f'<link rel="canonical" href="{urls[name]}">' if site_url else "",
-            content=contents[name],
-            footer=_render_template("footer.html", source_url=escape(source_url)) if source_url else "",
-        )
-        for name, (title, description) in PAGE_METADATA.items()
-    }
-    if site_url:
-        entries = "".join(f"<url><loc>{url}</loc></url>" for url in urls.values())
-        pages["sitemap.xml"] = f'<urlset xmlns="http://www.sitemaps.org/schemas/sitemap/0.9">{entries}</urlset>'
-    return pages
+    names = ["index.html", "analyze.html", "404.html", *(["sitemap.xml"] if addresses.site_url else [])]
+    return {name: _ENVIRONMENT.get_template(name).render(variables) for name in names}
 
 
-def _render_template(name: str, **values: str) -> str:
-    return Template((TEMPLATES / name).read_text(encoding="utf-8")).substitute(values)
+def render_shared_css() -> str:
+    """Return the style sheet that the pages and the manual have in common, with the colors of the program's themes."""
+    light, dark = (
+        {
+            "background": theme.background,
+            "surface": theme.surface,
+            "border": theme.variables["frame"],
+            "text": theme.foreground,
+            "muted": theme.variables["frame-title"],
+            "link": theme.secondary,
+            "accent": theme.accent,
+            "success": theme.success,
+            "error": theme.error,
+        }
+        for theme in (LIGHT, DARK)
+    )
+    return _ENVIRONMENT.get_template("shared.css").render(light=light, dark=dark)
 
 
-def _render_example_ring() -> str:
-    """Return the picture on the front page: a three-node cluster 25 seconds after node C was isolated."""
-    scenario = Scenario(ha=HaSpec((1, 2, 3)), interventions=(CutLinks(at=Duration(10 * SECOND), nodes=(3,)),))
-    simulation = Simulation(scenario, build_cluster_conf(scenario))
-    simulation.advance(35 * SECOND)
-    return render_ring(simulation.cursor.state, simulation.cursor_time_ns)
+def read_page_assets() -> dict[str, bytes]:
+    """Return the files that the pages need besides those in `site/`, by name."""
+    return {"shared.css": render_shared_css().encode()} | {name: _read_picture(name) for name in OVERVIEW_PICTURES}
 
 
-def _render_lesson_list() -> str:
-    """Return a heading and a numbered list of lessons for each track."""
-    lessons, lines = load_all_lessons(), []
-    for track in TRACKS.values():
-        minutes = sum(lessons[name].minutes for name in track.lessons)
-        lines += [f"<h3>{escape(track.title)} <small>{minutes} min</small></h3>", '<ol class="lessons">']
-        lines += [
-            f'<li><a href="#lesson={name}">{escape(lessons[name].summary)} '
-            f"<small>{lessons[name].minutes} min</small></a></li>"
-            for name in track.lessons
-        ]
-        lines.append("</ol>")
-    return "\n".join(lines)
-
-
-def _render_level_list() -> str:
-    """Return the list items for the levels of "Break the protocol"."""
-    return "\n".join(f'<li><a href="#lesson={level.name}">{escape(level.task)}</a></li>' for level in load_all_levels())
+def _read_picture(name: str) -> bytes:
+    return (find_lessons_dir().with_name("assets") / "docs/images" / name).read_bytes()

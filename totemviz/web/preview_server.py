@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import re
+from contextlib import suppress
 from functools import lru_cache, partial
 from http import HTTPStatus
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -35,11 +36,16 @@ def create_server(directory: Path, port: int = 0, root: str = "/") -> ThreadingH
 class _SiteHandler(SimpleHTTPRequestHandler):
     """Serves static files as GitHub Pages does: with gzip encoding, and with the site's own page for a missing file."""
 
+    protocol_version = "HTTP/1.1"  # With HTTP/1.0, Chromium ignores the ETag and downloads each file again.
     extensions_map = SimpleHTTPRequestHandler.extensions_map | {".js": "text/javascript", ".wasm": "application/wasm"}
 
     def __init__(self, *arguments: Any, root: str, **options: Any) -> None:
         self._root = root  # The base class handles the request in its constructor.
         super().__init__(*arguments, **options)
+
+    def handle(self) -> None:
+        with suppress(ConnectionError):  # A browser resets its connections when it closes.
+            super().handle()
 
     def translate_path(self, path: str) -> str:
         """Return the file for a URL path, or "" if the path is outside of the site."""

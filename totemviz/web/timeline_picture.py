@@ -10,13 +10,13 @@ from typing import Annotated, NamedTuple, TypeAlias
 import msgspec
 from rich.segment import Segment
 from rich.style import Style
+from textual.theme import Theme
 
 from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.failure_chain import build_incident_chain
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.tui.drawing.palette import create_palette
-from totemviz.tui.drawing.theme import DARK
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
@@ -42,7 +42,7 @@ class TimelinePicture(NamedTuple):
     rows: Annotated[list[_Row], msgspec.Meta(min_length=1, max_length=MAX_PICTURE_ROWS)]
 
 
-def draw_incident_picture(diagnosis: Diagnosis) -> TimelinePicture | None:
+def draw_incident_picture(diagnosis: Diagnosis, theme: Theme) -> TimelinePicture | None:
     """Draw the Timeline view of a diagnosis's main incident, or return None if the logs show no sequence of events."""
     if not diagnosis.history.logs.entries:
         return None
@@ -50,7 +50,7 @@ def draw_incident_picture(diagnosis: Diagnosis) -> TimelinePicture | None:
     scene = build_incident_scene(timeline, chain.worst.began_ns - timeline[0].body.epoch_ns if chain is not None else 0)
     if not (scene.runs[0].history.steps and timeline[-1].time_ns):
         return None
-    canvas, palette = draw_timeline(scene, PICTURE_COLUMNS, None).canvas, create_palette(DARK)
+    canvas, palette = draw_timeline(scene, PICTURE_COLUMNS, None).canvas, create_palette(theme)
     styles: dict[tuple[str, str, bool], int] = {}
     rows = [
         [(text, styles.setdefault(_pack_style(style), len(styles))) for text, style, _ in Segment.simplify(segments)]

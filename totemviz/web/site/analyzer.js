@@ -30,7 +30,8 @@ worker.onerror = () => {
 
 /** Send a request to the worker and show the result. Return the result, or {} if a newer request has replaced it. */
 async function showResult(request) {
-    section.textContent = isWorkerReady ? "Analyzing…" : "Loading the log analyzer. The first visit downloads about 8 MB.";
+    const loading = `Loading the log analyzer. The first visit downloads about ${document.body.dataset.analyzerMb} MB.`;
+    section.textContent = isWorkerReady ? "Analyzing…" : loading;
     section.className = "loading";
     const isTyping = document.activeElement === byId("pasted"); // Don't scroll the text area out of view.
     if (!isTyping) section.scrollIntoView({ block: "center" });
@@ -43,7 +44,8 @@ async function showResult(request) {
     section.className = "";
     section.textContent = result.error ?? "";
     if (result.html) {
-        const extras = (result.chart && `<figure>${result.chart}</figure>`) + (result.post ? ACTIONS_HTML : "");
+        const chart = result.chart && `<figure tabindex="0">${result.chart}</figure>`; // The keyboard can scroll it.
+        const extras = chart + (result.post ? ACTIONS_HTML : "");
         section.innerHTML = result.html.replace("</h2>", () => `</h2>${extras}`);
         if (!isTyping) section.scrollIntoView();
     }
@@ -52,7 +54,7 @@ async function showResult(request) {
 
 /** Show the report for the files, or pass them to `openInSimulator` if they are captures or saved runs. */
 export async function analyze(files, openInSimulator) {
-    const result = await showResult({ files });
+    const result = await showResult({ files, prefersLight: matchMedia("(prefers-color-scheme: light)").matches });
     if (result.openInSimulator) openInSimulator(files);
     if (!result.post) return;
     byId("copy").onclick = async () => {

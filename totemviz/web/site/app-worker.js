@@ -82,11 +82,11 @@ function offerDownloads() {
     }
 }
 
-/** Run a totemviz command, or open files in the simulator. */
+/** Run a totemviz command, or open files in the simulator. If a file has no content, its name is pasted text. */
 async function run(request) {
     const { command = [], files = [] } = request;
     if (!driver) return; // Initialization has failed, and the error has already been reported.
-    for (const { name, content } of files) {
+    for (const { name, content } of files.filter(({ content }) => content)) {
         openedFiles.add(name);
         FS.writeFile(`${WORKING_DIRECTORY}/${name}`, new Uint8Array(content));
     }

@@ -21,26 +21,62 @@ let terminal, worker;
 let currentHash; // The URL fragment of the running command.
 let isRequested = false; // This is false while the simulator is only preloaded behind the static page.
 let isDrawn = false; // Whether the terminal has something to show.
+let hasPreview = false; // Whether the first screen of a lesson stands in for the terminal until it is drawn.
 let pendingCommands = 0; // While this is positive, the output still belongs to an earlier command.
 let lessonInfo; // { name, summary } in a lesson, {} outside of lessons, and undefined before the first screen.
 let serviceWorkerTimer;
 
 const isVisible = () => body.classList.contains("running");
+const isNarrow = () => innerWidth < 600;
+const prefersLight = () => matchMedia("(prefers-color-scheme: light)").matches;
 const sendInput = (method, ...args) => worker.postMessage({ input: [method, ...args] });
 
 /** Show or hide the simulator, and keep the title and the URL up to date. */
 function updatePage() {
     const shouldShow = isRequested && isDrawn;
     const isAppearing = shouldShow && !isVisible();
+    hasPreview &&= isRequested && !isDrawn;
     body.classList.toggle("running", shouldShow);
+    body.classList.toggle("previewing", hasPreview);
     document.title = shouldShow && lessonInfo?.summary ? `${lessonInfo.summary} · totemviz` : pageTitle;
     if (isAppearing) focusTerminal();
     if (!shouldShow || !lessonInfo) return;
+    if (lessonInfo.name) rememberOpenedLesson(lessonInfo.name);
     // The URL follows the current lesson, so that it can be bookmarked or shared.
     const hashWithoutLesson = currentHash?.startsWith("#lesson") ? "#play" : currentHash;
     const hash = lessonInfo.name ? `#lesson=${lessonInfo.name}` : hashWithoutLesson;
     if (hash !== currentHash) history.replaceState(null, "", hash);
     currentHash = hash;
+}
+
+/** Record that a lesson might have progress, so that page.js doesn't preview its first step again. */
+function rememberOpenedLesson(name) {
+    try {
+        localStorage.setItem(`totemviz-opened-${name}`, "yes");
+    } catch {
+        // Storage is blocked, so there is no saved progress either.
+    }
+}
+
+/** Show the text and the picture of a lesson's first step. Only the glossary terms work until Python is ready. */
+function showPreview({ lesson, headline, pictures }) {
+    patchHtml("lesson", lesson);
+    for (const control of byId("lesson").querySelectorAll("button:not(.term), input")) control.disabled = true;
+    byId("preview").innerHTML = pictures[isNarrow() ? "narrow" : "wide"][prefersLight() ? "light" : "dark"];
+    byId("preview").prepend(Object.assign(document.createElement("p"), { textContent: headline }));
+    hasPreview = true;
+}
+
+/** Fill in the definition of a term and place it next to the term. The browser opens and closes the popover. */
+function showDefinition(term) {
+    const popover = byId("definition");
+    popover.querySelector("h2").textContent = term.textContent;
+    popover.querySelector("p").textContent = term.dataset.definition;
+    const { top, bottom, left } = term.getBoundingClientRect();
+    const fitsBelow = bottom < innerHeight / 2;
+    popover.style.setProperty("--left", `${left}px`);
+    popover.style.top = fitsBelow ? `${bottom + 6}px` : "auto";
+    popover.style.bottom = fitsBelow ? "auto" : `${innerHeight - top + 6}px`;
 }
 
 function hide() {
@@ -108,7 +144,7 @@ function openTerminal() {
         convertEol: true,
         scrollback: 0, // This also removes the space for a scrollbar.
         fontFamily: "cells, monospace",
-        fontSize: Math.min(15, Math.floor(innerWidth / (innerWidth < 600 ? 50 : 80) / 0.603)), // Fit 50 or 80 columns.
+        fontSize: Math.min(15, Math.floor(innerWidth / (isNarrow() ? 50 : 80) / 0.603)), // Fit 50 or 80 columns.
     });
     const fitAddon = new FitAddon();
     terminal.loadAddon(fitAddon);
@@ -138,12 +174,13 @@ function openTerminal() {
 function handleClick({ target }) {
     const { dataset, id } = target.closest("button") ?? { dataset: {} };
     byId("toolbar").classList.toggle("expanded", id === "more");
+    if (dataset.definition) return showDefinition(target);
     if (id === "open") byId("files").click();
     else if (dataset.key) sendInput("press_key", dataset.key);
     else if (dataset.command) sendInput("run_command", dataset.command);
     else if (dataset.node) sendInput("select_node", Number(dataset.node));
     else if (dataset.option) sendInput("select_option", Number(dataset.option));
-    else if (target.closest("a, input, summary, main") || getSelection().toString()) return;
+    else if (target.closest("a, input, summary, main, #definition") || getSelection().toString()) return;
     focusTerminal();
 }
 
@@ -151,9 +188,13 @@ function handleClick({ target }) {
 function handleKey(event) {
     const { target, key, keyCode, shiftKey, ctrlKey, altKey, metaKey } = event;
     if (!isVisible() || ctrlKey || altKey || metaKey) return;
+    if (byId("definition").offsetHeight) {
+        if (["Escape", "Tab", "Shift", "Enter"].includes(key)) return; // These operate the open popover.
+        byId("definition").hidePopover();
+    }
     if (key === FOCUS_KEY) {
         event.preventDefault();
-        if (target.closest("#terminal")) byId("toolbar").querySelector("button").focus();
+        if (target.closest("#terminal")) document.querySelector("#menu button, #toolbar button").focus();
         else terminal.focus();
         return;
     }
@@ -196,7 +237,8 @@ const workerHandlers = {
     hasSavedSession: () => (byId("resume").hidden = false),
     error(message) {
         hide();
-        byId("status").textContent = `The simulator has stopped. Reload the page to continue. Error: ${message}`;
+        const textContent = `The simulator has stopped. Reload the page to continue. Error: ${message}`;
+        Object.assign(byId("status"), { textContent, className: "" });
     },
 };
 
@@ -225,16 +267,17 @@ export async function start(hash, command) {
     worker.onerror = event => workerHandlers.error(event.message ?? "A file couldn't be downloaded.");
     await mount();
     worker.postMessage({ resize: [terminal.cols, terminal.rows] });
-    const prefersLight = matchMedia("(prefers-color-scheme: light)").matches;
-    worker.postMessage({ initialize: { siteUrl: SITE_URL, prefersLight } });
+    worker.postMessage({ initialize: { siteUrl: SITE_URL, prefersLight: prefersLight() } });
     currentHash = hash;
     run({ command });
     globalThis.totemviz = { terminal, run }; // For tests and debugging.
     return {
-        show(hash, request) {
+        show(hash, request, preview) {
             isRequested = true;
             if (request.files || hash !== currentHash) run(request);
             currentHash = hash;
+            hasPreview = false;
+            if (preview && !isDrawn) showPreview(preview);
             updatePage();
         },
         hide,

@@ -6,6 +6,10 @@ function showStatus(text) {
     Object.assign(document.getElementById("status"), { textContent: text, className: text && "loading" });
 }
 
+function showLoadingStatus() {
+    showStatus(`Loading the simulator. The first visit downloads about ${body.dataset.simulatorMb} MB.`);
+}
+
 /**
  * Return the command-line arguments for a URL fragment, or undefined if it doesn't open the simulator.
  * For example, `#lesson=domino` is equivalent to `totemviz lesson domino`.
@@ -21,6 +25,20 @@ function loadApp(hash) {
     return app;
 }
 
+/**
+ * Return the first screen of a lesson (see previews.py), or undefined if there is none.
+ * A lesson that was opened before gets no preview, because it might continue at a later step.
+ */
+async function fetchPreview(hash) {
+    const [, name] = hash.match(/^#lesson=([\w-]+)$/) ?? [];
+    try {
+        if (!name || localStorage.getItem(`totemviz-opened-${name}`)) return undefined;
+        return await (await fetch(new URL(`preview-${name}.json`, import.meta.url))).json();
+    } catch {
+        return undefined; // The lesson works without it.
+    }
+}
+
 const loadAnalyzer = () => import("./analyzer.js");
 
 /** Show the simulator or the static page, depending on the URL. */
@@ -28,8 +46,9 @@ async function route() {
     const { hash } = location;
     const command = parseCommand(hash);
     if (command) {
-        showStatus("Loading the simulator. The first visit downloads about 8 MB.");
-        (await loadApp(hash)).show(hash, { command });
+        showLoadingStatus();
+        const [simulator, preview] = await Promise.all([loadApp(hash), fetchPreview(hash)]);
+        if (hash === location.hash) simulator.show(hash, { command }, preview);
     } else if (app) {
         showStatus("");
         (await app).hide();
@@ -38,6 +57,7 @@ async function route() {
 
 async function openInSimulator(files) {
     if (!parseCommand(location.hash)) history.pushState(null, "", "#play");
+    showLoadingStatus();
     (await loadApp("#play")).show(location.hash, { files });
 }
 
@@ -96,7 +116,7 @@ if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function"
     // Preload the simulator while the pointer rests on the start button.
     const startButton = document.getElementById("start");
     startButton?.addEventListener("pointerenter", () => {
-        setTimeout(() => startButton.matches(":hover") && loadApp("#play"), 200);
+        setTimeout(() => startButton.matches(":hover") && loadApp(startButton.hash), 200);
     });
 
     route();

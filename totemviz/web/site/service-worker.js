@@ -1,4 +1,4 @@
-// Caches one complete release, so that the site works offline.
+// Caches the simulator in advance, and the other files of its release when they are used, so that they work offline.
 // Pages come from the network if possible. Files in a release directory never change, so they come from the cache.
 const OFFLINE_FILES = []; // build.py fills in this list and the name of the release.
 const CACHE_NAME = `${registration.scope}RELEASE`;
@@ -14,6 +14,16 @@ async function fetchPage(request) {
     const response = await Promise.race([download, timeout]).catch(() => {});
     isServerReachable = Boolean(response?.ok);
     return isServerReachable ? response : ((await readCache(request)) ?? download);
+}
+
+/** Fetch a file of a release from the cache, or else from the network and into the cache. */
+async function fetchReleaseFile(request) {
+    const cached = await readCache(request);
+    if (cached) return cached;
+    const response = await fetch(request);
+    const copy = response.clone();
+    if (response.ok) caches.open(CACHE_NAME).then(cache => cache.put(request, copy));
+    return response;
 }
 
 /** Cache this release, and then delete the caches of earlier releases. */
@@ -35,6 +45,6 @@ addEventListener("fetch", event => {
     if (mode === "navigate") {
         event.respondWith(fetchPage(event.request));
     } else if (isReleaseFile && !bypassCache) {
-        event.respondWith(readCache(event.request).then(response => response ?? fetch(event.request)));
+        event.respondWith(fetchReleaseFile(event.request));
     }
 });

@@ -1,0 +1,90 @@
+"""Draws the program in advance: the image for link previews, and what a lesson shows while Python is loading."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from totemviz.lessons.challenges import CHALLENGE_PREFIX
+from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK
+from totemviz.session.simulation import Simulation
+from totemviz.sim.interventions import CutLinks
+from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
+from totemviz.tui.drawing.canvas import Canvas
+from totemviz.tui.drawing.palette import create_palette
+from totemviz.tui.drawing.theme import DARK, LIGHT
+from totemviz.tui.settings import Settings
+from totemviz.tui.svg.headless_recorder import record_app
+from totemviz.tui.svg.renderer import Frame, render_svg
+from totemviz.tui.terminal.idle_wait import wait_until_settled
+from totemviz.tui.views.cluster.view import ClusterView
+from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.units import SECOND, Duration
+from totemviz.web.dependencies import run_build_tool
+from totemviz.web.html_panels import render_page_state
+from totemviz.web.textual_driver import HTML_LESSON_CLASS
+
+PREVIEW_PREFIX = "preview-"
+"""The prefix of the file names of the lesson previews. `site/page.js` uses the same prefix."""
+
+VIEW_SIZES = {"wide": (100, 32), "narrow": (54, 22)}
+"""The columns and the most rows of a view, as on a typical laptop and a typical phone."""
+
+LINK_PREVIEW_SIZE = (99, 26)
+"""The columns and rows that have the aspect ratio of a link preview, which is 1200 × 630 pixels."""
+
+
+async def record_lesson_previews() -> dict[str, bytes]:
+    """Open each lesson that the home page links to, and return a JSON file with its first screen, by file name.
+
+    Each file has the keys `lesson` and `headline` of `render_page_state`, and `pictures`, which has an SVG image of the
+    view for each key of `VIEW_SIZES` and for "dark" and "light", as in `pictures["wide"]["dark"]`.
+    """
+    files = {}
+    settings = Settings(page="./")  # As in the browser, no progress dialog then appears while a challenge opens.
+    async with record_app(None, VIEW_SIZES["wide"], settings) as recorder:
+        app = recorder.app
+        app.add_class(HTML_LESSON_CLASS)
+        for name in (*COURSE_ORDER, f"{CHALLENGE_PREFIX}1", *PUZZLE_TRACK.lessons):
+            app.call_later(app.action_open_lesson, name)
+            await wait_until_settled(app)
+            state = render_page_state(app)
+            view = max(app.screen.query(CanvasWidget), key=lambda widget: widget.region.area)
+            pictures = {kind: _render_in_both_themes(_draw_view(view, *size)) for kind, size in VIEW_SIZES.items()}
+            preview = {"lesson": state["lesson"], "headline": state["headline"], "pictures": pictures}
+            files[f"{PREVIEW_PREFIX}{name}.json"] = json.dumps(preview).encode()
+    return files
+
+
+def _draw_view(view: CanvasWidget, columns: int, max_rows: int) -> Canvas:
+    assert view.render_context is not None
+    rows = view.get_ideal_height(columns, is_complete=True) if isinstance(view, ClusterView) else max_rows
+    return view.draw(view.render_context, columns, min(rows, max_rows))
+
+
+def _render_in_both_themes(canvas: Canvas) -> dict[str, str]:
+    palettes = {"dark": create_palette(DARK), "light": create_palette(LIGHT)}
+    return {
+        name: render_svg([Frame([canvas.render_row(y, palette) for y in range(canvas.height)])], "The cluster")
+        for name, palette in palettes.items()
+    }
+
+
+async def write_link_preview(path: Path, dependencies: Path) -> None:
+    """Write a PNG screenshot of the simulator, in which an isolated node is about to be fenced.
+
+    `dependencies` is the result of `fetch_dependencies`.
+
+    Raises:
+        UserError: The conversion to PNG failed.
+    """
+    scenario = Scenario(ha=HaSpec((1, 2, 3)), interventions=(CutLinks(at=Duration(10 * SECOND), nodes=(3,)),))
+    simulation = Simulation(scenario, build_cluster_conf(scenario))
+    simulation.advance(35 * SECOND)
+    async with record_app(simulation, LINK_PREVIEW_SIZE) as recorder:
+        svg = recorder.render("totemviz")
+    with TemporaryDirectory(prefix="totemviz-") as temporary:
+        source = Path(temporary, "screen.svg")
+        source.write_text(svg, encoding="utf-8")
+        run_build_tool("node", Path(__file__).with_name("rasterize.mjs"), dependencies / "tools", source, path)
