@@ -2,7 +2,7 @@
 
 The pages in `assets/docs` are written to be read on GitHub. Before the build, their links to lesson files are changed
 to open the lesson in the browser, and each picture that has a narrow variant uses that variant on a phone. A
-comment of the form `<!-- website: TEXT -->` becomes TEXT, in which `SITE/` stands for the root of the website.
+comment of the form `<!-- website: TEXT -->` becomes TEXT, whose links can start at the root of the website.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ def _adapt_page(page: Path, site_root: str) -> str:
 
     text = _LESSON_LINK.sub(r"](#lesson=\1)", page.read_text(encoding="utf-8"))
     text = text.replace("](../../../lessons/assignments/", "](../assignments/")
-    text = _WEBSITE_ONLY.sub(lambda comment: comment[1].replace("SITE/", site_root), text)
+    text = _WEBSITE_ONLY.sub(lambda comment: comment[1].replace("](/", f"]({site_root}"), text)
     text = _SIMULATOR_LINK.sub(rf"]({site_root}index.html\1", text)
     text = add_figure_players(text, page.parent, f"{site_root}index.html")
     return _PICTURE.sub(add_narrow_variant, text)
