@@ -537,6 +537,8 @@ class CausalRules(CausalIndex):
             return Cause(previous, "so")
         command = self._find_latest(ev.Intervened, ["ha_manager"], event, HA_DELAY_NS)
         if command <= previous and body.new in ("migrate", "relocate") and self._is_simulated:
+            if (stop := self._find_previous(ev.GuestStopped, body.name, event)) > previous:
+                return Cause(stop, "the guest can't start on its node")
             return Cause(self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, HA_DELAY_NS), "so")
         return Cause(command, "the HA master reads the request") if command > previous else None
 

@@ -172,7 +172,8 @@ class _Network:
     def _describe_reports(self, nodeid: int, peers: tuple[int, ...]) -> Fact:
         number, *others = {self._reports[nodeid][peer] for peer in peers}
         name = "" if others or number == _ALL_LINKS else str(number)
-        is_whole_link = name and self._state.is_simulated and self._affects_all_peers(self._reports, nodeid)
+        reachable = (peer for peer, node in self._state.nodes.items() if peer != nodeid and self._answers_pings(node))
+        is_whole_link = name and self._state.is_simulated and all(peer in peers for peer in reachable)
         return Fact(Status.KNET_LINK_DOWN, () if is_whole_link else peers, name)
 
     def _find_own_faults(self, faults: _Faults, nodeid: int) -> tuple[int, ...]:

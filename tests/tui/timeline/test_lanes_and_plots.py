@@ -147,3 +147,21 @@ def test_the_card_of_a_working_network_leads_to_a_moment_without_cut_links():
     cursor = Cursor(history.timeline)
     cursor.move_to(history.data.chain.get_latest("links_restored").event_id)
     assert not any(link.cut for link in cursor.state.links.values())
+
+
+def test_an_effect_is_never_merged_into_a_card_before_its_action():
+    history = simulate(9, do.StopClusterServices(at=START, node=2), do.StopClusterServices(at=seconds(8), node=3))
+    assert {"B services stopped > B left cleanly", "C services stopped > C left cleanly"} <= {*list_arrows(history)}
+
+
+def test_nodes_share_the_lane_of_a_failed_link_after_another_node_is_gone():
+    history = simulate(
+        20, do.FailSwitch(at=START, duration=seconds(60)), do.CutPower(at=seconds(9), node=3), cluster=TWO_LINKS
+    )
+    assert re.search(r"^ A B +network", draw(history), re.MULTILINE)
+
+
+@pytest.mark.slow
+def test_a_relocation_leads_back_to_the_crash():
+    history = simulate(70, do.CrashGuest(at=START, node=1, can_start="elsewhere"), ha=HA)
+    assert "guest on A crashes > VM 110 started on B" in list_arrows(history)
