@@ -158,7 +158,11 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     """
     state.last_intervention, state.refused_command = event, None
     if body.action == "power_loss":
-        _mark_powered_off(state, state.get_or_add_node(event))
+        node = state.get_or_add_node(event)
+        _mark_powered_off(state, node)
+        node.is_rebooting = False
+        if node.is_fenced:  # It no longer reboots.
+            node.state_since_ns = max(event.time_ns, node.fenced_ns + 1)
     elif body.action == "shutdown":
         node = state.get_or_add_node(event)
         node.is_shutting_down = not node.is_powered_off

@@ -220,3 +220,13 @@ def test_ring_does_not_count_the_vote_of_a_member_that_has_restarted() -> None:
     session = simulate(5, do.KillProcess(at=at(3), node=3), do.StartNode(at=at(3.1), node=3))
     assert "1 of 3 votes" in draw(session, 200)
     assert "3 of 3 votes" not in draw(session, 200)
+
+
+@pytest.mark.parametrize(
+    "outage", [do.ShutDownNode(at=at(6), node=3, reboot=True), do.KillProcess(at=at(6), node=3, process="watchdog-mux")]
+)
+@pytest.mark.slow
+def test_node_stays_off_if_its_power_is_cut_while_it_reboots(outage: Any) -> None:
+    session = simulate(90, outage, do.CutPower(at=at(30), node=3), ha=True)
+    assert not session.world.hosts[3].processes.powered
+    assert "C is offline" in read_narration(session)
