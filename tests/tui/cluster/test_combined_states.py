@@ -85,7 +85,8 @@ def test_node_is_not_isolated_while_it_starts_or_the_others_are_off() -> None:
 
 
 def test_adding_a_node_raises_the_expected_votes_before_it_joins() -> None:
-    session = simulate(3.5, do.AddNode(at=at(3)))
+    session = simulate(3, do.AddNode(at=at(3)))
+    session.advance(do.AddNode.settle_ns)
     assert session.world.hosts[1].daemon.votequorum.us.expected_votes == 4
     assert "quorate: 3 of 4 votes ─" in draw(session, 200)
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.conf_edits import copy_with_node
+from totemviz.sim.host.processes import IPC_NS
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.sim.scenario_limits import MAX_NODES
@@ -83,6 +84,8 @@ class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
     The node gets the next node ID and the cluster's corosync.conf. It starts with an empty /etc/pve, and synchronizes
     it from the other nodes.
     """
+
+    settle_ns = IPC_NS
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if len(conf.nodes) >= MAX_NODES:
