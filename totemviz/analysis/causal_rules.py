@@ -226,12 +226,17 @@ class CausalRules(CausalIndex):
         return killed if killed > installed else -1
 
     def _also_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Iterator[int]:
-        """Find a clean stop, and what led to a removal in a recording, which doesn't show every step toward it."""
+        """Find a clean stop, a second failure, and what led to a removal in a recording, which omits some steps."""
         yield self._find_stop(_list_clean_departures(body), event)
         failed = set(body.unannounced) - set(body.members)
-        if not failed or self._is_simulated:
+        if not failed:
             return
         timeout = self._find_previous(totem.StateEntered, "timeout", event)
+        if self._is_simulated:  # A node that fails while the membership is forming causes no timeout of its own.
+            kills = (self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in sorted(failed))
+            since = max(timeout, self._find_previous(totem.MembershipInstalled, event.node, event))
+            yield from (self.timeline[killed].cause for killed in kills if killed > since)
+            return
         if timeout > self._find_previous(totem.MembershipInstalled, event.node, event):
             yield timeout
             return

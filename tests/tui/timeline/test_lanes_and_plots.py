@@ -165,3 +165,8 @@ def test_nodes_share_the_lane_of_a_failed_link_after_another_node_is_gone():
 def test_a_relocation_leads_back_to_the_crash():
     history = simulate(70, do.CrashGuest(at=START, node=1, can_start="elsewhere"), ha=HA)
     assert "guest on A crashes > VM 110 started on B" in list_arrows(history)
+
+
+def test_a_removal_of_two_nodes_leads_back_to_both_failures():
+    faults = do.CutPower(at=START, node=1), do.CutPower(at=seconds(9), node=2)
+    assert "B loses power > A B removed" in list_arrows(simulate(20, *faults, cluster=ClusterSpec(nodes=5)))
