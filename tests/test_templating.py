@@ -18,7 +18,7 @@ from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.lint import warning as lint_warning
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.narration import templates as narration_templates
-from totemviz.narration.event_text import describe_event
+from totemviz.narration.event_text import EVENT_TEXTS, describe_event
 from totemviz.narration.statements import Statement
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.combine_with_command_output import combine_evidence
@@ -60,6 +60,8 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
     ]
     for subject, source in templates:
         variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node"}
+        if subject in EVENT_TEXTS:
+            variables -= {"packet", "is_current"}  # `describe_event` supplies them.
         if subject is MessagesMulticast:
             variables -= {"content"}  # `TokenStageCompleted` supplies it.
         assert variables <= set(dir(subject)), subject
