@@ -253,3 +253,13 @@ def test_a_warning_leads_through_the_lost_lock_to_the_gather_that_made_pmxcfs_bu
     second_write = timeline.append(40 * SECOND, 1, ev.NO_CAUSE, failure)
     warning = timeline.append(51 * SECOND, 1, second_write, ev.WatchdogWarned(51))
     assert [event.id for event, _ in CausalGraph(timeline).trace_back(warning)] == [warning, lost, gather]
+
+
+def test_a_later_gather_does_not_hide_the_cause_of_a_lost_lock() -> None:
+    timeline = simulate(seconds=0)
+    entered = StateEntered("GATHER", 12, "", RingId(1, 9), (1, 2, 3), ())
+    gather = timeline.append(8 * SECOND, 1, ev.NO_CAUSE, entered)
+    write = timeline.append(25 * SECOND, 1, ev.NO_CAUSE, ev.WriteFinished(-1, -Errno.EBUSY, 10 * SECOND))
+    lost = timeline.append(25 * SECOND, 1, write, ev.LrmStateChanged("active", "lost_agent_lock"))
+    timeline.append(26 * SECOND, 1, ev.NO_CAUSE, entered)
+    assert [event.id for event, _ in CausalGraph(timeline).trace_back(lost)] == [lost, gather]

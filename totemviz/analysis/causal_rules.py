@@ -448,7 +448,9 @@ class CausalRules(CausalIndex):
             return Cause(blocked, "the other nodes wait for it, and can't renew their HA locks")
         gathers = self._event_ids.get((totem.StateEntered, ("gather", event.node)), [])
         first = bisect_left(gathers, event.time_ns - window_ns, key=lambda index: self.timeline[index].time_ns)
-        return Cause(gathers[first], "the lock can't be renewed without a membership") if gathers[first:] else None
+        if first == len(gathers) or gathers[first] > event.id:
+            return None
+        return Cause(gathers[first], "the lock can't be renewed without a membership")
 
     def _find_blocked_member(self, event: Event) -> int:
         """Return the ID of a lasting block of pmxcfs in the node's stable membership, or -1.
