@@ -40,7 +40,8 @@ def test_reader_controls_a_figure(site: Path) -> None:
         page.clock.run_for(60_000)  # Nothing plays on its own.
         expect_step(figure, 1, "each have a copy", [2048, 2048])
         expect(back).to_be_disabled()
-        assert figure.locator("text:visible").first.evaluate(MEASURE_TEXT_HEIGHT_JS) >= 14
+        page_text_px = figure.locator("p").evaluate("caption => parseFloat(getComputedStyle(caption).fontSize)")
+        assert figure.locator("text:visible").first.evaluate(MEASURE_TEXT_HEIGHT_JS) >= 0.9 * page_text_px
         assert page.evaluate("document.documentElement.scrollWidth") <= 390
 
         forward.tap()
@@ -64,8 +65,8 @@ def test_reader_controls_a_figure(site: Path) -> None:
         page.set_viewport_size({"width": 1280, "height": 800})
         expect(figure.locator("svg")).not_to_have_attribute("width", "390")
         expect_step(figure, 6, "different order", [8192, 4096])
-        for scheme, color in ("slate", "rgb(14, 18, 24)"), ("default", "rgb(251, 250, 246)"):
-            page.evaluate("scheme => { document.body.dataset.mdColorScheme = scheme; }", scheme)
+        for scheme, color in ("dark", "rgb(14, 18, 24)"), ("light", "rgb(251, 250, 246)"):
+            page.emulate_media(color_scheme=scheme)
             expect(figure.locator("svg > rect")).to_have_css("fill", color)
         assert [url for url in user.requested_urls if "pyodide" in url] == []
 
