@@ -56,6 +56,7 @@ def test_nodes_share_their_lanes_although_each_lrm_reacts_at_its_own_time():
     assert text.count("watchdog") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "names"),
     [((2, 4, 6, 8), ("A C E G I", "B D F H")), ((2, 5), ("A C D F–I", "B E")), ((3, 5, 7), ("A B D +3", "C E G"))],
