@@ -27,6 +27,7 @@ from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.fact_log import BRIEF_NS
+from totemviz.state.facts import CLEAN_EXIT_REASONS
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -35,11 +36,17 @@ from totemviz.units import MS, SECOND
 
 MEMBERSHIP_REASONS = (corosync.ConfchgReason.NODEDOWN, corosync.ConfchgReason.NODEUP)
 
+_DAEMONS = ("pmxcfs", "corosync")
+_EXIT_EVENTS = (ev.ProcessKilled, pmxcfs.PmxcfsExited, corosync.DaemonExited)
+
 _HA_REQUEST_STATES = ("request_start", "request_start_balance", "request_stop", "migrate", "relocate")
 """The HA states of a guest in which the master waits for a node to carry out its request."""
 
 _HA_ROUTINE = (ev.WatchdogFed, ev.WriteStarted, ev.WriteFinished, ev.HaStateChanged)
 """The kinds of event that an HA daemon reports last before a call to pmxcfs that doesn't return."""
+
+MAX_EXPLAINED_GATHERS = 50
+"""Nodes that can't all reach each other can restart the gather state thousands of times, always for the same reason."""
 
 PLANNED_STOP_FINDING = "node_left_in_order"
 _RETRANSMIT_FINDINGS = ("packet_loss", "message_never_arrived")
@@ -85,6 +92,12 @@ class CausalRules(CausalIndex):
         voted = self._find_previous(ev.QdeviceVoted, event.node, event)
         is_logged = body.votes == ev.UNKNOWN and not event.inferred
         return -1 if is_logged and voted >= 0 and self.timeline[voted].time_ns < event.time_ns else voted
+
+    def _find_ongoing_block(self, process: str, node: int, before: Event) -> int:
+        """Return the ID of the event that has blocked a process until `before`, or -1."""
+        blocked = self._find_previous(ev.ProcessBlocked, (process, node), before)
+        ended = self._find_previous((ev.ProcessResumed, ev.ProcessStarted, ev.ProcessKilled), (process, node), before)
+        return blocked if blocked > ended else -1
 
     def _resolve_to_reset(self, event_id: int) -> int:
         """Return the ID of the watchdog reset that caused an event, or `event_id` if no reset did."""
@@ -141,7 +154,12 @@ class CausalRules(CausalIndex):
         trigger = self.timeline[event.cause].body
         if not isinstance(trigger, ev.DatagramReceived):
             return None
-        return Cause(self._find_reconnection(event, trigger.source), "the node can now reach the other ring")
+        if (reconnection := self._find_reconnection(event, trigger.source)) >= 0:
+            return Cause(reconnection, "the node can now reach the other ring")
+        gathers = self._event_ids.get((totem.StateEntered, ("gather", event.node)), [])
+        first = bisect_left(gathers, self._find_previous(totem.MembershipInstalled, event.node, event))
+        is_stuck = bisect_left(gathers, event.id) - first > MAX_EXPLAINED_GATHERS
+        return Cause(gathers[first], "the nodes can't agree") if is_stuck else None
 
     def _find_reconnection(self, event: Event, peer: int) -> int:
         """Return the ID of the latest event that reconnected two nodes since their last shared membership, or -1."""
@@ -216,14 +234,21 @@ class CausalRules(CausalIndex):
         return Cause(reconnection, "the nodes can reach each other again")
 
     def _find_masked_failure(self, event: Event, body: totem.MembershipInstalled) -> int:
-        """Return the ID of the token timeout or crash behind a removal that coincides with another change, or -1."""
+        """Return the ID of the token timeout or fault behind a removal that coincides with another change, or -1."""
         if not (failed := set(body.unannounced) - set(body.members)):
             return -1
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > installed:
             return timeout if _list_clean_departures(body) else -1
         killed = max(self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in failed)
-        return killed if killed > installed else -1
+        if killed > installed or not _list_clean_departures(body):
+            return killed if killed > installed else -1
+        # The leave message has started the gather state before any token timeout.
+        blocked = max(self._find_ongoing_block("corosync", node, event) for node in failed)
+        links = [self._find_previous(ev.LinkChanged, (event.node, node), event) for node in failed]
+        faults = [link for link in links if link >= 0 and self.timeline[link].body.cut]
+        faults = faults or [self._find_start_of_loss((event.node, node), event) for node in failed]
+        return blocked if blocked >= 0 else max(faults)
 
     def _also_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Iterator[int]:
         """Find a clean stop, a second failure, and what led to a removal in a recording, which omits some steps."""
@@ -315,9 +340,13 @@ class CausalRules(CausalIndex):
         return Cause(fault, "the disk still doesn't respond")
 
     def _why_cpg_confchg(self, event: Event, body: corosync.CpgConfchg) -> Cause | None:
-        if not any(member.reason in MEMBERSHIP_REASONS for member in (*body.left, *body.joined)):
-            return None
-        return Cause(self._find_previous(totem.MembershipInstalled, event.node, event), "in this membership")
+        """Attribute a new group to the new membership, or to what made a pmxcfs join, instead of to the token."""
+        if any(member.reason in MEMBERSHIP_REASONS for member in (*body.left, *body.joined)):
+            return Cause(self._find_previous(totem.MembershipInstalled, event.node, event), "in this membership")
+        joined = [member.nodeid for member in body.joined]
+        starts = (self._find_previous(ev.ProcessStarted, (name, node), event) for node in joined for name in _DAEMONS)
+        leaves = (self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "LEAVE", node), event) for node in joined)
+        return Cause(max((-1, *starts, *leaves)), "pmxcfs joins the group")
 
     def _why_process_blocked(self, event: Event, body: ev.ProcessBlocked) -> Cause | None:
         """Attribute a block on a failing disk to the fault, and a long block on a replaced disk to the replacement."""
@@ -349,9 +378,20 @@ class CausalRules(CausalIndex):
         return Cause(repaired, "the disk responds again") if is_during_block else None
 
     def _why_daemon_exited(self, event: Event, body: corosync.DaemonExited) -> Cause | None:
-        """Attribute an exit because of an outdated corosync.conf to the edit that the node missed."""
+        """Attribute a clean exit to its command, and an outdated corosync.conf to the edit that the node missed."""
+        if body.reason in CLEAN_EXIT_REASONS:
+            return self._find_stop_command("corosync", event)
         edit = self._find_previous(ev.Intervened, "edit_conf", event) if body.old_conf else -1
         return Cause(edit, "the node missed this change")
+
+    def _why_pmxcfs_exited(self, event: Event, body: pmxcfs.PmxcfsExited) -> Cause | None:
+        return None if body.signal else self._find_stop_command("pmxcfs", event)
+
+    def _find_stop_command(self, daemon: str, event: Event) -> Cause | None:
+        """Find the intervention that asked a daemon to exit. The daemon might have had other work to finish first."""
+        actions = "stop_services", "shutdown", "restart_service"
+        command = max(self._find_previous(ev.Intervened, (action, event.node), event) for action in actions)
+        return Cause(command) if command > self._find_previous(ev.ProcessStarted, (daemon, event.node), event) else None
 
     def _why_node_booted(self, event: Event, body: ev.NodeBooted) -> Cause | None:
         """Attribute a boot to the repair of the disk that it waited for, or to the `shutdown` intervention."""
@@ -388,9 +428,23 @@ class CausalRules(CausalIndex):
         return Cause(installed, "the write had to wait for it")
 
     def _why_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
-        """Attribute a simulated pmxcfs that leaves its group to a loss of quorum at the same moment."""
-        keys = [("lost", event.node)] if body.mode == "LEAVE" and self._is_simulated else []
-        return Cause(self._find_latest(corosync.QuorumChanged, keys, event, BRIEF_NS), "a change was still in transit")
+        """Attribute a simulated pmxcfs that leaves its group or fails to a lack of quorum, or to a disk fault."""
+        if body.mode not in ("LEAVE", "ERROR") or not self._is_simulated:
+            return None
+        lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+        is_latest = lost == self._find_previous(corosync.QuorumChanged, event.node, event)
+        if (
+            body.mode == "LEAVE"
+            and lost >= 0
+            and (is_latest or event.time_ns - self.timeline[lost].time_ns <= BRIEF_NS)
+        ):
+            return Cause(lost, "a change was still in transit")
+        # pmxcfs remembers a failed write until it exits, even if the disk is repaired.
+        fault = self._find_previous(ev.DiskFaulted, event.node, event)
+        started = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event)
+        is_over = fault < self._find_previous(ev.DiskRepaired, event.node, event) < started
+        fails_writes = fault >= 0 and self.timeline[fault].body.fault in ("full", "io_error")
+        return Cause(fault, "a write to config.db has failed") if fails_writes and not is_over else None
 
     def _find_exit_from_group(self, event: Event) -> int:
         """Return the ID of the event in which a simulated pmxcfs left its CPG group, or -1 if it is a member again."""
@@ -412,10 +466,24 @@ class CausalRules(CausalIndex):
         cause, write = self._find_ring_fault(event), self.timeline[event.cause].body
         if cause is None and getattr(write, "quorate", True) and (left := self._find_exit_from_group(event)) >= 0:
             return Cause(left, "the lock can't be renewed without pmxcfs")
+        is_unexplained = isinstance(write, _HA_ROUTINE) or (isinstance(write, corosync.QuorumChanged) and write.quorate)
         if cause is None and isinstance(write, ev.WriteFinished) and write.result == -Errno.EBUSY:
             during = self._find_obstacle_to_writes(event, write.took_ns)
-            return during or self._find_obstacle_to_writes(event, write.took_ns + HA_DELAY_NS)
-        return cause
+            cause = during or self._find_obstacle_to_writes(event, write.took_ns + HA_DELAY_NS)
+        return cause or (self._find_reason_for_refusal(event) if is_unexplained else None)
+
+    def _find_reason_for_refusal(self, event: Event) -> Cause:
+        """Find why an LRM that has quorum and a running pmxcfs no longer gets its lock, or gives it up."""
+        node, name = event.node, next(name for name, nodeid in self._node_ids.items() if nodeid == event.node)
+        stall = self._find_latest(ev.ProcessResumed, [("stall", node)], event, HA_DELAY_NS)
+        changes = (
+            self._find_latest(pmxcfs.LockExpired, [f"priv/lock/ha_agent_{name}_lock"], event, HA_DELAY_NS),
+            self._find_latest(ev.HaStateChanged, [(name, "fence")], event, HA_DELAY_NS),
+            self._find_latest(_EXIT_EVENTS, [(daemon, node) for daemon in _DAEMONS], event, HA_DELAY_NS),
+            self.timeline[stall].cause if stall >= 0 else -1,
+            self._find_latest(totem.MembershipInstalled, [node], event, HA_DELAY_NS),
+        )
+        return Cause(next((change for change in changes if change >= 0), -1), "the lock can't be renewed")
 
     def _find_ring_fault(self, event: Event) -> Cause | None:
         """Find a membership that is still forming on a quorate node, or a brief loss of quorum that is already over."""
@@ -461,10 +529,8 @@ class CausalRules(CausalIndex):
         if installed <= self._find_previous(totem.StateEntered, ("gather", event.node), event):
             return -1
         for member in self.timeline[installed].body.members:
-            key = "pmxcfs", member
-            blocked = self._find_previous(ev.ProcessBlocked, key, event)
-            ended = self._find_previous((ev.ProcessResumed, ev.ProcessStarted, ev.ProcessKilled), key, event)
-            if blocked > ended and event.time_ns - self.timeline[blocked].time_ns > HA_DELAY_NS:
+            blocked = self._find_ongoing_block("pmxcfs", member, event)
+            if blocked >= 0 and event.time_ns - self.timeline[blocked].time_ns > HA_DELAY_NS:
                 return blocked
         return -1
 
@@ -510,7 +576,8 @@ class CausalRules(CausalIndex):
         nodeid = self._node_ids.get(node[1], 0)
         killed = self._resolve_to_reset(self._find_previous(ev.ProcessKilled, ("corosync", nodeid), event))
         silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
-        return Cause(max(killed, silent), "the lock is no longer renewed")
+        blocked = self._find_ongoing_block("pmxcfs", nodeid, event) if self._is_simulated else -1
+        return Cause(max(killed, silent, blocked), "the lock is no longer renewed")
 
     def _why_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
         """Find why the HA master changed the state of a node or guest."""
@@ -519,9 +586,13 @@ class CausalRules(CausalIndex):
             shutdown = self._find_previous(ev.Intervened, ("shutdown", self._node_ids.get(body.name)), event)
             if shutdown > expired:
                 return Cause(shutdown, "the node has released its HA lock")
+            if expired < 0 and self._is_simulated:  # The node failed before it had a lock.
+                return Cause(self._find_membership(event, lambda change: self._node_ids.get(body.name) in change.left))
             return Cause(expired, "so it can be taken")
         if body.subject == "node" and body.new in AVAILABILITY_STATES and self._is_simulated:
             return self._find_change_of_availability(event, body)
+        if (body.subject, body.new) == ("service", "freeze"):
+            return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
         return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
 
     def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
@@ -533,12 +604,12 @@ class CausalRules(CausalIndex):
             )
         if body.new == "error" and self._is_simulated:
             return Cause(self._find_previous(ev.GuestStopped, body.name, event), "HA can't start it again")
-        if body.new in ("fence", "freeze"):
+        if body.new == "fence":
             return None
         previous = self._find_previous(ev.HaStateChanged, body.name, event)
         if body.old == "request_start" and (stop := self._find_previous(ev.GuestStopped, body.name, event)) > previous:
             return Cause(stop, "the guest should be running")  # A power loss has rolled the master's status back.
-        if body.old in _HA_REQUEST_STATES:
+        if body.old in (*_HA_REQUEST_STATES, "freeze"):
             if previous >= 0 and self.timeline[previous].body.new != body.old:  # The master has read an older status.
                 return Cause(self._find_previous(ev.GuestStopped, body.name, event), "so")
             return Cause(previous, "so")
@@ -558,6 +629,12 @@ class CausalRules(CausalIndex):
         else:
             other = self._find_previous(totem.MembershipInstalled, "joined", event)
         return Cause(max(command, other), "the HA master reads the status of the node")
+
+    def _find_lrm_stop(self, event: Event, guest: str) -> int:
+        """Return the ID of the latest intervention that can make HA freeze a guest, or -1."""
+        started = self._find_previous(ev.GuestStarted, guest, event)
+        keys = [(action, self.timeline[started].node) for action in ("shutdown", "restart_service") if started >= 0]
+        return max(self._find_previous(ev.Intervened, key, event) for key in (*keys, "ha_manager"))
 
     def _why_guest_started(self, event: Event, body: ev.GuestStarted) -> Cause | None:
         """Attribute a guest start to the HA master's decision, or to a stop that its node detected.

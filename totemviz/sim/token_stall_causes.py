@@ -28,16 +28,18 @@ class TokenStallCauses:
         """Note that a node has forwarded or lost the token."""
         self._held.pop(nodeid, None)
 
-    def note_packet_blocked(self, datagram: bytes, event: EventId) -> None:
+    def note_packet_blocked(self, datagram: bytes, event: EventId, queued_on: int = 0) -> None:
         """Note that `event` delayed or dropped the encoded Totem packet `datagram`.
 
         If the packet is a token, the event becomes the cause of its ring's stall, unless there is an earlier cause.
-        Other packets are ignored.
+        Other packets are ignored. `queued_on` is the ID of the node in whose socket the packet waits, if any.
         """
         if datagram[3] == ORF_TOKEN:
             token = decode(datagram)
             assert isinstance(token, Token)
             self._events.setdefault(token.ring_id, event)
+            if queued_on:
+                self._held[queued_on] = token.ring_id
 
     def note_node_stopped(self, nodeid: int, event: EventId) -> None:
         """Note that `event` blocked, paused, or killed corosync on a node.
@@ -46,6 +48,11 @@ class TokenStallCauses:
         """
         if nodeid in self._held:
             self._events.setdefault(self._held[nodeid], event)
+
+    def forget_wait(self, nodeid: int) -> None:
+        """Forget why the token is stuck on a node, because that wait was too short to explain a timeout."""
+        if nodeid in self._held:
+            self._events.pop(self._held[nodeid], None)
 
     def note_formation_blocked(self, ring_id: RingId, event: EventId) -> None:
         """Store `event` as the reason why the new ring `ring_id` can't form, replacing any earlier cause."""

@@ -38,12 +38,16 @@ from totemviz.sim.token_stall_causes import TokenStallCauses
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import EventId
+from totemviz.units import MS
 
 ResultCallback: TypeAlias = Callable[[CpgError], object]
 """Called with the result of a request to corosync."""
 
 IPC_NS = 10_000
 """The latency between two processes on one host, which is two context switches."""
+
+ROUTINE_WAIT_NS = 50 * MS
+"""Healthy disks cause shorter waits all the time."""
 
 _FOLLOW_UP_EFFECTS = frozenset({totem.SendPacket, totem.SetTimer, pmxcfs.CpgCall, pmxcfs.DiskIo})
 """Effects whose cause is the handler's latest observation, instead of the input that it handles."""
@@ -404,6 +408,11 @@ class HostProcesses:
 
         return end_wait
 
+    def forget_routine_wait(self, thread: SimulatedThread) -> None:
+        """If corosync's thread has been blocked only briefly, don't blame that for a later token timeout."""
+        if thread.blocked and COROSYNC in thread.processes and self.now_ns - thread.blocked_since_ns < ROUTINE_WAIT_NS:
+            self.stall_causes.forget_wait(self.info.nodeid)
+
     def defer_signal(self, process: str, signal: Callable[[], None]) -> bool:
         """Postpone a signal if the process named `process` is in uninterruptible sleep, waiting for the disk.
 
@@ -433,7 +442,8 @@ class HostProcesses:
         self._frozen_until_ns = max(self._frozen_until_ns, self.now_ns + duration_ns)
         for thread in dict.fromkeys(self.threads.values()):
             if any(map(self.is_alive, thread.processes)):
-                is_recorded = not any(process in HA_DAEMONS for process in thread.processes)
+                # The event about corosync stands for the HA daemons too.
+                is_recorded = self.daemon is None or not any(process in HA_DAEMONS for process in thread.processes)
                 self._stop(thread, duration_ns, cause, "the whole host is paused", is_recorded=is_recorded)
 
     def record_start(self, process: str, pid: int, cause: EventId) -> EventId:
@@ -448,6 +458,7 @@ class HostProcesses:
     ) -> None:
         if thread.paused:
             return
+        self.forget_routine_wait(thread)
         thread.blocked = thread.paused = True
         thread.blocked_since_ns, thread.paused_until_ns = self.now_ns, self.now_ns + duration_ns
         thread.blocked_event = self.record(cause, ev.ProcessBlocked(thread.processes, reason)) if is_recorded else -1
@@ -471,6 +482,7 @@ class HostProcesses:
 
         `was_polling` is true if the thread was stopped while it was waiting for input.
         """
+        self.forget_routine_wait(thread)
         thread.blocked = False
         if thread.blocked_event >= 0:
             unread = sum(map(self.count_unread, thread.processes))

@@ -372,7 +372,8 @@ class QdeviceDaemon:
             self._send(QnetdServer.handle_heartbeat)
             self._schedule(self._heartbeat_ns, self._send_heartbeat, connection)
         else:
-            self.handle_disconnect(connection, connection.changed_by, "Server didn't send echo reply message on time")
+            cause = max(self.changed_by, connection.changed_by)  # QNetd also drops a daemon that was blocked.
+            self.handle_disconnect(connection, cause, "Server didn't send echo reply message on time")
 
     def handle_heartbeat_reply(self, connection: QnetdConnection) -> None:
         """Note that QNetd has answered the last heartbeat, so that the connection doesn't time out.
