@@ -128,7 +128,7 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
 
 
 class VotesChanged(Observation, frozen=True, tag="votes_changed"):
-    """The vote counts changed within a membership, as they do after a reload or `pvecm expected`.
+    """The vote counts changed within a membership, after a reload, `pvecm expected`, or a QDevice's vote.
 
     Corosync sends no quorum notification for this, unless quorum is also gained or lost.
 

@@ -28,6 +28,7 @@ from totemviz.state.membership_changes import MembershipChange, MembershipChange
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.rings import FORMING_STATES
 from totemviz.state.stall_detection import STALL_NS
+from totemviz.state.votes import find_unreachable_peers
 from totemviz.state.watchdog import find_next_watchdog_change_ns
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -265,7 +266,7 @@ class FactLog:
         latest_ns = NEVER_NS
         if key in self._pending:
             pending_ns, pending = self._pending[key]
-            if pending.fact == fact:
+            if pending.fact == fact and self._find_end_of_routine_ns(pending):
                 return False
             if pending.fact.status is fact.status:  # The interruption continues, although it affects other nodes now.
                 latest_ns = pending_ns
@@ -293,6 +294,10 @@ class FactLog:
             return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.
         if status in BLOCKED_STATUSES and node is not None and node.disk_fault == "stuck":
             return 0  # There is no need to wait and see.
+        if status is Status.KNET_LINK_DOWN and node is not None:
+            named = self.get_fact(*change.key).nodes
+            if named not in ((), change.fact.nodes) or find_unreachable_peers(self.state, node.info.nodeid):
+                return 0  # The lane would keep naming the wrong peers.
         return change.time_ns + BRIEF_NS
 
     def _record(self, change: FactChange) -> None:

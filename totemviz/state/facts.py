@@ -204,7 +204,8 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
 
 
 def _describe_watchdog(state: ClusterState, node: NodeSnapshot, watchdog: Watchdog) -> Fact:
-    if node.lrm_state == "lost_agent_lock" and watchdog.state is WatchdogState.ARMED and state.is_simulated:
+    is_lrm_watched = state.is_simulated and node.watchdog is not None and node.watchdog.lrm_reset_ns >= 0
+    if node.lrm_state == "lost_agent_lock" and watchdog.state is WatchdogState.ARMED and is_lrm_watched:
         return Fact(Status.LOCK_LOST)  # The LRM has stopped its updates, but none is overdue yet.
     is_inferred = watchdog.is_inferred and watchdog.state is WatchdogState.COUNTING
     return Fact(_WATCHDOG_STATUSES[watchdog.state], is_inferred=is_inferred)

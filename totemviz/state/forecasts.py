@@ -52,7 +52,7 @@ class Condition(StrEnum):
         MEMBERSHIP_FORMS: corosync completes the new membership.
         LOCK_IS_RENEWED: The HA daemons update the watchdog again.
         NETWORK_RECOVERS: A link that is cut works again.
-        NODE_RETURNS: corosync starts on another node, or the QNetd host returns.
+        NODE_RETURNS: corosync starts on another node, or another node or the QNetd host can be reached again.
         MEMBERSHIP_CHANGES: The quorate nodes form a new membership, which can restart the timeouts of all locks.
     """
 
@@ -138,9 +138,12 @@ def forecast_quorum_loss(state: ClusterState, now_ns: int) -> list[Forecast]:
     for nodeid, node in state.nodes.items():
         if not node.quorate or node.state == "DOWN" or can_keep_quorum(state, nodeid):
             continue
-        due_ns = _find_quorum_deadline_ns(state, node)
-        if due_ns > now_ns and _can_form_membership_in_time(state, nodeid, now_ns):
-            condition = Condition.NETWORK_RECOVERS if find_unreachable_peers(state, nodeid) else Condition.NODE_RETURNS
+        unreachable = find_unreachable_peers(state, nodeid)
+        reachable = [peer for peer_id, peer in state.nodes.items() if peer_id not in unreachable]
+        running = [peer for peer in reachable if peer.state != "DOWN"]
+        due_ns = _find_quorum_deadline_ns(state, node, running)
+        if due_ns > now_ns and _can_form_membership_in_time(state, running, now_ns, due_ns):
+            condition = Condition.NETWORK_RECOVERS if unreachable and running == reachable else Condition.NODE_RETURNS
             forecasts.append(Forecast(Outcome.QUORUM_LOST, nodeid, due_ns, condition))
     return forecasts
 
@@ -159,22 +162,34 @@ def forecast_fencing_after(state: ClusterState, quorum_loss: Forecast, now_ns: i
     return Forecast(Outcome.FENCED, quorum_loss.node, reset_ns, Condition.LOCK_IS_RENEWED) if reset_ns >= 0 else None
 
 
-def _can_form_membership_in_time(state: ClusterState, nodeid: int, now_ns: int) -> bool:
-    """Return whether no node that a node can reach is paused or has a bad disk, to which it must write the ring ID."""
-    unreachable = find_unreachable_peers(state, nodeid)
-    peers = [peer for peer_id, peer in state.nodes.items() if peer_id not in unreachable and peer.state != "DOWN"]
-    return not any(
-        find_process_stall(peer, "corosync", now_ns) or peer.is_disk_hung(now_ns) or peer.disk_fault == "slow"
-        for peer in peers
-    )
+def _can_form_membership_in_time(state: ClusterState, nodes: list[NodeSnapshot], now_ns: int, due_ns: int) -> bool:
+    """Return whether one round of gather is enough for some running nodes to form a membership of their own.
+
+    They must come from the same membership, reach each other reliably, and reach no other running node.
+    """
+    nodeids = {node.info.nodeid for node in nodes}
+    running = {nodeid for nodeid, node in state.nodes.items() if node.state != "DOWN"}
+    is_partition = all(running - find_unreachable_peers(state, nodeid) == nodeids for nodeid in nodeids)
+    is_lossy = any(link.loss_percent for pair, link in state.links.items() if nodeids.issuperset(pair))
+    is_merge = len({node.members for node in nodes}) > 1
+    return is_partition and not (is_lossy or is_merge) and all(_is_dependable(node, now_ns, due_ns) for node in nodes)
 
 
-def _find_quorum_deadline_ns(state: ClusterState, node: NodeSnapshot) -> int:
-    """Return the time by which a node has formed a membership without the nodes that it can't reach."""
-    nodeid = node.info.nodeid
+def _is_dependable(node: NodeSnapshot, now_ns: int, until_ns: int) -> bool:
+    """Return whether corosync on a node will keep running and answering, with the timeouts that it has now."""
+    has_bad_disk = node.is_disk_hung(now_ns) or node.disk_fault  # corosync must write the new ring ID to it.
+    has_old_timer = node.timeouts_lowered_ns > max(node.state_since_ns, node.last_token_ns)
+    is_leaving = node.is_shutting_down or 0 <= read_watchdog(node, now_ns).reset_ns <= until_ns
+    return not (has_bad_disk or has_old_timer or is_leaving or find_process_stall(node, "corosync", now_ns))
+
+
+def _find_quorum_deadline_ns(state: ClusterState, node: NodeSnapshot, partition: list[NodeSnapshot]) -> int:
+    """Return the time by which a node has formed a membership with only the nodes of its `partition`."""
     failed_ns = max(
         [state.links_changed_ns, *(peer.state_since_ns for peer in state.nodes.values() if peer is not node)]
     )
-    timeouts_ms = state.get_timeout_ms(nodeid, "token") + state.get_timeout_ms(nodeid, "consensus")
+    timeouts_ms = sum(
+        max(state.get_timeout_ms(peer.info.nodeid, key) for peer in partition) for key in ("token", "consensus")
+    )
     qdevice_ns = QDEVICE_TIMEOUT_NS if state.qdevice is not None else 0
     return failed_ns + timeouts_ms * MS + FORMING_NS + qdevice_ns

@@ -57,6 +57,8 @@ def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsCh
     changed = [*state.nodes.values()] if event.node == ev.WORLD else [state.get_or_add_node(event)]
     for node in changed:
         node.token_ms = body.timeouts_ms.get("token", 0)
+        if any(new_ms < state.get_timeout_ms(node.info.nodeid, key) for key, new_ms in body.timeouts_ms.items()):
+            node.timeouts_lowered_ns = event.time_ns
         node.own_timeouts_ms = body.timeouts_ms
     if state.run is not None and all(node.own_timeouts_ms == body.timeouts_ms for node in state.nodes.values()):
         state.run = msgspec.structs.replace(state.run, timeouts_ms=body.timeouts_ms, limits=body.limits)
@@ -76,6 +78,18 @@ def on_process_started(state: ClusterData, event: ev.Event, body: ev.ProcessStar
     elif not state.is_simulated and body.process == "pmxcfs":
         node.forget_waits()
     node.on_process_started(event, body)
+    shared = next((wait for wait in node.waits.values() if body.process in wait.thread), None)
+    if state.is_simulated and shared:  # A daemon that starts on a blocked thread is blocked too.
+        node.waits = node.waits | {body.process: shared}
+
+
+def on_process_blocked(state: ClusterData, event: ev.Event, body: ev.ProcessBlocked) -> None:
+    """Record which processes are blocked. A simulated thread also lists a daemon that isn't running on it."""
+    node = state.get_or_add_node(event)
+    node.on_process_blocked(event, body)
+    if state.is_simulated and len(body.processes) > 1:
+        is_alive = {"corosync": node.corosync_alive, "pmxcfs": node.pmxcfs_alive}
+        node.waits = {process: wait for process, wait in node.waits.items() if is_alive.get(process, True)}
 
 
 def on_process_resumed(state: ClusterData, event: ev.Event, body: ev.ProcessResumed) -> None:
@@ -368,6 +382,14 @@ def on_host_link_changed(state: ClusterData, event: ev.Event, body: ev.HostLinkC
         state.best_links[event.node, body.host] = body.link
     else:
         state.host_links[event.node, body.host, body.link] = event
+
+
+def on_qdevice_voted(state: ClusterData, event: ev.Event, body: ev.QdeviceVoted) -> None:
+    """Record the QDevice's answer. In a recording, which has no `VotesChanged` events, also update the node's votes."""
+    node = state.get_or_add_node(event)
+    if not state.is_simulated and node.votes != ev.UNKNOWN:
+        node.votes += body.votes - node.qdevice_votes
+    node.qdevice_vote, node.qdevice_votes = body.vote, body.votes
 
 
 def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -> None:

@@ -111,6 +111,7 @@ class NodeSnapshot(msgspec.Struct):
     info: ev.NodeInfo
     token_ms: int
     own_timeouts_ms: dict[str, int] = {}
+    timeouts_lowered_ns: int = -1
     corosync_alive: bool = False
     corosync_started_ns: int = -1
     pmxcfs_alive: bool = False
@@ -326,7 +327,11 @@ class NodeSnapshot(msgspec.Struct):
         """Record which processes are blocked, since when, and whether they wait for the disk."""
         file = self.fsync_file if body.disk and self.fsync_since_ns == event.time_ns else ""
         wait = ProcessWait(event.time_ns, bool(body.disk), body.processes, body.reason, file)
-        self.waits = self.waits | dict.fromkeys(body.processes, wait)
+        if "corosync" in body.processes and "corosync" not in self.waits:
+            self.queued_packets = 0  # The end of a very short wait has no event.
+        # A process that is already paused has been so since the earlier event.
+        pauses = {process: old for process, old in self.waits.items() if not (old.is_for_disk or wait.is_for_disk)}
+        self.waits = self.waits | dict.fromkeys(body.processes, wait) | pauses
         if not _HA_DAEMONS.intersection(body.processes):  # A blocked corosync matters most, because it stops the token.
             self._set_current_wait(self.waits.get("corosync", wait))
 
@@ -351,13 +356,6 @@ class NodeSnapshot(msgspec.Struct):
     def on_qdevice_vote_requested(self, event: ev.Event, body: corosync.QdeviceVoteRequested) -> None:
         """Record that the node has asked the QDevice for its vote and is waiting for the answer."""
         self.qdevice_vote = "asked"
-
-    def on_qdevice_voted(self, event: ev.Event, body: ev.QdeviceVoted) -> None:
-        """Record the QDevice's answer, and update the node's total number of votes."""
-        if self.votes != ev.UNKNOWN:
-            # votequorum reports the new total only if the quorum status changes.
-            self.votes += body.votes - self.qdevice_votes
-        self.qdevice_vote, self.qdevice_votes = body.vote, body.votes
 
     def on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
         """Record how far the node's wall clock is now ahead or behind."""

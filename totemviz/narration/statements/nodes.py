@@ -19,6 +19,7 @@ from totemviz.state.votes import (
     count_missing_votes,
     count_qdevice_votes,
     count_reachable_votes,
+    count_votes,
     find_unreachable_peers,
     is_awaiting_qdevice_vote,
 )
@@ -561,7 +562,7 @@ def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
     if dependent := tuple(
         nodeid
         for nodeid, node in nodes
-        if node.quorate and 0 <= node.votes - node.qdevice_votes < node.quorum <= node.votes
+        if node.quorate and node.qdevice_votes and count_votes(state, node.members) < node.quorum <= node.votes
     ):
         yield QdeviceKeepsQuorum(dependent)
 

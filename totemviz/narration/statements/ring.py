@@ -233,6 +233,8 @@ def report_lost_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     node = state.nodes.get(position.node)
     if node is not None and node.state == "STARTING" and node.state_since_ns > position.since_ns:
         return  # The node has restarted since then, so it has no copy of the token to retransmit.
+    if node is not None and find_process_stall(node, "corosync", now_ns):
+        return  # The node can't retransmit it either, and has a statement of its own.
     if position.target and (node is None or node.corosync_alive):
         retransmit_ms = state.get_timeout_ms(position.node, "token_retransmit")
         yield TokenLost(position.node, position.target, now_ns - position.since_ns, retransmit_ms)
