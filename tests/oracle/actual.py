@@ -113,9 +113,14 @@ class Actual(NamedTuple):
     @property
     def durable_version(self) -> int:
         """The version of /etc/pve that the node would load after a power failure."""
+        return self.read_durable_version("__version__")
+
+    def read_durable_version(self, name: str) -> int:
+        """Return the latest version of a file with this name that would survive a power failure, or 0 if none would."""
         disk = Disk(self.host.disk.profile, Random(0), self.host.disk._durable)
         try:
-            return disk.connect("config.db").execute("SELECT version FROM tree WHERE inode = 0").fetchone()[0]
+            query = "SELECT max(version) FROM tree WHERE name = ?"
+            return disk.connect("config.db").execute(query, (name,)).fetchone()[0] or 0
         except apsw.SQLError:  # The first transaction of a new node hasn't reached the disk yet.
             return 0
         finally:

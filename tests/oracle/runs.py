@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from random import Random
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from totemviz.lessons.catalog import list_demo_paths
 from totemviz.sim import interventions as do
@@ -68,13 +68,16 @@ def make_cluster(
     return Scenario(seed=seed, host_model=host_model, cluster=ClusterSpec(conf_text=conf), ha=ha)
 
 
-def make_run(duration_s: int, *steps: tuple[int, str, int]) -> Run:
-    """Return a run of three nodes. Each step has a time in seconds, the start of a menu entry, and a node ID."""
+def make_run(duration_s: int, *steps: tuple[Any, ...], nodes: int = 3, **options: Any) -> Run:
+    """Return a run on a cluster from `make_cluster`, which gets `nodes` and the `options`.
+
+    Each step has a time in seconds, the start of a menu entry, a node ID, and optionally the text for the prompt.
+    """
     actions = [
-        Action(at_s, next(entry for entry in ALL_FAULTS if entry.label.startswith(words)), node)
-        for at_s, words, node in steps
+        Action(at_s, next(entry for entry in ALL_FAULTS if entry.label.startswith(words)), *arguments)
+        for at_s, words, *arguments in steps
     ]
-    return Run("custom", make_cluster(3), tuple(actions), duration_s)
+    return Run("custom", make_cluster(nodes, **options), tuple(actions), duration_s)
 
 
 def make_random_run(seed: int) -> Run:

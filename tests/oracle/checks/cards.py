@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 
-from tests.oracle.runs import FAULT_S
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
 
 _EVENTS_BY_KIND = {"fenced": ev.NodeFenced, "watchdog_expired": ev.WatchdogExpired, "boot_stalled": ev.BootStalled}
 
@@ -52,11 +51,16 @@ def check_that_no_card_is_missing(sample: Sample) -> Iterator[str]:
 
 @sometimes(0)
 def check_causes(sample: Sample) -> Iterator[str]:
-    """Check that both the arrows and the explanation of each problem after the startup lead back to an action."""
+    """Check that both the arrows and the explanation of each problem lead back to an action.
+
+    A write has no card, so there can't be an arrow to a write that fails before the first card of an action.
+    """
     history = sample.history
-    for step in (step for step in history.steps if step.is_problem and step.time_ns >= FAULT_S * SECOND):
+    first_id = min((step.event_id for step in history.steps if step.type.role is StepRole.ACTION), default=math.inf)
+    for step in (step for step in history.steps if step.is_problem):
         card = " ".join(history.describe(step))
-        if not any(cause.type.role is StepRole.ACTION for cause in history.explain(step.event_id, "")):
+        has_arrow = any(cause.type.role is StepRole.ACTION for cause in history.explain(step.event_id, ""))
+        if not has_arrow and (step.event_id > first_id or step.kind != "write_failed"):
             yield f"no arrow leads from an action to “{card}” at {step.time_ns} ns"
         if (root_kind := build_causal_chain(history.graph, step.event_id).root_kind) != "done":
             yield f"the explanation of “{card}” at {step.time_ns} ns has the root {root_kind}"

@@ -34,15 +34,20 @@ def is_lock_renewal(event: ev.Event, forecast: Forecast) -> bool:
 def is_return_of_votes(event: ev.Event, _: Forecast) -> bool:
     if isinstance(event.body, ev.QnetdConnectionsChanged):
         return event.body.powered
+    if isinstance(event.body, ev.LinkChanged):
+        return not event.body.cut
     return isinstance(event.body, ev.ProcessStarted) and event.body.process == "corosync"
 
 
 def is_further_membership_change(event: ev.Event, forecast: Forecast) -> bool:
-    """Return whether a membership changes by more than the expected removal of the guest's node."""
+    """Return whether a membership changes by more than the expected removal of the guest's node.
+
+    A node that ends up alone counts only if a membership of two has split, because otherwise the others report it.
+    """
     body = event.body
     return (
         isinstance(body, MembershipInstalled)
-        and len(body.members) > 1
+        and (len(body.members) > 1 or len(body.left) == 1)
         and (body.joined or body.left != (forecast.node,))
     )
 

@@ -176,7 +176,7 @@ def verify_token_lost(statement: ring.TokenLost, truth: GroundTruth) -> bool:
     if not statement.target or machine is None:
         return machine is None
     sent = machine.last_sent
-    ring_mates = (peer for peer in truth.running if peer.ring_id == machine.ring_id)
+    ring_mates = (peer for peer in truth.running if peer.ring_id == machine.ring_id and peer.members)
     return not isinstance(sent, Token) or all(peer.token_seq < sent.token_seq for peer in ring_mates)
 
 

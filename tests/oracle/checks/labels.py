@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from tests.oracle.actual import Actual
 from tests.oracle.checks import data
 from tests.oracle.sample import Sample, also_mid_step
-from totemviz.state.writes import WriteProgress
+from totemviz.state.writes import REMOVING_OPERATIONS, WriteProgress
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.totem.wire import Token
 from totemviz.trace import events as ev
@@ -137,8 +137,12 @@ def has_failed(shown: Shown) -> bool:
 
 
 def is_on_a_disk(shown: Shown) -> bool:
-    version = find_write(shown).changes[-1].version
-    return any(node.durable_version >= version for node in shown.sample.actual.values())
+    """Return whether a disk has the write. The version alone can also come from another history of /etc/pve."""
+    write = find_write(shown)
+    first, last = min(change.version for change in write.changes if change.version >= 0), write.changes[-1]
+    is_removal = last.operation in REMOVING_OPERATIONS and last.path == write.path
+    nodes = [node for node in shown.sample.actual.values() if node.durable_version >= last.version]
+    return any(is_removal or node.read_durable_version(write.path.rpartition("/")[2]) >= first for node in nodes)
 
 
 # The ring

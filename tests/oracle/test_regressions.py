@@ -1,0 +1,96 @@
+"""Short runs in which the views once contradicted the simulated daemons, each with the check that noticed it."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.oracle.checks.cards import check_causes
+from tests.oracle.checks.forecasts import check_forecasts_come_true
+from tests.oracle.checks.labels import check_labels_are_true
+from tests.oracle.checks.lanes import check_node_lanes
+from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
+from tests.oracle.runner import find_mismatches
+from tests.oracle.runs import Run, make_busy_run, make_run
+from tests.oracle.sample import Check
+from totemviz.sim.host.threads import HostModel
+
+ARTICLE = HostModel.ARTICLE
+
+CAUSES = {
+    "QNetd drops a frozen node": make_run(
+        60, (5, "Break the watchdog", 2), (6, "Freeze all", 2, "30s"), nodes=2, has_qdevice=True
+    ),
+    "a host without corosync is frozen": make_run(30, (15, "Kill corosync", 2), (16, "Freeze all", 2, "40s"), nodes=2),
+    "a paused pmxcfs is stopped": make_run(
+        48, (19, "Pause pmxcfs", 4, "21s"), (22, "Stop corosync", 4), nodes=5, seed=162
+    ),
+    "a node leaves while another is paused": make_run(15, (5, "Stop corosync", 2), (5, "Pause corosync", 1, "20s")),
+    "pmxcfs fails after the disk is repaired": make_run(
+        66,
+        (47, "Cause disk I/O", 2),
+        (50, "Fill the disk", 2),
+        (50, "Restart a service", 2),
+        (59, "Repair the disk", 2),
+        seed=103,
+    ),
+    "pmxcfs leaves its group and loses changes": make_busy_run(2106),
+    "a token waits for a short fsync just before a failure": make_busy_run(2224)._replace(duration_s=6),
+}
+
+FORECASTS = {
+    "the timeout falls after the failure": make_run(
+        13, (5, "Turn off the switch", 1), (7, "Override a timeout", 1), nodes=4
+    ),
+    "a new node connects two partitions": make_run(18, (5, "Turn off the switch", 1), (6, "Add a node", 1)),
+    "a member can't write the ring ID": make_run(
+        18, (5, "Cause disk I/O", 2), (6, "Kill corosync", 3), (6, "Kill corosync", 4), nodes=4
+    ),
+    "a node on the same side returns": make_run(
+        28, (5, "Kill corosync", 3), (14, "Isolate", 2), (15, "Start {node}", 3)
+    ),
+}
+
+REGRESSIONS: dict[str, tuple[Run, Check]] = {
+    **{name: (run, check_causes) for name, run in CAUSES.items()},
+    **{name: (run, check_forecasts_come_true) for name, run in FORECASTS.items()},
+    "votequorum counts the QDevice's vote a moment later": (
+        make_run(2, nodes=4, has_qdevice=True)._replace(step_share=1),
+        check_quorum,
+    ),
+    "the expected votes rise while the token is stuck": (
+        make_run(7, (5, "Pause corosync", 2), (5, "Add a node", 1), nodes=4),
+        check_quorum,
+    ),
+    "a daemon that isn't running shares a paused thread": (
+        make_run(7, (5, "Restart a service", 1, "pmxcfs downtime=9s"), (6, "Pause corosync", 1), host_model=ARTICLE),
+        check_nodes_and_processes,
+    ),
+    "packets were queued during earlier short waits": (
+        make_run(32, (29, "Turn off the switch", 1), (31, "Pause corosync", 1), nodes=2, seed=358, host_model=ARTICLE),
+        check_labels_are_true,
+    ),
+    "knet links come up one after another": (
+        make_run(15, (7, "Add a node", 1), (8, "Turn off the switch", 1, "4s"), seed=24, host_model=ARTICLE),
+        check_node_lanes,
+    ),
+    "an LRM exits after it has lost its lock": (
+        make_run(
+            60,
+            (38, "Reboot", 1),
+            (38, "Fill the disk", 2),
+            (46, "Isolate", 3),
+            (50, "Kill corosync", 2),
+            (19, "Crash the guests", 3),
+            seed=353,
+            host_model=ARTICLE,
+        ),
+        check_node_lanes,
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_views_match_simulated_daemons(name: str) -> None:
+    run, check = REGRESSIONS[name]
+    assert [str(mismatch) for mismatch in find_mismatches(run, [check])] == []
