@@ -88,7 +88,7 @@ async def show_overview(recorder: ScreenRecorder) -> None:
     simulation = get_simulation(recorder)
     simulation.intervene(do.InjectDiskFault(node=3, fault="stuck"))
     await run_until(recorder, "node(C).reset_in < 45s", duration_s=3)
-    await recorder.play(40 * SECOND, frame_count=5, duration_s=0.8)  # Only the numbers and the bar change.
+    await recorder.play(32 * SECOND, frame_count=4, duration_s=0.8)  # Only the numbers and the bar change.
     await run_until(recorder, "node_fenced", duration_s=4)
     simulation.advance(90 * SECOND)
     await recorder.press("2")
@@ -154,7 +154,7 @@ class Picture(NamedTuple):
 
 
 PICTURES = {
-    "overview": Picture("A hung disk gets a node fenced", start_ha_cluster, show_overview, (104, 29), 0),
+    "overview": Picture("A hung disk gets a node fenced", start_ha_cluster, show_overview, (104, 32), 0),
     "timeline": Picture("A hung disk in the Timeline view", start_ha_cluster, show_hung_disk_timeline, (120, 32)),
     "recording": Picture(
         "A real recording and its simulation",
