@@ -47,6 +47,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     if settled and _is_forming(state, settled):
         return Fact(Status.FORMING)
     rings = [group for group in settled or groups if nodes[group.witness].state == "OPERATIONAL"]
+    rings = [group for group in rings if state.is_simulated or nodes[group.witness].members]
     rings.sort(key=lambda group: -count_votes(state, group.nodeids))
     missing = tuple(nodeid for nodeid in nodes if not rings or nodeid not in rings[0].nodeids)
     memberships = tuple(group.nodeids for group in rings)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot, ProcessWait
 from totemviz.state.token import TokenPosition
+from totemviz.trace.events import NodeSilent
 from totemviz.units import MS
 
 STALL_NS = 50 * MS
@@ -41,6 +42,9 @@ def measure_token_wait_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) 
         return 0
     if find_process_stall(node, "corosync", now_ns):
         return 0
+    silence = state.silence_event and state.silence_event.body
+    if state.are_timeouts_assumed and not (isinstance(silence, NodeSilent) and silence.is_ongoing_at(now_ns)):
+        return 0  # With a longer token timeout than assumed, an idle ring holds the token longer too.
     waited_ns, timeout_ns = now_ns - node.token_armed_ns, node.token_deadline_ns - node.token_armed_ns
     assumed_ms = state.run.timeouts_ms.get("hold", 0) if state.run else 0
     hold_ns = (state.get_timeout_ms(node.info.nodeid, "hold") or assumed_ms) * MS

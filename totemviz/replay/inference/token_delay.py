@@ -33,6 +33,8 @@ LATE_TOKEN_DIVISOR = 10
 MIN_TOKEN_TIMEOUT_NS = SECOND
 """The shortest usual token timeout. A reload during a capture can lower the timeout below that in corosync.conf."""
 TIMING_TOLERANCE_NS = 10 * MS
+MIN_RECURRING_HOLDS = 3
+"""This many equal waits at the representative are the hold of an idle ring with a longer token timeout."""
 MAX_PONG_DELAY_NS = 250 * MS
 """Longest time that a running node takes to answer a ping."""
 CAPTURE_GAP_NS, MAX_PACKETS_WHILE_HUNG = 2 * SECOND, 3
@@ -322,6 +324,7 @@ class TokenDelayDetector:
             until_ns: A Unix time. A period without packets that ends at or after it is left for a later call.
         """
         anomalies: dict[object, CaptureAnomaly] = {}
+        possible_holds: dict[object, int] = {}
         if self._last_knet_seqs:
             self._gaps += [gap for gap in self._gap_candidates[1:] if gap[1] < until_ns]
             self._gap_candidates = [
@@ -336,9 +339,13 @@ class TokenDelayDetector:
                 and is_fully_captured
                 and (body := self._explain_wait(wait, facts, members, epoch_ns))
             ):
-                anomalies.setdefault(
-                    (body.nodes, body.until_ns), CaptureAnomaly(epoch_ns + body.since_ns, wait.until_ns, body)
-                )
+                key = body.nodes, body.until_ns
+                anomalies.setdefault(key, CaptureAnomaly(epoch_ns + body.since_ns, wait.until_ns, body))
+                is_at_representative = wire.decode_ring_id(wait.last.ring).rep in body.nodes
+                if wait.hops and is_at_representative and body.silence_kind in ("kept", "one of them"):
+                    possible_holds[key] = body.lasted_ns
+        holds = _find_recurring(possible_holds)
+        anomalies = {key: anomaly for key, anomaly in anomalies.items() if key not in holds}
         for begun_ns, ended_ns in dict.fromkeys(self._gaps):
             anomalies[begun_ns] = CaptureAnomaly(begun_ns, ended_ns, CaptureGap(ended_ns - begun_ns))
         self._waits, self._gaps = [], []
@@ -477,3 +484,10 @@ class TokenDelayDetector:
         ):
             return "ended"
         return "cut off" if first.seq > ring_id.seq and not facts.has_token_on_wire(first) else "silent"
+
+
+def _find_recurring(lengths_ns: dict[object, int]) -> set[object]:
+    """Return the keys of the lengths that occur at least `MIN_RECURRING_HOLDS` times, within the timing tolerance."""
+    keys = sorted(lengths_ns, key=lengths_ns.__getitem__)
+    runs = (keys[index : index + MIN_RECURRING_HOLDS] for index in range(len(keys) - MIN_RECURRING_HOLDS + 1))
+    return {key for run in runs if lengths_ns[run[-1]] - lengths_ns[run[0]] < TIMING_TOLERANCE_NS for key in run}

@@ -88,7 +88,7 @@ class _GuestOutageTracker:
         self._history = history
         self._guest = guest
         self._node = ""
-        self._last_running_ns = NO_TIME
+        self._last_running_ns = self._last_started_ns = NO_TIME
         self._outage: GuestOutage | None = None
         self._is_stop_requested = False
         self._frozen_ns = NO_TIME
@@ -116,9 +116,9 @@ class _GuestOutageTracker:
             if self._outage is not None and (template in catalog.GUEST_STARTED or self._is_last_evidence(entry)):
                 self._outage.until_ns, self._outage.node = entry.time_ns, self._node
                 yield self._outage
-                self._outage, self._last_running_ns = None, entry.time_ns
+                self._outage, self._last_running_ns, self._last_started_ns = None, entry.time_ns, entry.time_ns
             elif template in catalog.GUEST_STARTED:
-                self._last_running_ns = entry.time_ns
+                self._last_running_ns = self._last_started_ns = entry.time_ns
         if (
             self._outage is None
             and self._node
@@ -220,7 +220,7 @@ class _GuestOutageTracker:
             elif NO_TIME < self._last_running_ns < entry.time_ns and not self._is_start_expected(entry):
                 self._begin_outage(
                     entry.node,
-                    _DownTime(max(self._last_running_ns, entry.time_ns - LRM_INTERVAL_NS), False),
+                    _DownTime(max(self._last_started_ns, entry.time_ns - LRM_INTERVAL_NS), False),
                     OutageCause.CRASHED,
                 )
         self._node = entry.node

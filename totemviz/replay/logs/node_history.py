@@ -307,6 +307,17 @@ class LogHistory(msgspec.Struct, dict=True):
             has_userspace_lines = has_userspace_lines or entry.process not in ("kernel", "")
             last = entry if entry.template != BOOT_MARKER else None
 
+    def find_reunion(self, one_ns: int, other_ns: int) -> RingChange | None:
+        """Return a membership of all nodes that some of them joined between two local times, given in any order.
+
+        The last two seconds don't count, because the nodes log the same membership at slightly different times.
+        """
+        if NO_TIME in (one_ns, other_ns):
+            return None
+        since_ns, length_s = min(one_ns, other_ns), abs(one_ns - other_ns) / SECOND - 2
+        rings = (ring for host in self.hosts for ring in host.rings.find_within(since_ns + 1, 0, length_s))
+        return next((ring for ring in rings if ring.joined and ring.size == len(self.ids)), None)
+
     def find_rejoin(self, node: str, missed_ns: int) -> NodeRejoin | None:
         """Find the log entry that shows that a node rejoined the cluster after it had dropped out.
 

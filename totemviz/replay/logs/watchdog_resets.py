@@ -6,10 +6,11 @@ a fixed delay.
 
 from __future__ import annotations
 
+from math import inf
 from typing import NamedTuple
 
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_TIMEOUT_S
-from totemviz.logcatalog.matcher import catalog
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.node_history import IMMINENT_RESET_TEMPLATES, HostLog
 from totemviz.units import MS, SECOND
@@ -18,6 +19,7 @@ EXPIRY_TO_RESET_NS = (1 + DEVICE_TIMEOUT_S) * SECOND
 """The time from an expiry to the reset. watchdog-mux exits after 1 s, and then the device's timeout runs."""
 WARNING_TO_RESET_NS = (CLIENT_TIMEOUT_S - CLIENT_WARNING_S) * SECOND + EXPIRY_TO_RESET_NS
 _TOLERANCE_NS = 4 * SECOND
+_COMPARED_S = 600
 
 
 class WatchdogReset(NamedTuple):
@@ -63,7 +65,23 @@ def find_watchdog_resets(host: HostLog) -> list[WatchdogReset]:
         if not is_known and (boot := _find_boot_after_warning(host, warning)) is not None:
             groups.append([warning, boot])
     resets = [WatchdogReset(entries, _estimate_delay_ns(host, entries)) for entries in groups]
-    return sorted(resets, key=lambda reset: reset.time_ns)
+    return sorted((reset for reset in resets if not _has_survived(host, reset)), key=lambda reset: reset.time_ns)
+
+
+def _has_survived(host: HostLog, reset: WatchdogReset) -> bool:
+    """Return whether the same corosync and pmxcfs processes keep logging after a reset was due.
+
+    That happens if the watchdog is broken. Processes can get the same IDs after a boot, so a logged start rules it out.
+    """
+    since_ns, starts = reset.entries[0].time_ns, host.select(*BOOT_TEMPLATES, *catalog.COROSYNC_STARTS)
+    if since_ns == NO_TIME:
+        return False
+    start = starts.find_first_since(since_ns)
+    until_ns = inf if start is None else start.time_ns
+    nearby = host.entries.find_within(since_ns, _COMPARED_S, _COMPARED_S)
+    before = {(entry.process, entry.pid) for entry in nearby if entry.time_ns <= since_ns and entry.pid}
+    after = {(entry.process, entry.pid) for entry in nearby if reset.time_ns + _TOLERANCE_NS < entry.time_ns < until_ns}
+    return {process for process, _ in before & after} >= {COROSYNC, PMXCFS}
 
 
 def _find_boot_after_warning(host: HostLog, warning: LogEntry) -> LogEntry | None:
