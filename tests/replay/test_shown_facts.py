@@ -203,6 +203,34 @@ def test_summary_keeps_two_failures_apart(tmp_path: Path) -> None:
     assert witness.build_report().headline.startswith("Between")
 
 
+@pytest.mark.slow
+def test_power_failure_is_no_isolation_if_one_follows(tmp_path: Path) -> None:
+    faults = act.CutPower(at=seconds(15), node=3), act.StartNode(at=seconds(30), node=3)
+    world = simulate(3, 65, *faults, act.CutLinks(at=seconds(50), nodes=(3,)))
+    inputs = open_logs(world, tmp_path)
+    kinds = [event.body.silence_kind for event in inputs.timeline if isinstance(event.body, ev.NodeSilent)]
+    assert kinds == ["gone", "cut off"]
+    assert "Earlier, at about 22:13:34, pve3 dropped out" in inputs.build_report().headline
+
+
+@pytest.mark.slow
+def test_node_with_a_broken_watchdog_is_not_shown_as_fenced(tmp_path: Path) -> None:
+    faults = act.BreakWatchdog(at=seconds(15), node=3), act.CutLinks(at=seconds(20), nodes=(3,))
+    world = simulate(3, 190, *faults, act.RestoreLinks(at=seconds(180)), has_ha=True)
+    inputs = open_logs(world, tmp_path)
+    assert not any(isinstance(event.body, ev.NodeFenced) for event in (*inputs.timeline, *world.timeline))
+    assert "while pve3 was still running" in inputs.build_report().headline
+
+
+@pytest.mark.slow
+def test_longer_hold_of_an_idle_ring_is_no_late_token(tmp_path: Path) -> None:
+    world = simulate(3, 25, act.EditConf(at=seconds(2), node=1, key="totem.token", value="10000"))
+    inputs = open_capture(world, tmp_path)
+    assert not any(isinstance(event.body, ev.NodeSilent) for event in inputs.timeline)
+    assert not any("no token" in draw_cluster(inputs.timeline, time_s / 2) for time_s in range(20, 25))
+    assert inputs.build_report().headline.startswith("Nothing broke")
+
+
 def test_sequence_of_a_log_shows_links_and_fencing(tmp_path: Path) -> None:
     builder = RowBuilder(ClusterState())
     builder.add_events(open_log(tmp_path, *ISOLATION, EXPIRY.format("10:02:00", 2)).timeline)

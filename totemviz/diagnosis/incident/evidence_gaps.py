@@ -35,7 +35,7 @@ def find_evidence_gaps(history: LogHistory, *, is_healthy: bool) -> Iterator[Fin
     if not entries and 0 < len(history.get_outputs(PveperfOutput)) == len(history.outputs):
         yield _make_gap("benchmark")
         return
-    if not any(entry.process in (COROSYNC, PMXCFS) for entry in entries):
+    if history.logs.captured_ns is None and not any(entry.process in (COROSYNC, PMXCFS) for entry in entries):
         if not history.logs.file_stats:  # The input is only a list of boots.
             yield from (
                 _make_unexplained_boot_gap(host, end)

@@ -49,6 +49,10 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
         finding
         for finding in failures
         if finding is worst or (is_same_incident(finding, worst) and not finding.type.is_symptom)
+        # An earlier failure that was over when the worst one began has a sentence of its own.
+        if finding.kind == worst.kind
+        or finding.time_ns >= worst.began_ns
+        or diagnosis.history.find_reunion(finding.time_ns, worst.began_ns) is None
     ]
     steps = [step for step in graph.trace_causes(worst)[:-1] if not step.is_current]
     faults = [step for step in steps if step.type.category is FindingCategory.CAUSE]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
@@ -54,12 +55,21 @@ class FindingGraph:
             if alike.kind in finding.type.superseded_by:
                 before_s = get_window_s(alike.type.lasts or "incident", self._history)
                 after_s = get_window_s(alike.type.logged_within if alike.type.is_routine else "incident", self._history)
-                others += [sign.finding for sign in signs.find_possibly_within(finding.time_ns, before_s, after_s)[:1]]
+                nearby = signs.find_possibly_within(finding.time_ns, before_s, after_s)
+                others += islice((sign.finding for sign in nearby if not self._are_separate(finding, sign.finding)), 1)
             elif alike.kind == finding.kind and finding.is_current and not alike.is_current:
                 others.append(alike)
         covered = self._resolve(node for other in others for node in other.nodes)
         is_covered = self._resolve(finding.nodes) <= covered or not all(other.nodes for other in others)
         return others[0] if others and is_covered else None
+
+    def _are_separate(self, finding: Finding, other: Finding) -> bool:
+        """Return whether a rejoin separates two findings, so that they are about two failures."""
+        return (
+            finding.kind == "node_vanished"
+            and other.kind in ("split", "fenced_by_watchdog")  # The first line of other kinds can be much older.
+            and self._history.find_reunion(finding.time_ns, other.time_ns) is not None
+        )
 
     def find_causes(self, effect: Finding) -> list[Finding]:
         """Return every finding that can explain `effect`. Of several repeats, only the nearest one is included."""

@@ -116,10 +116,10 @@ def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
 
     The clause has no final period and isn't capitalized. Pass it to `finish_sentence` to get a sentence.
     """
-    clauses = []
+    clauses, dates = [], spans_multiple_days(diagnosis.events)
     for daemon in dict.fromkeys(finding.values.get("daemon") for finding in findings):
         finding = merge_findings(diagnosis, [each for each in findings if each.values.get("daemon") == daemon])
-        text, dates = get_finding_templates(finding), spans_multiple_days(diagnosis.events)
+        text = get_finding_templates(finding)
         clauses.append(render_finding(text.summary or text.template, finding, diagnosis.history, dates=dates))
     return ", and ".join(clauses)
 
@@ -184,27 +184,24 @@ def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> st
 
 
 def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, first: Finding) -> str:
-    """Return a sentence about a failure of other nodes shortly before the incident, or ""."""
-    named = {
-        node for group in chain.groups for finding in group for node in diagnosis.history.resolve_names(finding.nodes)
-    }
+    """Return a sentence about a failure shortly before the incident that hit other nodes or was over by then, or ""."""
+    history, told = diagnosis.history, [finding for group in chain.groups for finding in group]
+    named = {node for finding in told for node in history.resolve_names(finding.nodes)}
     earlier = [
         finding
         for finding in diagnosis.filter_by_category(FindingCategory.FAILURE)
         if NO_TIME < finding.time_ns < first.began_ns - SETTLING_S * SECOND
         and is_same_incident(finding, first)
         and diagnosis.graph.find_superseding(finding) is None
-        if finding.nodes and named.isdisjoint(diagnosis.history.resolve_names(finding.nodes))
+        if finding.nodes and finding not in told
+        if named.isdisjoint(history.resolve_names(finding.nodes))
+        or history.find_reunion(finding.time_ns, first.began_ns)
     ]
     if not earlier:
         return ""
     worst = min(earlier, key=lambda finding: (finding.type.rank, finding.time_ns))
     same = [finding for finding in earlier if finding.kind == worst.kind]
-    history = diagnosis.history
-    rings = (
-        ring for host in history.hosts for ring in host.rings.iter_since(worst.time_ns) if ring.size == len(history.ids)
-    )
-    full_ring = next((ring for ring in rings if ring.time_ns < first.began_ns), None)
+    full_ring = history.find_reunion(worst.time_ns, first.began_ns)
     when = _format_time(worst, spans_multiple_days(diagnosis.events))
     text = finish_sentence(history, f"Earlier, {when}{describe_briefly(diagnosis, same)}")
     return f"{text} {_describe_full_membership(full_ring)}" if full_ring else text
@@ -248,14 +245,13 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
 
 def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Finding]]) -> str:
     """Return a sentence for each group of findings. It has a time unless the previous one had about the same."""
-    dates = spans_multiple_days(diagnosis.events)
+    dates, limit_ns = spans_multiple_days(diagnosis.events), REACTION_S * SECOND
     sentences: list[str] = []
     stated_ns = None
     for group in groups:
-        first, merged = min(group, key=lambda finding: finding.began_ns), merge_findings(diagnosis, group)
+        first, last = min(group, key=lambda finding: finding.began_ns), _find_last_onset(diagnosis.history, group)
+        merged, when = merge_findings(diagnosis, group), ""
         states_own_time = uses_variable(get_finding_templates(merged).summary, "since") and "since" in merged.values
-        when = ""
-        last, limit_ns = _find_last_onset(diagnosis.history, group), REACTION_S * SECOND
         is_spread = first.time_ns != NO_TIME and last.began_ns - first.began_ns > limit_ns
         if not states_own_time and (is_spread or stated_ns is None or abs(first.began_ns - stated_ns) > limit_ns):
             gap = (entry.time_ns + float(entry.values[0]) * MS for entry in diagnosis.history.iter_entries(CAPTURE_GAP))
@@ -270,8 +266,7 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
 
 def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Finding:
     """Return the finding that reached its nodes last. A harmless event counts each time that it happens."""
-    latest_first = sorted(findings, key=lambda finding: -finding.began_ns)
-    onsets = {history.resolve_names(finding.nodes): finding for finding in latest_first}
+    onsets = {history.resolve_names(each.nodes): each for each in sorted(findings, key=lambda each: -each.began_ns)}
     counted = findings if findings[0].type.category is FindingCategory.HARMLESS else onsets.values()
     return max(counted, key=lambda finding: finding.began_ns)
 
@@ -367,15 +362,11 @@ def _describe_guest_downtime(diagnosis: Diagnosis) -> str:
 
 def _describe_recovery(diagnosis: Diagnosis) -> str:
     """Return a sentence that says when all nodes were in one ring again, or "" if the logs don't show it."""
-    ring, failures = (
-        diagnosis.history.latest_full_ring,
-        [finding for finding in diagnosis.filter_by_category(FindingCategory.FAILURE) if finding.type.ends_on_rejoin],
-    )
-    if not failures or ring is None or any(finding.is_current for finding in diagnosis.findings):
+    ring, failures = diagnosis.history.latest_full_ring, diagnosis.filter_by_category(FindingCategory.FAILURE)
+    times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin or each.kind == "fenced_by_watchdog"]
+    if not times_ns or ring is None or any(finding.is_current for finding in diagnosis.findings):
         return ""
-    if ring.time_ns <= max(finding.time_ns for finding in failures):
-        return ""
-    return _describe_full_membership(ring)
+    return _describe_full_membership(ring) if ring.time_ns > max(times_ns) else ""
 
 
 def _describe_current_state(diagnosis: Diagnosis, happened: str) -> str:

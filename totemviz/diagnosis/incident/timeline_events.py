@@ -118,8 +118,11 @@ def _add_stated(episodes: EpisodeBuilder, finding: Finding, body_type: type[ev.B
 
 
 def _add_disk_fault(episodes: EpisodeBuilder, finding: Finding) -> None:
-    stated = (entry for entry in finding.evidence if entry.process != PMXCFS or all(entry.values))
-    errors = [entry for entry in stated if entry.template not in catalog.HUNG_TASK]
+    errors = [
+        entry
+        for entry in finding.evidence
+        if entry.template not in catalog.HUNG_TASK and (entry.process != PMXCFS or all(entry.values))
+    ]
     if not errors:  # A task can hang for other reasons than its disk, and pmxcfs might not say why a write failed.
         episodes.add_card(finding)
         return

@@ -32,6 +32,7 @@ from totemviz.replay.logs.command_output import HaManagerStatus
 from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
 from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.replay.logs.node_history import MASTER_TAKEOVER_S, HostLog, LogHistory
+from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
 from totemviz.units import SECOND
 
 _START_REASON_MESSAGES = (
@@ -301,7 +302,9 @@ def detect_guest_downtime(history: LogHistory) -> Iterator[Finding]:
             groups.append(group := [])
         group.append(outage)
         latest_group[key] = group
-    split_brain_nodes = {node for finding in detect_split_brain(history) for node in finding.nodes}
+    split_brain_nodes = {node for finding in detect_split_brain(history) for node in finding.nodes} | {
+        host.name for host in history.hosts if host.select(*catalog.WATCHDOG_EXPIRED) and not find_watchdog_resets(host)
+    }
     for group in groups:
         if group[0].cause is OutageCause.MOVED and group[0].until_ns == NO_TIME:
             continue  # The guest is already running. Its start just isn't in these logs.

@@ -108,7 +108,9 @@ def detect_watchdog_warning(history: LogHistory, host: HostLog) -> Iterator[Find
         last = max(warnings, key=lambda entry: entry.time_ns)
         is_updated = host.select(*catalog.WATCHDOG_UPDATED).has_any_within(last.time_ns, 0, WARNING_TO_RESET_S)
         continues = host.entries[-1].time_ns - last.time_ns > WARNING_TO_RESET_S * SECOND
-        yield make_finding([host.name], warnings, "" if is_updated or continues else "at_end_of_log")
+        case = "" if is_updated or continues else "at_end_of_log"
+        expiries = host.select(*catalog.WATCHDOG_EXPIRED).find_within(last.time_ns, 0, WARNING_TO_RESET_S)
+        yield make_finding([host.name], expiries or warnings, "not_reset" if expiries else case)
 
 
 def _find_isolation_lines(host: HostLog) -> TimeIndexedList[LogEntry]:

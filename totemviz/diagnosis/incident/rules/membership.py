@@ -205,7 +205,8 @@ def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> b
             lost = apart and other.gone and not host.is_starting(other.time_ns)
             # This is an earlier ring that contained both nodes.
             together = bool(other.members and ring.members) and not apart
-            if lost or (host is node_log and not together and find_unclean_leavers(history, host, other)):
+            is_isolated = lost or (host is node_log and not together and find_unclean_leavers(history, host, other))
+            if is_isolated and history.find_reunion(ring.time_ns, other.time_ns) is None:  # It might have failed twice.
                 return True
     return False
 

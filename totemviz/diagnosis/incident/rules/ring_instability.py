@@ -334,8 +334,11 @@ def detect_unstable_membership(history: LogHistory, host: HostLog) -> Iterator[F
     """Detect repeated attempts to form a ring, or repeated new rings with the same members."""
     tries = [entry for entry in host.iter_entries(*catalog.NO_COMMIT) if entry.time_ns != NO_TIME]
     # The first membership in a capture formed before the capture began.
-    formed = (ring for ring in host.rings if ring is not host.rings[0] or ring.entries[0].channel != CAPTURE_CHANNEL)
-    unchanged = [ring for ring in formed if ring.ring_id and not (ring.gone or ring.joined)]
+    unchanged = [
+        ring
+        for index, ring in enumerate(host.rings)
+        if ring.ring_id and not (ring.gone or ring.joined) and (index or ring.entries[0].channel != CAPTURE_CHANNEL)
+    ]
     if run := _find_longest_burst(tries):
         yield make_finding([host.name], run, "no_commit", summarize_retransmits(host, run[0]), rings=len(run))
     elif run := _find_longest_burst([ring.entries[0] for ring in unchanged]):
