@@ -122,6 +122,20 @@ def test_failure_during_a_gap_is_not_dated_to_its_end(tmp_path: Path) -> None:
     assert "≈ 18:53:30" in draw_lanes(inputs.timeline)
 
 
+@pytest.mark.slow
+def test_capture_shows_that_its_own_node_has_stopped(tmp_path: Path) -> None:
+    world = simulate(3, 25, act.StopClusterServices(at=seconds(12), node=1), act.StartNode(at=seconds(20), node=1))
+    timeline = open_capture(world, tmp_path).timeline
+    assert [fold(timeline, seconds(time_s)).nodes[1].corosync_alive for time_s in (5, 10, 20)] == [True, False, True]
+
+
+@pytest.mark.slow
+def test_summary_keeps_a_cause_that_precedes_a_rejoin() -> None:
+    headline = open_files(find_recording("lost-write-returns").directory).build_report().headline
+    assert headline.index("dropped out") < headline.index("reached no other node") < headline.index("overwrote")
+    assert headline.count("in the membership again") == 1
+
+
 # Logs
 
 

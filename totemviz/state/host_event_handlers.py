@@ -434,6 +434,8 @@ def on_lock_expired(state: ClusterData, event: ev.Event, body: pmxcfs.LockExpire
     for node in state.nodes.values():
         if body.path == f"priv/lock/{node.ha_lock_name}":
             node.ha_lock_renewed_ns = -1
+            if state.is_from_logs and node.state == "SILENT":  # An armed watchdog would have expired long ago.
+                node.watchdog = None
             node.ha_lock = "expired" if node.ha_lock in ("held", "lost") else node.ha_lock
 
 

@@ -28,8 +28,14 @@ class IncidentChain(NamedTuple):
 
     @property
     def groups(self) -> list[list[Finding]]:
-        """The cause, if there is one, followed by the effects."""
-        return [self.cause, *self.effects] if self.cause else self.effects
+        """The cause, if there is one, and the effects, in time order. A fault is first even if it was logged late."""
+        return sorted(
+            filter(None, [self.cause, *self.effects]),
+            key=lambda group: (
+                group[0].type.category is not FindingCategory.CAUSE,
+                min(each.began_ns for each in group),
+            ),
+        )
 
 
 def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
@@ -45,6 +51,7 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
         return IncidentChain(roots[0], [], _group_by_kind(roots), True) if roots else None
     failures = [finding for finding in failures if graph.find_superseding(finding) is None] or failures
     worst = min(failures, key=lambda finding: (finding.type.rank, finding.time_ns))
+    steps = [step for step in graph.trace_causes(worst)[:-1] if not step.is_current]
     related = [
         finding
         for finding in failures
@@ -52,9 +59,9 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
         # An earlier failure that was over when the worst one began has a sentence of its own.
         if finding.kind == worst.kind
         or finding.time_ns >= worst.began_ns
+        or finding in steps
         or diagnosis.history.find_reunion(finding.time_ns, worst.began_ns) is None
     ]
-    steps = [step for step in graph.trace_causes(worst)[:-1] if not step.is_current]
     faults = [step for step in steps if step.type.category is FindingCategory.CAUSE]
     root = next((step for step in (*faults, *steps) if step in (*faults, *related)), None)
     # The same fault can hit several nodes at once, as when their switch fails.
@@ -73,7 +80,6 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
     )
     others = [finding for finding in related if root is None or finding.kind != root.kind]
     effects = sorted(_group_by_kind(others), key=lambda group: group[0].type.rank)[:2]
-    effects.sort(key=lambda group: min(finding.began_ns for finding in group))
     is_explained = bool(faults) or worst.is_explained
     return IncidentChain(worst, cause, effects, is_explained)
 

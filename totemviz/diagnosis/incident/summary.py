@@ -185,15 +185,15 @@ def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> st
 
 def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, first: Finding) -> str:
     """Return a sentence about a failure shortly before the incident that hit other nodes or was over by then, or ""."""
-    history, told = diagnosis.history, [finding for group in chain.groups for finding in group]
-    named = {node for finding in told for node in history.resolve_names(finding.nodes)}
+    history, described = diagnosis.history, [finding for group in chain.groups for finding in group]
+    named = {node for finding in described for node in history.resolve_names(finding.nodes)}
     earlier = [
         finding
         for finding in diagnosis.filter_by_category(FindingCategory.FAILURE)
         if NO_TIME < finding.time_ns < first.began_ns - SETTLING_S * SECOND
         and is_same_incident(finding, first)
         and diagnosis.graph.find_superseding(finding) is None
-        if finding.nodes and finding not in told
+        if finding.nodes and finding not in described
         if named.isdisjoint(history.resolve_names(finding.nodes))
         or history.find_reunion(finding.time_ns, first.began_ns)
     ]

@@ -193,7 +193,8 @@ def _add_unlogged_reboots(episodes: EpisodeBuilder, finding: Finding) -> bool:
         if watchdog is None or watchdog.time_ns <= max(last.time_ns, restart.time_ns - episodes.change_ns):
             return False
         starts = (restart, watchdog, host.find_pmxcfs_start(last.time_ns, restart) or restart)
-        last_lines.append(host.entries.find_last_before(min(start.time_ns for start in starts)) or last)
+        boot_ns = min(start.time_ns for start in starts if start.time_ns > restart.time_ns - episodes.change_ns)
+        last_lines.append(host.entries.find_last_before(boot_ns) or last)
     for last in last_lines:
         episodes.add_episode(finding, [_add_power_off(episodes, last, None)])
     return True

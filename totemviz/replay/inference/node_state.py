@@ -20,6 +20,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.replay.inference.pending_events import PendingEvent, PendingEventBuffer
 from totemviz.replay.inference.ring_facts import RingFacts
@@ -411,6 +412,8 @@ class NodeObserver:
 
     def _handle_join_sent(self, join: wire.Join, event: PendingEvent) -> None:
         if join.is_leave:
+            if self.is_captured and self._state != NO_STATE:  # Its own capture might show nothing else of its absence.
+                self._add_after(event, DaemonExited("stopped"), event)
             self._reset()
             self._appeared = False  # The node's next message will come from a new process.
             return

@@ -286,14 +286,18 @@ class TokenDelayDetector:
                     self._check_for_resume(time_ns, route.source, message.ring_seq)
                 for node in message.failed:
                     self._declared_failed_ns.setdefault((node, message.ring_seq), time_ns)
-            # If all nodes fail at once, none gives up on the ring. The next message then comes from a new process.
-            dead_ns = time_ns - 2 * self._token_ns if message.proc == (route.source,) and not message.is_leave else 0
-            for ring, last in [*self._last_hops.items()]:
-                if wire.decode_ring_id(ring).seq != message.ring_seq and last.time_ns > dead_ns:
-                    continue
-                del self._last_hops[ring]
-                if not message.is_leave and time_ns - last.time_ns > min(self._token_ns // 2, MIN_TOKEN_TIMEOUT_NS):
-                    self._waits.append(_TokenWait(last, time_ns))
+            self._end_rings(time_ns, route.source, message)
+
+    def _end_rings(self, time_ns: int, source: int, join: wire.Join) -> None:
+        """Record the last wait of each ring that a join message from the node with the ID `source` ends."""
+        # If all nodes fail at once, none gives up on the ring. The next message then comes from a new process.
+        dead_ns = time_ns - 2 * self._token_ns if join.proc == (source,) and not join.is_leave else 0
+        for ring, last in [*self._last_hops.items()]:
+            if wire.decode_ring_id(ring).seq != join.ring_seq and last.time_ns > dead_ns:
+                continue
+            del self._last_hops[ring]
+            if not join.is_leave and time_ns - last.time_ns > min(self._token_ns // 2, MIN_TOKEN_TIMEOUT_NS):
+                self._waits.append(_TokenWait(last, time_ns))
 
     def _check_for_resume(self, time_ns: int, node: int, ring_seq: int) -> None:
         """Record the end of a pause if a node keeps using a ring that its peers left long ago.

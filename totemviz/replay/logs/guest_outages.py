@@ -289,7 +289,8 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
     boot_ns = _find_last_boot_ns(host, after_ns, before_ns)
     last = host.entries.find_last_before(boot_ns if boot_ns != NO_TIME else before_ns)
     if missed_ns != NO_TIME and (last is None or last.time_ns < missed_ns + _STILL_LOGGING_THRESHOLD_NS):
-        return _DownTime(missed_ns, last is not None)
+        # Without corosync's lines, the time is estimated from the slow rounds of the HA master.
+        return _DownTime(missed_ns, last is not None and any(other.rings for other in history.hosts))
     if boot_ns != NO_TIME and last is not None:
         return _DownTime(last.time_ns, False)
     return _DownTime(missed_ns, False) if NO_TIME not in (missed_ns, boot_ns) else None
