@@ -245,6 +245,19 @@ def test_longer_hold_of_an_idle_ring_is_no_late_token(tmp_path: Path) -> None:
     assert inputs.build_report().headline.startswith("Nothing broke")
 
 
+@pytest.mark.slow
+def test_planned_reboot_does_not_explain_a_later_crash(tmp_path: Path) -> None:
+    faults = act.ShutDownNode(at=seconds(15), node=2, reboot=True), act.CutPower(at=seconds(100), node=2)
+    headline = open_logs(simulate(3, 110, *faults), tmp_path).build_report().headline
+    assert "pve2 dropped out of the cluster unexpectedly. These logs don't show the root cause." in headline
+
+
+@pytest.mark.slow
+def test_failed_switch_isolates_all_nodes(tmp_path: Path) -> None:
+    timeline = open_logs(simulate(3, 30, act.FailSwitch(at=seconds(15), duration=seconds(30))), tmp_path).timeline
+    assert all("The nodes have lost contact with each other" in draw_cluster(timeline, time_s) for time_s in (16, 20))
+
+
 def test_sequence_of_a_log_shows_links_and_fencing(tmp_path: Path) -> None:
     builder = RowBuilder(ClusterState())
     builder.add_events(open_log(tmp_path, *ISOLATION, EXPIRY.format("10:02:00", 2)).timeline)

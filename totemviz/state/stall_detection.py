@@ -66,6 +66,8 @@ def measure_silence_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) -> 
     """Return how long a recording has had no packets from a node, or 0 if the node isn't known to be silent."""
     event = state.silence_event
     is_attributed = event is not None and event.body is node.silence
+    # If all nodes are isolated, each has its own event.
+    is_attributed |= node.state == "GATHER" and node.get_silence(now_ns) == "cut off"
     if event is not None and is_attributed and node.get_silence(now_ns):
         return max(1, now_ns - event.time_ns)
     return max(1, now_ns - node.state_since_ns) if node.state == "SILENT" else 0

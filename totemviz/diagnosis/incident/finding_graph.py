@@ -49,26 +49,27 @@ class FindingGraph:
         The candidates are the kinds in `FindingType.superseded_by`. A finding from command output is also superseded by
         a finding of the same kind from a log.
         """
-        others = []
+        others: list[Finding] = []
         for signs in self._series:
             alike = signs[0].finding
             if alike.kind in finding.type.superseded_by:
                 before_s = get_window_s(alike.type.lasts or "incident", self._history)
                 after_s = get_window_s(alike.type.logged_within if alike.type.is_routine else "incident", self._history)
                 nearby = signs.find_possibly_within(finding.time_ns, before_s, after_s)
-                others += islice((sign.finding for sign in nearby if not self._are_separate(finding, sign.finding)), 1)
+                others += islice((sign.finding for sign in nearby if not self._are_separate(finding, sign)), 1)
             elif alike.kind == finding.kind and finding.is_current and not alike.is_current:
                 others.append(alike)
         covered = self._resolve(node for other in others for node in other.nodes)
         is_covered = self._resolve(finding.nodes) <= covered or not all(other.nodes for other in others)
         return others[0] if others and is_covered else None
 
-    def _are_separate(self, finding: Finding, other: Finding) -> bool:
-        """Return whether a rejoin separates two findings, so that they are about two failures."""
+    def _are_separate(self, finding: Finding, sign: _Sign) -> bool:
+        """Return whether a rejoin separates a removal from a sign of another finding, so that they are unrelated."""
         return (
             finding.kind == "node_vanished"
-            and other.kind in ("split", "fenced_by_watchdog")  # The first line of other kinds can be much older.
-            and self._history.find_reunion(finding.time_ns, other.time_ns) is not None
+            # The first line of other kinds can be much older than their event.
+            and sign.finding.kind in ("split", "fenced_by_watchdog", "node_left_in_order")
+            and self._history.find_reunion(finding.time_ns, sign.time_ns) is not None
         )
 
     def find_causes(self, effect: Finding) -> list[Finding]:
@@ -105,7 +106,11 @@ class FindingGraph:
     def _iter_causes(self, effect: Finding) -> Iterator[_Sign]:
         for signs in self._series:
             alike = signs[0].finding
-            if self._fits(alike, effect) and (sign := self._find_nearest_sign(signs, effect)) is not None:
+            if (
+                self._fits(alike, effect)
+                and (sign := self._find_nearest_sign(signs, effect)) is not None
+                and not self._are_separate(effect, sign)
+            ):
                 yield sign
 
     def _fits(self, cause: Finding, effect: Finding) -> bool:
