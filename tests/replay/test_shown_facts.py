@@ -176,6 +176,7 @@ def test_membership_that_only_a_fenced_node_has_logged_is_outdated(tmp_path: Pat
         EXPIRY.format("10:05:00", 1),
     ).timeline
     assert [fold(timeline, time_s * SECOND).nodes[2].members for time_s in (305, 315)] == [(1, 2, 3), ()]
+    assert render_headline(fold(timeline)) == "The watchdog fenced pve1 by resetting it (inferred)."
 
 
 def test_regained_quorum_outdates_a_fenced_peer(tmp_path: Path) -> None:

@@ -97,16 +97,12 @@ def select_statements(
     problems = _order_problems(state, now_ns, ring_problems) if topics.hosts else blockages
     if not topics.countdown:
         problems = [problem for problem in problems if not isinstance(problem, watchdog.FencingPredicted)]
-    if step and isinstance(step[0], _MEMBERSHIP_STATEMENTS):  # One node's view of a membership change is enough.
-        problems = [problem for problem in problems if not isinstance(problem, _MEMBERSHIP_STATEMENTS)]
+    problems = [problem for problem in problems if not (step and _repeats_step(problem, step[0]))]
     routine: list[Statement] = []
     if not step and not blockages:
         routine = _describe_routine(state, now_ns, topics, is_brief=bool(problems))
     if topics.writes and not state.write_step and not blockages:
         routine[1:1] = writes.report_pending_write(state, has_advice=topics.advice)
-    if step and isinstance(step[0], EventOccurred) and isinstance(step[0].event.body, QuorumChanged):
-        same = nodes.NodesWithoutQuorum((step[0].event.node,))  # It would only repeat the event's description.
-        problems = [problem for problem in problems if problem != same]
     sync = mechanisms.report_file_sync(state, now_ns) if topics.sync and not blockages else ()
     refusal = [*nodes.report_refused_command(state, now_ns)]
     if topics.writes and not step and not refusal:
@@ -117,6 +113,16 @@ def select_statements(
         refusal[:0] = [problem for problem in problems if isinstance(problem, _WARNINGS)]
     statements = [*refusal, *step[:1], *problems, *sync, *step[1:], *routine]
     return [statement for index, statement in enumerate(statements) if statement not in statements[:index]]
+
+
+def _repeats_step(problem: Statement, step: Statement) -> bool:
+    """Return whether a statement about a problem adds nothing to the statement about the current step."""
+    if isinstance(step, EventOccurred) and isinstance(step.event.body, QuorumChanged):
+        return problem == nodes.NodesWithoutQuorum((step.event.node,))
+    if isinstance(step, watchdog.NodesFenced):
+        return isinstance(problem, nodes.NodesOffline) and problem.nodes == step.nodes
+    # One node's view of a membership change is enough.
+    return isinstance(step, _MEMBERSHIP_STATEMENTS) and isinstance(problem, _MEMBERSHIP_STATEMENTS)
 
 
 def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics) -> list[Statement]:
