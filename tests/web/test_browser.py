@@ -75,6 +75,10 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
         page.tap("text=Open in the simulator")
         page.wait_for_selector(FREE_PLAY_SELECTOR)
         user.wait_for_text("REAL LOGS")
+        assert page.is_visible("#terminal"), "the diagnosis leaves the timeline visible"
+        user.check_accessibility()
+        page.tap("#dialog >> text=close")
+        page.wait_for_selector("#dialog", state="hidden")
         assert "pve4" in page.evaluate(READ_TERMINAL_JS)
 
 

@@ -22,6 +22,7 @@ from totemviz.lessons.catalog import find_lesson, find_level, load_all_lessons
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
+from totemviz.tui.views.names import Page
 from totemviz.web import bundler
 from totemviz.web.__main__ import main
 from totemviz.web.html_panels import render_page_state
@@ -117,6 +118,16 @@ async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
         driver.select_option(int(option[1]))
         await user.settle()
         assert user.workspace.simulation.world.applied[0].intervention.nodes == (3,)
+
+
+async def test_command_palette_is_mirrored_as_buttons_that_work() -> None:
+    async with drive(TotemvizApp(started()), (50, 40)) as user:
+        driver = BrowserDriver(user.app)
+        await user.command("palette")
+        driver.fill_field("", "sequence view")
+        await user.wait_until(lambda: re.search('"0"[^>]*>Sequence view', render_page_state(user.app)["dialog"]))
+        driver.select_option(0)
+        await user.wait_until(lambda: user.app.simulator.page is Page.SEQUENCE)
 
 
 async def test_start_menu_is_mirrored_and_keeps_its_keys() -> None:

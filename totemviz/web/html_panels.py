@@ -12,7 +12,10 @@ from html import escape
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
+from textual.command import CommandPalette
+from textual.containers import VerticalScroll
 from textual.content import Content
+from textual.screen import Screen
 from textual.style import Style
 from textual.widget import Widget
 from textual.widgets import Input, Label, OptionList, Static
@@ -48,7 +51,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     screen, run = app.screen, app.workspace.lesson
     state: dict[str, Any] = {
         "colorScheme": "dark" if app.current_theme.dark else "light",
-        "dialog": "".join(_render_widget(screen)) if isinstance(screen, Dialog) else "",
+        "dialog": _render_dialog(screen),
     }
     if puzzle := next((each for each in app.screen_stack if isinstance(each, PuzzleScreen)), None):
         level = puzzle.game.level
@@ -118,6 +121,15 @@ def _render_paragraph(paragraph: Paragraph, keymap: Keymap) -> str:
     return f'<div class="{paragraph.kind}{" apart" if paragraph.has_gap else ""}">{html}</div>'
 
 
+def _render_dialog(screen: Screen[Any]) -> str:
+    """Return the HTML of a dialog or the command palette, or "" for any other screen."""
+    if isinstance(screen, CommandPalette):
+        widgets = (screen.query_one(Input), screen.query_one(OptionList))
+        content = "".join(fragment for widget in widgets for fragment in _render_widget(widget))
+        return f'<h2>Commands</h2>{content}<div class="buttons">{_render_button("key", "escape", "cancel")}</div>'
+    return "".join(_render_widget(screen)) if isinstance(screen, Dialog) else ""
+
+
 def _render_widget(widget: Widget) -> Iterator[str]:
     """Yield the HTML of a visible widget of a dialog, and of its descendants."""
     if not widget.display:
@@ -128,7 +140,7 @@ def _render_widget(widget: Widget) -> Iterator[str]:
         yield _render_button("node", str(widget.nodeid), str(widget.visual), selected=widget.has_class("selected"))
     elif isinstance(widget, Input):
         attributes = f'value="{escape(widget.value)}" placeholder="{escape(widget.placeholder)}"'
-        yield f'<input id="field-{widget.id}" {attributes} autocapitalize="off" spellcheck="false">'
+        yield f'<input id="field-{widget.id or ""}" {attributes} autocapitalize="off" spellcheck="false">'
     elif isinstance(widget, OptionList):
         for index, option in enumerate(widget.options):
             html = _render_text(option.prompt)
@@ -140,7 +152,12 @@ def _render_widget(widget: Widget) -> Iterator[str]:
         yield f"<{tag}>{_render_text(widget.visual)}</{tag}>"
     else:
         html = "".join(fragment for child in widget.children for fragment in _render_widget(child))
-        yield html if isinstance(widget, Dialog) or widget.has_class("box") else f"<div>{html}</div>"
+        if isinstance(widget, Dialog) or widget.has_class("box"):
+            yield html
+        elif isinstance(widget, VerticalScroll):  # Its text is already wrapped to the width of the terminal.
+            yield f'<pre tabindex="0" class="{"docked" if widget.screen.has_class("docked") else ""}">{html}</pre>'
+        else:
+            yield f'<div class="{"buttons" if widget.has_class("buttons") else ""}">{html}</div>'
 
 
 def _find_labeled_input(label: Label) -> Input | None:

@@ -137,10 +137,11 @@ class BrowserDriver(Driver):
         self.app.post_message(CommandRequested(command_id))
 
     def fill_field(self, field_id: str, text: str) -> None:
-        """Set the text of the `Input` with the ID `field_id` on the current screen, if it exists, and focus it."""
-        for field in self.app.screen.query(f"#{field_id}").results(Input):
-            field.value = text
-            field.focus()
+        """Set the text of an `Input` on the current screen, if it exists, and focus it. "" is the one without an ID."""
+        for field in self.app.screen.query(Input):
+            if (field.id or "") == field_id:
+                field.value = text
+                field.focus()
 
     def exit_app(self) -> None:
         """Exit the application, so that another command can start."""

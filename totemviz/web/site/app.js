@@ -16,6 +16,8 @@ const CLIPBOARD_OSC = 52;
 const { body } = document;
 const byId = id => document.getElementById(id);
 const pageTitle = document.title;
+const pageLink = document.querySelector(".site-links [aria-current]");
+const simulatorLink = document.querySelector(".site-links [href$='#play']");
 
 let terminal, worker;
 let currentHash; // The URL fragment of the running command.
@@ -38,6 +40,8 @@ function updatePage() {
     hasPreview &&= isRequested && !isDrawn;
     body.classList.toggle("running", shouldShow);
     body.classList.toggle("previewing", hasPreview);
+    const currentLink = shouldShow || hasPreview ? simulatorLink : pageLink;
+    for (const link of [simulatorLink, pageLink]) if (link) link.ariaCurrent = link === currentLink ? "true" : null;
     document.title = shouldShow && lessonInfo?.summary ? `${lessonInfo.summary} · totemviz` : pageTitle;
     if (isAppearing) focusTerminal();
     if (!shouldShow || !lessonInfo) return;
@@ -146,6 +150,7 @@ function openTerminal() {
         fontFamily: "cells, monospace",
         fontSize: Math.min(15, Math.floor(innerWidth / (isNarrow() ? 50 : 80) / 0.603)), // Fit 50 or 80 columns.
     });
+    body.style.setProperty("--terminal-font-size", `${terminal.options.fontSize}px`);
     const fitAddon = new FitAddon();
     terminal.loadAddon(fitAddon);
     terminal.loadAddon(new Unicode11Addon());
