@@ -141,6 +141,14 @@ class BrowserUser:
             box["x"] + box["width"] * column / columns, box["y"] + box["height"] * (row + 0.5) / rows
         )
 
+    def swipe(self, x: int, start_y: int, end_y: int) -> None:
+        """Move a finger up the screen. The coordinates are in pixels. This works only in Chromium."""
+        session = self.page.context.new_cdp_session(self.page)
+        for y in range(start_y, end_y, -10):
+            kind = "touchStart" if y == start_y else "touchMove"
+            session.send("Input.dispatchTouchEvent", {"type": kind, "touchPoints": [{"x": x, "y": y}]})
+        session.send("Input.dispatchTouchEvent", {"type": "touchEnd", "touchPoints": []})
+
     def check_accessibility(self) -> None:
         """Assert that axe-core finds no serious or critical violation on the current page, in dark and light mode."""
         if not self.page.evaluate("'axe' in window"):

@@ -10,6 +10,7 @@ import hashlib
 import re
 import shutil
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -51,6 +52,7 @@ def test_site_works_in_chromium(site: Path, tmp_path: Path, sent_bytes: list[int
         check_first_lesson_on_a_phone(user, sent_bytes)
         check_dialogs_on_a_phone(user)
         check_lesson_on_a_phone(user)
+        check_log_scrolls_on_a_phone(user)
         check_puzzle_on_a_phone(user)
         user.page.set_viewport_size({"width": 1280, "height": 800})
         check_lesson_by_keyboard(user)
@@ -130,7 +132,7 @@ def check_first_lesson_on_a_phone(user: BrowserUser, sent_bytes: list[int]) -> N
     user.check_accessibility()
     user.complete_lesson("the-problem")
     assert "finished\nThe problem" in page.inner_text("#lesson")
-    wait_until_cached(user)
+    wait_until(lambda: page.evaluate("caches.match('.').then(Boolean)"), "the service worker didn't cache the site")
     check_download_size(message, sent_bytes)
 
 
@@ -166,6 +168,15 @@ def check_lesson_on_a_phone(user: BrowserUser) -> None:
     page.tap("#menu >> text=Sandbox")
     page.wait_for_selector(FREE_PLAY_SELECTOR)
     assert page.locator("#toolbar").bounding_box()["y"] > 600, "the toolbar is at the bottom of the screen"
+
+
+def check_log_scrolls_on_a_phone(user: BrowserUser) -> None:
+    user.page.goto("#lesson=challenge-1")
+    user.page.wait_for_selector(".running .choice")
+    user.wait_for_text("› ")  # This marks the selected line, which is the first one.
+    assert user.page.locator("#terminal").bounding_box()["height"] > 400
+    user.swipe(200, 650, 450)
+    wait_until(lambda: "› " not in user.visible_text, "the log didn't scroll")
 
 
 def check_puzzle_on_a_phone(user: BrowserUser) -> None:
@@ -298,10 +309,10 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
     page.wait_for_selector("#report h2 >> text=pve2")
 
 
-def wait_until_cached(user: BrowserUser) -> None:
+def wait_until(condition: Callable[[], bool], failure: str) -> None:
     deadline_s = time.monotonic() + TIMEOUT_S
-    while not user.page.evaluate("caches.match('.').then(Boolean)"):
-        assert time.monotonic() < deadline_s, "the service worker didn't cache the site"
+    while not condition():
+        assert time.monotonic() < deadline_s, failure
         time.sleep(0.1)
 
 

@@ -89,7 +89,8 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
         prompt += '<input id="field-time" aria-label="Time" placeholder="For example, 5 s" autocapitalize="off">'
     hints = [hint for hint in footer.hints if hint.command_id not in COMMANDS_SHOWN_ELSEWHERE]
     buttons = "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)
-    heading = f"<h2><small>{text.position}</small> {escape(text.title)}</h2>"
+    kind = "challenge" if simulator.hides_cause else ""
+    heading = f'<h2 class="{kind}"><small>{text.position}</small> {escape(text.title)}</h2>'
     return f"{heading}<div>{body}</div><div>{prompt}</div><p>{buttons}</p>"
 
 

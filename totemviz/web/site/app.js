@@ -12,6 +12,8 @@ const SITE_URL = new URL("..", import.meta.url).href;
 const FOCUS_KEY = "F6"; // The application uses Tab and Escape, so this key moves the focus out of the terminal.
 const PAGE_STATE_OSC = 7378; // See textual_driver.py.
 const CLIPBOARD_OSC = 52;
+const [WHEEL_UP, WHEEL_DOWN] = [64, 65]; // The button numbers in an SGR mouse report.
+const SWIPE_STEP_PX = 30;
 
 const { body } = document;
 const byId = id => document.getElementById(id);
@@ -113,7 +115,12 @@ function patchHtml(id, html) {
 const pageStateHandlers = {
     chooseFiles: () => byId("files").click(),
     headline: text => (byId("headline").textContent = text),
-    lesson: html => patchHtml("lesson", html),
+    lesson(html) {
+        const readOpening = () => byId("lesson").querySelector("h2 + div > div")?.textContent;
+        const opening = readOpening();
+        patchHtml("lesson", html);
+        if (readOpening() !== opening) byId("lesson").scrollTop = 0; // A new text is read from its beginning.
+    },
     lessonInfo: info => (lessonInfo = info),
     colorScheme(scheme) {
         document.documentElement.style.colorScheme = scheme;
@@ -142,6 +149,20 @@ function copyFromTerminal(payload) {
     return true;
 }
 
+/** Send vertical swipes to the application as turns of the mouse wheel, which the terminal doesn't do. */
+function scrollBySwiping(element) {
+    let previousY;
+    element.addEventListener("touchstart", ({ touches }) => (previousY = touches[0].clientY), { passive: true });
+    element.addEventListener("touchmove", ({ touches: [{ clientX, clientY }, secondFinger] }) => {
+        if (secondFinger || Math.abs(clientY - previousY) < SWIPE_STEP_PX) return;
+        const { left, top, width, height } = element.getBoundingClientRect();
+        const column = Math.ceil(((clientX - left) / width) * terminal.cols);
+        const row = Math.max(1, Math.ceil(((clientY - top) / height) * terminal.rows));
+        sendInput("feed_input", `\x1b[<${clientY > previousY ? WHEEL_UP : WHEEL_DOWN};${column};${row}M`);
+        previousY = clientY;
+    }, { passive: true });
+}
+
 function openTerminal() {
     terminal = new Terminal({
         allowProposedApi: true, // The Unicode add-on needs this.
@@ -162,6 +183,7 @@ function openTerminal() {
     } catch {
         // Without WebGL, the terminal uses its DOM renderer.
     }
+    scrollBySwiping(terminal.element);
     fitAddon.fit();
     new ResizeObserver(() => fitAddon.fit()).observe(byId("terminal"));
     terminal.onResize(({ cols, rows }) => worker.postMessage({ resize: [cols, rows] }));
