@@ -153,9 +153,10 @@ class BrowserUser:
         """Assert that axe-core finds no serious or critical violation on the current page, in dark and light mode."""
         if not self.page.evaluate("'axe' in window"):
             self.page.evaluate((fetch_dependencies(print) / "tools/axe-core/axe.min.js").read_text(encoding="utf-8"))
-        for scheme in ("dark", "light"):
+        for scheme, background in ("dark", "rgb(14, 18, 24)"), ("light", "rgb(251, 250, 246)"):
             self.page.emulate_media(color_scheme=scheme)
             self.page.evaluate(SET_COLOR_SCHEME_JS, scheme)
+            assert self.page.evaluate("getComputedStyle(document.body).backgroundColor") == background
             violations = self.page.evaluate(RUN_AXE_JS)
             assert not violations, "\n".join((f"{self.page.url} in {scheme} mode:", *violations))
 

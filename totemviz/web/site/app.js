@@ -151,15 +151,15 @@ function copyFromTerminal(payload) {
 
 /** Send vertical swipes to the application as turns of the mouse wheel, which the terminal doesn't do. */
 function scrollBySwiping(element) {
-    let previousY;
-    element.addEventListener("touchstart", ({ touches }) => (previousY = touches[0].clientY), { passive: true });
+    let lastY;
+    element.addEventListener("touchstart", ({ touches }) => (lastY = touches[0].clientY), { passive: true });
     element.addEventListener("touchmove", ({ touches: [{ clientX, clientY }, secondFinger] }) => {
-        if (secondFinger || Math.abs(clientY - previousY) < SWIPE_STEP_PX) return;
+        if (secondFinger || Math.abs(clientY - lastY) < SWIPE_STEP_PX) return;
         const { left, top, width, height } = element.getBoundingClientRect();
         const column = Math.ceil(((clientX - left) / width) * terminal.cols);
         const row = Math.max(1, Math.ceil(((clientY - top) / height) * terminal.rows));
-        sendInput("feed_input", `\x1b[<${clientY > previousY ? WHEEL_UP : WHEEL_DOWN};${column};${row}M`);
-        previousY = clientY;
+        sendInput("feed_input", `\x1b[<${clientY > lastY ? WHEEL_UP : WHEEL_DOWN};${column};${row}M`);
+        lastY = clientY;
     }, { passive: true });
 }
 
