@@ -11,9 +11,10 @@ from totemviz.sim.host.host import Host
 from totemviz.sim.net.links import Link
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.world import World
+from totemviz.totem.effects import TotemTimer
 from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import OPERATIONAL
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 TOLERANCE_NS = 2 * SECOND
 """The allowed error of the time of a reset. watchdog-mux counts whole seconds."""
@@ -58,6 +59,12 @@ class Actual(NamedTuple):
         """Whether corosync has a membership and has reported everything about it."""
         ring = self.ring
         return ring is not None and ring.listening and ring.state is OPERATIONAL and not self.is_blocked("corosync")
+
+    def can_wait_for_token(self, duration_ns: int) -> bool:
+        """Return whether the token timer runs for at least this long. A blocked corosync might be about to set it."""
+        deadline_ns = self.host.processes.timers.get_deadline_ns("corosync", TotemTimer.TOKEN_LOSS) or 0
+        left_ns = self.ring.config.token_ms * MS if self.is_blocked("corosync") else 0
+        return duration_ns <= max(left_ns, deadline_ns - self.world.now_ns)
 
     def has_message(self, seq: int) -> bool:
         """Return whether the node has a message of its current ring."""

@@ -8,6 +8,7 @@ from tests.oracle.checks.cards import check_causes
 from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_node_lanes
+from tests.oracle.checks.mechanisms import check_sets
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import Run, make_busy_run, make_run
@@ -32,6 +33,20 @@ CAUSES = {
         (50, "Restart a service", 2),
         (59, "Repair the disk", 2),
         seed=103,
+    ),
+    "a stopped node loses power before its LRM notices": make_run(
+        140, (15, "Stop corosync", 3), (16, "Cut the power to {node}", 3)
+    ),
+    "a shutdown outlasts a start of the services": make_run(
+        97,
+        (19, "Set packet loss", 1),
+        (23, "Make the NIC", 2),
+        (26, "Stop corosync", 1),
+        (31, "Reboot", 1),
+        (53, "Start {node}", 1),
+        nodes=2,
+        seed=502,
+        host_model=ARTICLE,
     ),
     "pmxcfs leaves its group and loses changes": make_busy_run(2106),
     "a token waits for a short fsync just before a failure": make_busy_run(2224)._replace(duration_s=6),
@@ -68,6 +83,22 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "packets were queued during earlier short waits": (
         make_run(32, (29, "Turn off the switch", 1), (31, "Pause corosync", 1), nodes=2, seed=358, host_model=ARTICLE),
         check_labels_are_true,
+    ),
+    "a pause ends while the disk still hangs": (
+        make_run(24, (15, "Hang the disk", 3), (20, "Pause corosync", 3, "1s"), host_model=ARTICLE),
+        check_node_lanes,
+    ),
+    "join messages wait for a minute": (
+        make_run(
+            92,
+            (20, "Stall the disk", 4),
+            (22, "Break the watchdog", 4),
+            (24, "Add a node", 1),
+            (91, "Repair the disk", 4),
+            nodes=5,
+            seed=561,
+        ),
+        check_sets,
     ),
     "knet links come up one after another": (
         make_run(15, (7, "Add a node", 1), (8, "Turn off the switch", 1, "4s"), seed=24, host_model=ARTICLE),

@@ -391,7 +391,8 @@ class CausalRules(CausalIndex):
         """Find the intervention that asked a daemon to exit. The daemon might have had other work to finish first."""
         actions = "stop_services", "shutdown", "restart_service"
         command = max(self._find_previous(ev.Intervened, (action, event.node), event) for action in actions)
-        return Cause(command) if command > self._find_previous(ev.ProcessStarted, (daemon, event.node), event) else None
+        started = self._find_previous(ev.ProcessStarted, (daemon, event.node), event)
+        return Cause(command) if command > started or self._is_simulated else None  # A shutdown can outlast a start.
 
     def _why_node_booted(self, event: Event, body: ev.NodeBooted) -> Cause | None:
         """Attribute a boot to the repair of the disk that it waited for, or to the `shutdown` intervention."""
@@ -425,6 +426,8 @@ class CausalRules(CausalIndex):
                 blocked = self._find_previous(ev.ProcessBlocked, (event.node, resume.body.processes), resume)
                 return Cause(blocked, "the write has to wait")
         installed = self._find_latest(totem.MembershipInstalled, [event.node], event, body.took_ns)
+        if installed < 0 and self._is_simulated:  # Clients can send again only when the votes have been counted.
+            installed = self._find_latest(corosync.QuorumChanged, [event.node], event, body.took_ns)
         return Cause(installed, "the write had to wait for it")
 
     def _why_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
@@ -574,7 +577,8 @@ class CausalRules(CausalIndex):
         if node is None or (event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ClockSet)):
             return None
         nodeid = self._node_ids.get(node[1], 0)
-        killed = self._resolve_to_reset(self._find_previous(ev.ProcessKilled, ("corosync", nodeid), event))
+        exits = _EXIT_EVENTS if self._is_simulated else ev.ProcessKilled
+        killed = self._resolve_to_reset(self._find_previous(exits, ("corosync", nodeid), event))
         silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
         blocked = self._find_ongoing_block("pmxcfs", nodeid, event) if self._is_simulated else -1
         return Cause(max(killed, silent, blocked), "the lock is no longer renewed")

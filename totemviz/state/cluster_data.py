@@ -66,6 +66,8 @@ class ClusterData:
         self.packets_in_flight: dict[tuple[int, int], InFlightPacket] = {}
         self.joins: dict[int, wire.Join] = {}
         """The most recent join messages, by the ID of the event that sent them."""
+        self.queued_joins: dict[tuple[int, int], wire.Join] = {}
+        """The join messages that wait in a socket, with the same keys as `packets_in_flight`."""
         self.file_syncs: dict[totem.RingId, FileSync] = {}
         """The latest synchronization of /etc/pve in each ring."""
         self.write_tracker = WriteTracker()

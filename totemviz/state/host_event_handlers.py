@@ -130,6 +130,7 @@ def _mark_corosync_down(state: ClusterData, event: ev.Event, reason: str) -> Non
         outdated_facts.forget_witnessed(state, state.get_or_add_node(event), event.time_ns)
     state.get_or_add_node(event).mark_corosync_down(event, reason)
     state.multicasts.remove_node(event.node)
+    state.queued_joins = {key: join for key, join in state.queued_joins.items() if key[1] != event.node}
     if not state.is_simulated:
         outdated_facts.forget_corosync(state, state.get_or_add_node(event))
 

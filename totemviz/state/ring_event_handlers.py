@@ -16,7 +16,7 @@ from totemviz.trace import events as ev
 from totemviz.units import MS
 
 MAX_PENDING_JOINS = 1000
-"""Maximum number of join messages to remember. Joins pile up while their receiver is blocked."""
+"""Maximum number of join messages to remember. Those that wait in a socket are remembered separately."""
 
 
 # Token and messages
@@ -140,7 +140,9 @@ def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramR
     if body.kind == "mcast":
         node = state.get_or_add_node(event)
         state.multicasts.record_received(event, body.sent, node.ring_id, node.state)
-    elif body.kind == "memb_join" and (join := state.joins.get(body.sent)) is not None:
+    elif body.kind == "memb_join" and (
+        join := state.queued_joins.pop((body.sent, event.node), state.joins.get(body.sent))
+    ):
         node = state.get_or_add_node(event)
         if (set(join.proc), set(join.failed)) == (set(node.proc), set(node.failed)) and not join.is_leave:
             node.answered_before_join = event.id, node.answered
@@ -150,6 +152,7 @@ def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramR
 def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDropped) -> None:
     """Remove a dropped packet from `state.packets_in_flight`, and mark the token or the message in it as lost."""
     state.packets_in_flight.pop((body.sent, body.target), None)
+    state.queued_joins.pop((body.sent, body.target), None)
     # A join that makes corosync flush its socket after a pause is itself ignored (`totemsrp.c: pause_flush`).
     if (node := state.nodes.get(body.target)) and node.answered_before_join:
         join_id, answered = node.answered_before_join
@@ -197,6 +200,8 @@ def on_datagram_queued(state: ClusterData, event: ev.Event, body: ev.DatagramQue
     node.queued_packets += 1
     if body.kind == "mcast":
         state.multicasts.record_queued(event, body.sent)
+    elif body.kind == "memb_join" and body.sent in state.joins:
+        state.queued_joins[body.sent, event.node] = state.joins[body.sent]
     if body.kind == "orf_token" and _is_token_in_flight(state, body.source, event.node):
         state.move_token(TokenPosition("waiting", event.node, 0, event.time_ns))
 

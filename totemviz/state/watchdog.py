@@ -68,7 +68,7 @@ class FenceCause(StrEnum):
         NO_QUORUM: The node has no quorum.
         NO_COROSYNC: corosync isn't running.
         NO_PMXCFS: pmxcfs isn't running, or has failed.
-        NO_MEMBERSHIP: corosync is still forming a membership.
+        NO_MEMBERSHIP: corosync is still forming a membership, or counting its votes.
         SYNCING: pmxcfs is still synchronizing /etc/pve with the other members.
         UNKNOWN: None of the other causes applies.
     """
@@ -210,7 +210,8 @@ def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
         return FenceCause.NO_PMXCFS
     if node.quorate is False:
         return FenceCause.NO_QUORUM
-    if node.state in ("GATHER", "COMMIT", "RECOVERY"):
+    is_counting_votes = node.quorum_ring_id != node.ring_id and not node.is_watchdog_inferred
+    if node.state in ("GATHER", "COMMIT", "RECOVERY") or is_counting_votes:
         return FenceCause.NO_MEMBERSHIP
     is_syncing = node.dcdb_mode not in ("", "SYNCED") and not node.is_watchdog_inferred  # A log can omit the end.
     return FenceCause.SYNCING if is_syncing else FenceCause.UNKNOWN

@@ -11,7 +11,8 @@ from tests.oracle.sample import Sample, sometimes
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.cluster import scene_renderer
 
-ROOMY_SIZES = ((120, 26), (200, 46), (80, 20))
+SMALLEST_SIZE = 80, 20
+ROOMY_SIZES = ((120, 26), (200, 46), SMALLEST_SIZE)
 """The sizes of the view in common terminals. At these sizes, a card must have room for all warnings."""
 
 
@@ -38,7 +39,7 @@ def find_false_words(sample: Sample, nodeid: int, text: str) -> Iterator[str]:
     yield from (f"fences {other}" for other in re.findall(r"fences (\w+) in", text) if other != name)
 
 
-def find_missing_words(sample: Sample, nodeid: int, text: str) -> Iterator[str]:
+def find_missing_words(sample: Sample, nodeid: int, text: str, size: tuple[int, int]) -> Iterator[str]:
     """Yield the patterns that the text of a node's card must match, but doesn't."""
     node = sample.actual[nodeid]
     is_twice = any(len(sample.find_guest_nodes(guest)) > 1 for guest in node.guests)
@@ -51,8 +52,10 @@ def find_missing_words(sample: Sample, nodeid: int, text: str) -> Iterator[str]:
     }
     # A narrow card can count the guests, or name only the one that has a problem and count the others.
     count = rf"\b{len(node.guests)} running|● {len(node.guests)}\b|\+\d"
+    # In the smallest terminal, the guests give way to a write as long as nothing is wrong with them.
+    shows_guests = size != SMALLEST_SIZE or sample.scene.expands_ha or not sample.scene.write
     vmids = [guest.partition(":")[2] for guest in node.guests]
-    required |= {rf"● ?(VM |CT )?{vmid}\b|{vmid} twice|{count}": True for vmid in vmids}
+    required |= {rf"● ?(VM |CT )?{vmid}\b|{vmid} twice|{count}": shows_guests for vmid in vmids}
     yield from (pattern for pattern, is_required in required.items() if is_required and not re.search(pattern, text))
 
 
@@ -79,7 +82,7 @@ def check_drawn_cluster(sample: Sample) -> Iterator[str]:
             f"“{words}” is drawn on node {nodeid} at {size}" for words in find_false_words(sample, nodeid, text)
         )
         if is_roomy and region.height > 1:
-            missing = find_missing_words(sample, nodeid, text)
+            missing = find_missing_words(sample, nodeid, text, size)
             yield from (f"“{pattern}” isn't drawn on node {nodeid} at {size}" for pattern in missing)
     if is_roomy:
         yield from (f"node {nodeid} isn't drawn at {size}" for nodeid in sample.actual if nodeid not in dict(regions))

@@ -59,7 +59,7 @@ CONDITIONS: dict[Condition, Matcher] = {
     Condition.QUORUM_RETURNS: on_node(QuorumChanged, where=lambda body: body.quorate),
     Condition.COROSYNC_STARTS: on_node(ev.ProcessStarted, where=lambda body: body.process == "corosync"),
     Condition.PMXCFS_RECOVERS: on_node(DfsmModeChanged, where=lambda body: body.mode == "SYNCED"),
-    Condition.MEMBERSHIP_FORMS: on_node(MembershipInstalled),
+    Condition.MEMBERSHIP_FORMS: on_node(MembershipInstalled, QuorumChanged),
     Condition.LOCK_IS_RENEWED: is_lock_renewal,
     Condition.NETWORK_RECOVERS: lambda event, _: isinstance(event.body, ev.LinkChanged) and not event.body.cut,
     Condition.NODE_RETURNS: is_return_of_votes,

@@ -112,7 +112,12 @@ def verify_fence_cause(cause: FenceCause, host: Host) -> bool:
         FenceCause.CRM_PAUSED: "pve-ha-crm" in paused,
         FenceCause.MUX_PAUSED: "watchdog-mux" in paused,
         FenceCause.NO_PMXCFS: host.pmxcfs is None or host.pmxcfs.dcdb.mode.name == "ERROR",
-        FenceCause.NO_MEMBERSHIP: host.daemon is not None and host.ring.state is not OPERATIONAL,
+        FenceCause.NO_MEMBERSHIP: host.daemon is not None
+        and (
+            host.ring.state is not OPERATIONAL
+            or host.daemon.votequorum.ring_id != host.ring.ring_id
+            or host.daemon.votequorum._syncing
+        ),
         FenceCause.SYNCING: host.pmxcfs is not None and host.pmxcfs.dcdb.mode.name != "SYNCED",
         FenceCause.EXPIRED: "expired" in Actual(host.world, host.nodeid).watchdog_states,
         FenceCause.NO_COROSYNC: host.daemon is None,
@@ -312,7 +317,8 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     mechanisms.CopyDecided: verify_copy_decision,
     mechanisms.FilesSynchronized: verify_file_sync,
     ring.TokenTimeoutPending: lambda statement, truth: (
-        truth[statement.node].state is OPERATIONAL and statement.left_ns <= truth[statement.node].config.token_ms * MS
+        truth[statement.node].state is OPERATIONAL
+        and truth.sample.actual[statement.node].can_wait_for_token(statement.left_ns)
     ),
     ring.TokenCirculating: lambda statement, truth: any(machine.state is OPERATIONAL for machine in truth.running),
     ring.AruExplained: lambda statement, truth: (

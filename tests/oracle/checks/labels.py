@@ -149,7 +149,7 @@ def is_on_a_disk(shown: Shown) -> bool:
 
 
 def is_waiting_for_token(shown: Shown) -> bool:
-    return shown.node.is_in(OPERATIONAL) and (shown.value or 0) <= shown.node.ring.config.token_ms * MS
+    return shown.node.is_in(OPERATIONAL) and shown.node.can_wait_for_token(shown.value or 0)
 
 
 def list_sent_tokens(shown: Shown) -> list[Token]:

@@ -390,7 +390,8 @@ class HostProcesses:
         thread.blocked_since_ns = self.now_ns
         thread.blocked_event = -1
         if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
-            thread.blocked_event = self.record(cause, ev.ProcessBlocked(thread.processes, reason, disk))
+            wait.record = partial(self.record, cause, ev.ProcessBlocked(thread.processes, reason, disk))
+            thread.blocked_event = wait.record()
             if COROSYNC in thread.processes:
                 self.stall_causes.note_node_stopped(self.info.nodeid, thread.blocked_event)
         machine = self.get_state_machine(process)
@@ -472,7 +473,10 @@ class HostProcesses:
                 thread.paused = False
                 if thread.wait is None:
                     self._resume(thread, was_polling=True)
-                elif COROSYNC in thread.processes:  # The main thread is still waiting for the disk, but knet runs.
+                    return
+                if thread.wait.record is not None:  # The main thread is still waiting for the disk.
+                    thread.blocked_event = thread.wait.record()
+                if COROSYNC in thread.processes:  # knet runs on threads of its own.
                     self.on_corosync_continued(cause)
 
         self.scheduler.after(duration_ns, resume)
