@@ -51,6 +51,11 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
         ),
         ("--fault break_watchdog --fault 'partition nodes=3'", "The guarantee “one owner per VM” was broken, "),
         (
+            "--no-ha --fault 'power_loss node=1' --fault 'power_loss node=2' --fault 'power_loss node=3' "
+            "--fault 'restart node=2 at=30s' --fault 'restart node=3 at=40s'",
+            "pve1 went offline, pve2 lost quorum for 12 s, and ",
+        ),
+        (
             "--no-ha --nodes 2 --fault 'power_loss node=2'",
             "pve2 went offline, no node has quorum at the end, and VM 120 is still down.",
         ),

@@ -135,7 +135,9 @@ def _describe_quorum(outcome: Outcome) -> list[str]:
         clauses.append(f"{name_nodes(left, outcome)} left the membership{' and rejoined' if has_returned else ''}")
     if not (clauses or outcome.fenced or outcome.offline):
         return ["no node lost quorum"]
-    if kept := [name for name in quorate if name not in (*lost, *outcome.fenced, *outcome.removed)]:
+    # If all nodes stop at the same time, none is left to remove the others.
+    restarted = [name for step in outcome.chain if step.kind == "power_loss" for name in step.nodes]
+    if kept := [name for name in quorate if name not in (*lost, *outcome.fenced, *outcome.removed, *restarted)]:
         clauses.append(f"{name_nodes(kept, outcome)} kept quorum{with_vote}")
     return clauses
 
