@@ -16,10 +16,13 @@ import re
 from collections.abc import Callable
 from typing import Any, cast
 
+from totemviz.corosync.effects import QuorumChanged
+from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.state import data_event_handlers, host_event_handlers, ring_event_handlers
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.watchdog import keep_countdown
 from totemviz.state.writes import WriteTracker
 from totemviz.trace import events as ev
 
@@ -51,11 +54,20 @@ class ClusterState(ClusterData):
 
 EventHandler = Callable[[ClusterState, ev.Event, Any], None]
 
+_RECOVERY_EVENTS = ev.ProcessStarted, ev.ProcessResumed, ev.DiskRepaired, QuorumChanged, DfsmModeChanged
+"""The events that can remove the reason why a node doesn't update its watchdog."""
+
 
 def _list_handlers(body_type: type) -> tuple[EventHandler, ...]:
     """Return the handlers for a type of event, which are none if such events don't change the state."""
     name = "on" + re.sub("[A-Z]", r"_\g<0>", body_type.__name__).lower()
-    return tuple(filter(None, (_find_handler(name), getattr(data_event_handlers, name, None))))
+    before = _keep_countdown if body_type in _RECOVERY_EVENTS else None
+    return tuple(filter(None, (before, _find_handler(name), getattr(data_event_handlers, name, None))))
+
+
+def _keep_countdown(state: ClusterState, event: ev.Event, body: object) -> None:
+    if state.is_simulated and event.node in state.nodes:
+        keep_countdown(state.nodes[event.node], event.time_ns)
 
 
 def _find_handler(name: str) -> EventHandler | None:

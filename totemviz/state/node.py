@@ -40,6 +40,7 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
         thread: The names of all processes that are blocked together because they share a thread.
         reason: Why the process is blocked, such as `stopped (SIGSTOP)`.
         file: The file that the process is syncing, or "".
+        is_frozen: Whether the whole host is paused, including its guests.
     """
 
     since_ns: int
@@ -47,6 +48,7 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
     thread: tuple[str, ...]
     reason: str
     file: str = ""
+    is_frozen: bool = False
 
 
 class AruReadings(NamedTuple):
@@ -92,6 +94,7 @@ class NodeSnapshot(msgspec.Struct):
         crm_state: The state of the node's cluster resource manager, such as `master`, or "".
         watchdog: The latest report about the watchdog, or None if there is none. Use `watchdog.read_watchdog`.
         is_watchdog_inferred: Whether that report was inferred from a log message.
+        announced_reset_ns: The deadline of the latest countdown that continues even if its cause has gone, or -1.
         expiry_reason: Why the watchdog last expired: `timeout`, `clock` (a jump), `crash` (of a daemon), or "".
         ha_lock: The state of the node's HA lock: `held`, `lost` (a renewal failed), `expired`, or `released` (also if
             it was never acquired). Empty if unknown.
@@ -157,6 +160,7 @@ class NodeSnapshot(msgspec.Struct):
     crm_state: str = ""
     crm_since_ns: int = 0
     watchdog: ev.WatchdogChanged | None = None
+    announced_reset_ns: int = -1
     is_watchdog_inferred: bool = False
     expiry_reason: str = ""
     ha_lock: str = ""
@@ -326,7 +330,7 @@ class NodeSnapshot(msgspec.Struct):
     def on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         """Record which processes are blocked, since when, and whether they wait for the disk."""
         file = self.fsync_file if body.disk and self.fsync_since_ns == event.time_ns else ""
-        wait = ProcessWait(event.time_ns, bool(body.disk), body.processes, body.reason, file)
+        wait = ProcessWait(event.time_ns, bool(body.disk), body.processes, body.reason, file, body.is_frozen)
         if "corosync" in body.processes and "corosync" not in self.waits:
             self.queued_packets = 0  # The end of a very short wait has no event.
         # A process that is already paused has been so since the earlier event.

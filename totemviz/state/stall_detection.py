@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_data import ClusterData
 from totemviz.state.node import NodeSnapshot, ProcessWait
 from totemviz.state.token import TokenPosition
 from totemviz.trace.events import NodeSilent
@@ -32,7 +32,7 @@ def find_process_stall(node: NodeSnapshot, process: str, now_ns: int) -> Process
     return wait
 
 
-def measure_token_wait_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) -> int:
+def measure_token_wait_ns(state: ClusterData, node: NodeSnapshot, now_ns: int) -> int:
     """Return how long a node has waited for an overdue token, or 0 if the token isn't overdue.
 
     The token is overdue once the wait is clearly longer than the time for which an idle ring holds it. The result is
@@ -53,7 +53,7 @@ def measure_token_wait_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) 
     return waited_ns if waited_ns > HOLD_TOLERANCE * hold_ns > 0 else 0
 
 
-def is_token_on_slow_link(state: ClusterState, position: TokenPosition | None, now_ns: int) -> bool:
+def is_token_on_slow_link(state: ClusterData, position: TokenPosition | None, now_ns: int) -> bool:
     """Return whether a simulated token has been in flight for longer than `STALL_NS`, so it is late but not stuck."""
     is_flying = state.is_simulated and position is not None and position.status == "flying"
     return is_flying and any(
@@ -62,7 +62,7 @@ def is_token_on_slow_link(state: ClusterState, position: TokenPosition | None, n
     )
 
 
-def measure_silence_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) -> int:
+def measure_silence_ns(state: ClusterData, node: NodeSnapshot, now_ns: int) -> int:
     """Return how long a recording has had no packets from a node, or 0 if the node isn't known to be silent."""
     event = state.silence_event
     is_attributed = event is not None and event.body is node.silence

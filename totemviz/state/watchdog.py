@@ -25,9 +25,6 @@ MISSED_UPDATE_NS = (ROUND_S + 2) * SECOND
 URGENT_NS = FULL_COUNTDOWN_NS - MISSED_UPDATE_NS - ROUND_S * SECOND
 """A closer reset is a threat, whatever the cause. Two updates are missing, and a new membership delays only one."""
 
-SETTLING_NS = SECOND
-"""How long a new membership may lack quorum while its members exchange their votes."""
-
 LATE_RESET_NS = SECOND
 """The time after an inferred deadline from which a recording no longer says anything about the watchdog."""
 
@@ -122,7 +119,7 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
 
     A late update is normal. An armed watchdog is therefore reported as counting down after two missed updates, after
     one if something prevents the next one, and immediately if watchdog-mux is paused or pmxcfs waits for a hung
-    disk.
+    disk. If an update is overdue, the countdown continues after its cause has gone, until the update arrives.
     """
     report, is_inferred = node.watchdog, node.is_watchdog_inferred
     if node.is_powered_off:
@@ -141,12 +138,27 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     reset_ns = get_reset_without_locks_ns(node, report) if cause in _LASTING_CAUSES else report.reset_ns
     if reset_ns < 0:
         return Watchdog(WatchdogState.ARMED)
-    is_missed = reset_ns - now_ns <= FULL_COUNTDOWN_NS - MISSED_UPDATE_NS
-    is_prevented = cause in _LASTING_CAUSES and now_ns - node.state_since_ns > SETTLING_NS
+    is_prevented = cause in _LASTING_CAUSES and _is_update_missed(reset_ns, now_ns)
     is_urgent = report.reset_ns - now_ns < URGENT_NS
-    if is_urgent or (is_missed and is_prevented) or is_waiting_for_hung_disk(node, now_ns):
+    has_begun = reset_ns <= node.announced_reset_ns
+    if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, cause, is_inferred)
     return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred)
+
+
+def keep_countdown(node: NodeSnapshot, now_ns: int) -> None:
+    """Make a countdown outlast its cause. Call this before applying an event at `now_ns` that can remove the cause.
+
+    A repair doesn't update the watchdog. An HA daemon does that in a later round, which can be seconds away.
+    """
+    if node.watchdog is not None and _is_update_missed(node.watchdog.reset_ns, now_ns):
+        watchdog = read_watchdog(node, now_ns - 1)  # A stall of the disk has already ended at `now_ns`.
+        if watchdog.state is WatchdogState.COUNTING and _is_update_missed(watchdog.reset_ns, now_ns):
+            node.announced_reset_ns = watchdog.reset_ns
+
+
+def _is_update_missed(reset_ns: int, now_ns: int) -> bool:
+    return 0 <= reset_ns <= now_ns + FULL_COUNTDOWN_NS - MISSED_UPDATE_NS
 
 
 def get_reset_without_locks_ns(node: NodeSnapshot, report: WatchdogChanged) -> int:
@@ -169,7 +181,6 @@ def find_next_watchdog_change_ns(node: NodeSnapshot, now_ns: int) -> int | None:
             report.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
             report.lrm_reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
             report.lrm_reset_ns - URGENT_NS + 1,
-            node.state_since_ns + SETTLING_NS + 1,
         )
     return min([time_ns for time_ns in times_ns if time_ns > now_ns], default=None)
 
