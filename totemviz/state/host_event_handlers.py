@@ -232,7 +232,6 @@ def _mark_powered_off(state: ClusterData, node: NodeSnapshot) -> None:
 def _stop_host(state: ClusterData, event: ev.Event) -> None:
     node = state.get_or_add_node(event)
     _mark_powered_off(state, node)
-    state.milestone_event_id = event.id
     for process in ("corosync", "pmxcfs") if node.corosync_alive or not state.is_simulated else ("pmxcfs",):
         on_process_killed(state, event, ev.ProcessKilled(process))
     for guest in [guest.name for guest in state.guests.values() if event.node in guest.runs_on]:
@@ -325,7 +324,6 @@ def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted)
             last_downtime_ns=downtime_ns,
             recovered_ns=event.time_ns,
         )
-        state.milestone_event_id = event.id
 
 
 def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped) -> None:

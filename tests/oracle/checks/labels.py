@@ -241,6 +241,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "shutting_down": lambda shown: shown.sample.is_shutting_down(shown.node.nodeid),
     "ha_master": lambda shown: shown.node.is_ha_master,
     "guests": lists_guests,
+    "guests_frozen": lambda shown: shown.sample.now_ns <= shown.node.host.processes._frozen_until_ns,
     "guest_down": lambda shown: lists_guests(shown) and not shown.sample.find_guest_nodes(shown.value),
     "guest_twice": lambda shown: lists_guests(shown) and len(shown.sample.find_guest_nodes(shown.value)) > 1,
     # The watchdog and the HA lock

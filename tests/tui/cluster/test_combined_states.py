@@ -6,12 +6,15 @@ from typing import Any
 
 import pytest
 
-from tests.tui.cluster.situations import at, seek, simulate
+from tests.tui.cluster.situations import QDEVICE, at, seek, simulate
 from tests.tui.cluster.test_consistency import read_narration
 from tests.tui.cluster.test_wording import get_context
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import generate_proxmox_conf
+from totemviz.state.cluster import ClusterState
+from totemviz.state.watchdog import read_watchdog
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.scene import ClusterScene
@@ -231,3 +234,63 @@ def test_node_stays_off_if_its_power_is_cut_while_it_reboots(outage: Any) -> Non
     session = simulate(90, outage, do.CutPower(at=at(30), node=3), ha=True)
     assert not session.world.hosts[3].processes.powered
     assert "C is offline" in read_narration(session)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "repair"),
+    [
+        (do.CutLinks(at=at(5), nodes=(3,)), do.RestoreLinks(at=at(22))),
+        (do.KillProcess(at=at(5), node=3), do.StartNode(at=at(21), node=3)),
+    ],
+)
+def test_countdown_continues_after_a_repair_until_the_lock_is_renewed(fault: Any, repair: Any) -> None:
+    state, changes = ClusterState(), [(False, 0)]
+    for event in simulate(33, fault, repair, ha=True).timeline:
+        state.apply(event)
+        if event.time_ns > fault.at and read_watchdog(state.nodes[3], event.time_ns).is_counting_down != changes[-1][0]:
+            changes.append((not changes[-1][0], state.nodes[3].ha_lock_renewed_ns))
+    assert [(is_counting, renewed_ns > repair.at) for is_counting, renewed_ns in changes[1:]] == [
+        (True, False),
+        (False, True),
+    ]
+
+
+@pytest.mark.slow
+def test_overdue_watchdog_counts_down_as_soon_as_quorum_is_lost() -> None:
+    session = simulate(13, do.CutLinks(at=at(12), nodes=(3,)), ha=True)
+    seek(session, QuorumChanged, lambda body: not body.quorate)
+    assert not session.world.hosts[3].daemon.votequorum.quorate
+    assert "fences C in" in draw(session)
+
+
+@pytest.mark.slow
+def test_frozen_node_shows_its_point_of_no_return_and_its_frozen_guests() -> None:
+    session = simulate(8, do.PauseProcess(at=at(6), node=3, process="host", duration=at(90)), ha=True)
+    assert "If C stays frozen for more than about 10 s" in read_narration(session)
+    assert "VM 130 frozen" in draw(session)
+    assert "frozen" not in draw(simulate(8, do.PauseProcess(at=at(6), node=3, duration=at(90)), ha=True))
+
+
+@pytest.mark.slow
+def test_migration_does_not_bring_up_the_memberships_of_the_startup() -> None:
+    session = simulate(25, do.MigrateGuest(at=at(6), node=1, vmid=110, target=3), ha=True)
+    assert session.cursor.state.guests["vm:110"].runs_on == (3,)
+    assert "transitional" not in draw(session, 200)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("time_s", "votes"), [(12, 3), (45, 2)])
+def test_vote_of_an_offline_qdevice_is_explained_while_it_counts(time_s: int, votes: int) -> None:
+    session = simulate(time_s, do.SetQdevicePower(at=at(10)), **QDEVICE)
+    assert session.world.hosts[1].daemon.votequorum.total_votes == votes
+    assert ("vote still counts" in draw(session)) == (votes == 3)
+
+
+@pytest.mark.slow
+def test_lost_change_is_not_called_a_lost_file() -> None:
+    faults = do.CutLinks(at=at(4), nodes=(3,)), do.SetExpectedVotes(at=at(13), node=3, votes=1)
+    writes = [do.WriteFile(at=at(time_s), node=1, path="storage.cfg", content=f"{time_s}") for time_s in (3, 14)]
+    winner = do.WriteFile(at=at(15), node=3, count=3)
+    picture = draw(simulate(25, *faults, *writes, winner, do.RestoreLinks(at=at(19))))
+    assert "change to storage.cfg lost" in picture

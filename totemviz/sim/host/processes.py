@@ -451,8 +451,12 @@ class HostProcesses:
         """Record that corosync or pmxcfs has started, and that it is blocked if its thread is still paused."""
         event, thread = self.record(cause, ev.ProcessStarted(process, pid)), self.threads[process]
         if thread.paused:
-            thread.blocked_event = self.record(event, ev.ProcessBlocked(thread.processes, "the whole host is paused"))
+            thread.blocked_event = self._record_pause(thread, event, "the whole host is paused")
         return event
+
+    def _record_pause(self, thread: SimulatedThread, cause: EventId, reason: str) -> EventId:
+        is_frozen = self.now_ns < self._frozen_until_ns
+        return self.record(cause, ev.ProcessBlocked(thread.processes, reason, is_frozen=is_frozen))
 
     def _stop(
         self, thread: SimulatedThread, duration_ns: int, cause: EventId, reason: str, *, is_recorded: bool = True
@@ -462,7 +466,7 @@ class HostProcesses:
         self.forget_routine_wait(thread)
         thread.blocked = thread.paused = True
         thread.blocked_since_ns, thread.paused_until_ns = self.now_ns, self.now_ns + duration_ns
-        thread.blocked_event = self.record(cause, ev.ProcessBlocked(thread.processes, reason)) if is_recorded else -1
+        thread.blocked_event = self._record_pause(thread, cause, reason) if is_recorded else -1
         if COROSYNC in thread.processes:
             self.stall_causes.note_node_stopped(self.info.nodeid, thread.blocked_event)
 

@@ -140,6 +140,9 @@ class HostLabels:
         if not guests:
             return create_label("guests", Tone.FAINT, "none", value=())
         running = tuple(guest.name for guest in guests if guest.runs_on)
+        if running and any(wait.is_frozen for wait in self._node.waits.values()):
+            wordings = [f"{names} frozen" for names in _format_guests(guests)]
+            return create_label("guests_frozen", Tone.PROBLEM, *wordings, "frozen", value=running)
         wordings = [*_format_guests(guests), f"{len(running)} running", f"● {len(running)}"]
         return create_label("guests", Tone.TEXT, *wordings, value=running)
 

@@ -33,6 +33,8 @@ _IMPAIRMENTS = (
 )
 """The field of `LinkChanged`, the lowest value that is labeled, the kind of label, and the noun, worst first."""
 
+_OLD_VOTE_WORDINGS = "✕ not connected, last vote still counts", "✕ vote still counts", "✕ old vote"
+
 
 class NetworkLabels:
     """Creates the labels for the network in the Cluster view: packets, faulty links, and the QDevice.
@@ -271,7 +273,9 @@ class NetworkLabels:
         if device is None:
             return NO_LABEL
         if not device.powered or node.info.nodeid not in device.nodes or not node.corosync_alive:
-            return create_label("qdevice_unreachable", Tone.PROBLEM, "✕ not connected", "✕")
+            # votequorum counts the last vote until it expires or is withdrawn.
+            wordings = _OLD_VOTE_WORDINGS if node.qdevice_votes else ("✕ not connected",)
+            return create_label("qdevice_unreachable", Tone.PROBLEM, *wordings, "✕")
         if node.qdevice_vote == "granted":
             return create_label("qdevice_granted", Tone.SUCCESS, "▼ vote granted", "▼ vote", "▼")
         if node.qdevice_vote == "withheld":

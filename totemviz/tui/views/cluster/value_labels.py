@@ -95,8 +95,11 @@ class ValueLabels:
             return NO_LABEL
         name = self._lost.path.rpartition("/")[2]
         line = select_line(self._lost.content, self._watched.key) if self._watched.matches(self._lost.path) else ""
-        subjects = list_line_wordings(line) if line else (f"the change to {name}", name)
-        wordings = [*(f"✕ {subject} is lost" for subject in subjects), "✕ write lost"]
+        if line:
+            wordings = [f"✕ {subject} is lost" for subject in list_line_wordings(line)]
+        else:  # The file itself can still exist.
+            wordings = [f"✕ the change to {name} is lost", f"✕ change to {name} lost"]
+        wordings.append("✕ write lost")
         return create_label("write_lost_here", Tone.PROBLEM, *wordings, solid=True, value=self._lost.write)
 
     def _label_delay(self, nodeid: int) -> Label:

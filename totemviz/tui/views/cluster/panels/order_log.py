@@ -135,7 +135,7 @@ class _BlockPainter:
             yield from (item for item in (conflict.message, conflict.other) if item in table.columns)
         yield from newest_first[:1]
         yield from changes[:1]
-        if state.milestone_event_id >= 0:  # The memberships with which a cluster starts explain nothing.
+        if state.has_lost_member:  # The memberships with which a cluster starts explain nothing.
             configurations = [item for item in newest_first if isinstance(item, Configuration)]
             shared = [each for each in configurations if 2 * len(each.members) > len(running)]
             yield from shared[:2]
