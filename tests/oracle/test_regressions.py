@@ -8,7 +8,6 @@ from tests.oracle.checks.cards import check_causes
 from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_node_lanes
-from tests.oracle.checks.mechanisms import check_sets
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import Run, make_busy_run, make_run
@@ -60,6 +59,9 @@ FORECASTS = {
     "a member can't write the ring ID": make_run(
         18, (5, "Cause disk I/O", 2), (6, "Kill corosync", 3), (6, "Kill corosync", 4), nodes=4
     ),
+    "a knet link is still down after a pause": make_run(
+        64, (41, "Cut the power to {node}", 2), (50, "Pause corosync", 3), (50, "Partition", 1), nodes=4, seed=637
+    ),
     "a node on the same side returns": make_run(
         28, (5, "Kill corosync", 3), (14, "Isolate", 2), (15, "Start {node}", 3)
     ),
@@ -87,18 +89,6 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "a pause ends while the disk still hangs": (
         make_run(24, (15, "Hang the disk", 3), (20, "Pause corosync", 3, "1s"), host_model=ARTICLE),
         check_node_lanes,
-    ),
-    "join messages wait for a minute": (
-        make_run(
-            92,
-            (20, "Stall the disk", 4),
-            (22, "Break the watchdog", 4),
-            (24, "Add a node", 1),
-            (91, "Repair the disk", 4),
-            nodes=5,
-            seed=561,
-        ),
-        check_sets,
     ),
     "knet links come up one after another": (
         make_run(15, (7, "Add a node", 1), (8, "Turn off the switch", 1, "4s"), seed=24, host_model=ARTICLE),

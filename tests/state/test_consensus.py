@@ -39,3 +39,12 @@ def test_a_join_that_flushes_the_socket_does_not_count() -> None:
     assert state.nodes[B].answered == {A, B}
     apply(state, ev.DatagramDropped(A, B, JOIN_SENT, "memb_join", "flushed after a pause"), JOIN_READ)
     assert state.nodes[B].answered == {B}
+
+
+def test_a_join_counts_however_long_it_has_waited_in_the_socket() -> None:
+    state = read_matching_join()
+    apply(state, ev.TimerExpired("corosync", totem.TotemTimer.CONSENSUS, 0), 0)
+    apply(state, ev.DatagramQueued(A, JOIN_SENT, "memb_join", "corosync"), JOIN_SENT)
+    state.joins.clear()
+    apply(state, ev.DatagramReceived(A, JOIN_SENT, "memb_join"), JOIN_SENT)
+    assert state.nodes[B].answered == {A, B}

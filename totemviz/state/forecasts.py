@@ -171,8 +171,10 @@ def _can_form_membership_in_time(state: ClusterState, nodes: list[NodeSnapshot],
     running = {nodeid for nodeid, node in state.nodes.items() if node.state != "DOWN"}
     is_partition = all(running - find_unreachable_peers(state, nodeid) == nodeids for nodeid in nodeids)
     is_lossy = any(link.loss_percent for pair, link in state.links.items() if nodeids.issuperset(pair))
+    reports = (event.body for key, event in state.host_links.items() if nodeids.issuperset(key[:2]))
+    is_reliable = not is_lossy and all(getattr(report, "change", "") != "down" for report in reports)
     is_merge = len({node.members for node in nodes}) > 1
-    return is_partition and not (is_lossy or is_merge) and all(_is_dependable(node, now_ns, due_ns) for node in nodes)
+    return is_partition and is_reliable and not is_merge and all(_is_dependable(node, now_ns, due_ns) for node in nodes)
 
 
 def _is_dependable(node: NodeSnapshot, now_ns: int, until_ns: int) -> bool:

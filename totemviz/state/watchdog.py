@@ -221,7 +221,7 @@ def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
         return FenceCause.NO_PMXCFS
     if node.quorate is False:
         return FenceCause.NO_QUORUM
-    is_counting_votes = node.quorum_ring_id != node.ring_id and not node.is_watchdog_inferred
+    is_counting_votes = node.quorum_ring_id not in (None, node.ring_id) and not node.is_watchdog_inferred
     if node.state in ("GATHER", "COMMIT", "RECOVERY") or is_counting_votes:
         return FenceCause.NO_MEMBERSHIP
     is_syncing = node.dcdb_mode not in ("", "SYNCED") and not node.is_watchdog_inferred  # A log can omit the end.
