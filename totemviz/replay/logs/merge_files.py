@@ -207,7 +207,7 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
         if (times_ns := [ns - ahead[source] for source, ns in times.items() if abs(ahead[source]) < _MIN_SKEW_NS])
     }
     skews_ns: dict[str, int] = {}
-    for clock_source, source_entries in lines.items():
+    for clock_source, source_entries in _group_by_clock(lines, rings).items():
         for segment, ahead_ns in _split_at_clock_steps(source_entries, ring_times_ns, ahead[clock_source]):
             if abs(ahead_ns) >= _MIN_SKEW_NS:
                 skews_ns[clock_source[1]] = max(skews_ns.get(clock_source[1], 0), ahead_ns, key=abs)
@@ -218,6 +218,26 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
         if len(offsets_ns) == 1 and abs(offsets_ns[0]) >= _MIN_SKEW_NS:
             stats.shift(-offsets_ns[0])
     return skews_ns, has_majority
+
+
+def _group_by_clock(lines: dict[_ClockSource, list[LogEntry]], rings: _RingTimes) -> dict[_ClockSource, list[LogEntry]]:
+    """Add the files without memberships to their node's corosync log, which alone shows when the clock was set.
+
+    If the clock was set back, the times don't show the order of lines from different files, so the files stay apart.
+    """
+    with_rings = {source for times in rings.values() for source in times}
+    grouped = dict(lines)
+    for source in sorted(lines.keys() - with_rings):
+        owners = [other for other in with_rings if other[1] == source[1]]
+        if len(owners) == 1 and _is_chronological(lines[source]) and _is_chronological(lines[owners[0]]):
+            grouped[owners[0]] = sorted(grouped[owners[0]] + grouped.pop(source), key=lambda entry: entry.time_ns)
+    return grouped
+
+
+def _is_chronological(entries: list[LogEntry]) -> bool:
+    return all(entry.time_ns != NO_TIME for entry in entries) and all(
+        before.time_ns - after.time_ns < _MIN_SKEW_NS for before, after in pairwise(entries)
+    )
 
 
 def _estimate_offsets(sources: Iterable[_ClockSource], rings: _RingTimes) -> dict[_ClockSource, int]:
