@@ -170,12 +170,18 @@ class LinkObserver:
                 self._report_change(now_ns, host, link, "down")
 
     def _are_two_pongs_missing(self, host: int, link: int) -> bool:
-        """Return whether at least two pings went unanswered between the link's last pong and its next one."""
-        pings_ns, pongs_ns = self._ping_times_ns[host, link], self._pong_times_ns[host, link]
-        for times_ns in pings_ns, pongs_ns:
-            del times_ns[: bisect_right(times_ns, self._links[host, link].pong_ns)]
+        """Return whether at least two pings went unanswered between the link's last pong and its next one.
+
+        The pings of a NIC that is down don't appear in a capture, but knet pings the host's other links just as often.
+        """
+        last_ns, pongs_ns = self._links[host, link].pong_ns, self._pong_times_ns[host, link]
+        del pongs_ns[: bisect_right(pongs_ns, last_ns)]
         next_ns = pongs_ns[0] if pongs_ns else self._previewed_until_ns
-        return bisect_right(pings_ns, next_ns - MAX_PONG_DELAY_NS) >= 2
+        return any(
+            bisect_right(pings_ns, next_ns - MAX_PONG_DELAY_NS) - bisect_right(pings_ns, last_ns) >= 2
+            for (peer, _), pings_ns in self._ping_times_ns.items()
+            if peer == host
+        )
 
     def _report_change(self, time_ns: int, host: int, link: int, change: str) -> None:
         state = self._links[host, link]

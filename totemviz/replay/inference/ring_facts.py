@@ -22,6 +22,7 @@ class ObservedRing(msgspec.Struct):
         entries: Each member's commit token entry, by node ID. An entry is filled in during the first rotation.
         addresses: The addresses that sent messages or received the token.
         size: The number of members, derived from token_seq, or 0 if it is unknown.
+        is_reused: Whether two rings with different members had this ID. A power failure can reset the ring number.
         has_token_on_wire: Whether a token or commit token was seen.
         last_token_ns: The Unix time at which each IP address last forwarded the token.
         last_token_seqs: The last token_seq that was sent to each address.
@@ -32,6 +33,7 @@ class ObservedRing(msgspec.Struct):
     entries: dict[int, wire.CommitEntry] = msgspec.field(default_factory=dict)
     addresses: set[str] = msgspec.field(default_factory=set)
     size: int = 0
+    is_reused: bool = False
     has_token_on_wire: bool = False
     last_token_ns: dict[str, int] = msgspec.field(default_factory=dict)
     last_token_seqs: dict[str, int] = msgspec.field(default_factory=dict)
@@ -108,6 +110,7 @@ class RingFacts:
         if ring is None:
             ring = self._rings[message.ring_id] = ObservedRing(time_ns)
         if isinstance(message, wire.CommitToken):
+            ring.is_reused |= ring.committed not in ((), message.addr)
             ring.committed = message.addr
             ring.has_token_on_wire = True
             for node, entry in zip(message.addr, message.entries, strict=True):
@@ -185,7 +188,7 @@ class RingFacts:
     def get_members(self, ring_id: RingId) -> tuple[int, ...] | None:
         """Return the node IDs of a ring's members in ring order, or None if the capture doesn't show them."""
         ring = self._rings.get(ring_id)
-        if ring is None or not ring.has_token_on_wire:
+        if ring is None or ring.is_reused or not ring.has_token_on_wire:
             return None
         if ring.committed:
             return ring.committed

@@ -373,7 +373,10 @@ class TokenDelayDetector:
         silent = isolated or {node: quiet for node in members if (quiet := self._find_node_silence(node, wait))}
         nodes, heard_ns = tuple(holders), since_ns
         kind: SilenceKind = "kept" if len(holders) == 1 else "one of them"
-        if silent:
+        restarted = self._find_restarted_nodes(wait, members, ring_id)
+        if {*silent, *restarted} == {*members} != {*silent}:  # The first node to return found the others silent.
+            nodes, (kind, until_ns) = tuple(members), _classify_total_failure(wait, members, restarted)
+        elif silent:
             nodes = tuple(isolated or [node for node in holders if node in silent] or silent)
             quiet = silent[nodes[0]]
             kind = "cut off" if isolated else self._classify_silence(nodes[0], quiet, ring_id, facts)
@@ -381,7 +384,7 @@ class TokenDelayDetector:
                 nodes = tuple(node for node in members if node not in silent)  # The capture was made in the minority.
             heard_ns, until_ns = quiet.heard_ns, quiet.until_ns
             since_ns = max(heard_ns, min(quiet.asked_ns, since_ns))
-        elif not wait.hops and (restarted := self._find_restarted_nodes(wait, members, ring_id)):
+        elif restarted:
             nodes, kind = restarted, "ended"
         elif self._was_token_lost(wait, holders):
             nodes, kind = (), "lost"
@@ -395,17 +398,22 @@ class TokenDelayDetector:
     def _find_restarted_nodes(self, wait: _TokenWait, members: Sequence[int], ring_id: RingId) -> tuple[int, ...]:
         """Return the members whose new corosync process was first heard when a wait ended.
 
-        A newly started process adds one to the sequence number of its last ring.
+        A newly started process adds one to the sequence number of its last ring, or has a lower number if a power
+        failure has undone the last write of its ring ID file. If no member gave up on the ring, they all failed
+        together, so those that return later count too.
         """
-        return tuple(
-            node
-            for node in members
-            if any(
-                wait.last.time_ns < time_ns <= wait.until_ns + TIMING_TOLERANCE_NS
-                and own_ring.seq - ring_id.seq in (1, 1 + RING_SEQ_STEP)
-                for time_ns, own_ring in self._own_rings[node]
-            )
-        )
+        if wait.hops:
+            return ()
+        have_all_failed = wait.until_ns - wait.last.time_ns > 2 * self._token_ns
+
+        def has_restarted(node: int) -> bool:
+            later = [(time_ns, ring.seq) for time_ns, ring in self._own_rings[node] if time_ns > wait.last.time_ns]
+            if have_all_failed and later and later[0][0] >= wait.until_ns:
+                return later[0][1] < ring_id.seq or later[0][1] - ring_id.seq in (1, 1 + RING_SEQ_STEP)
+            until_ns = wait.until_ns + TIMING_TOLERANCE_NS
+            return any(time_ns <= until_ns and seq - ring_id.seq in (1, 1 + RING_SEQ_STEP) for time_ns, seq in later)
+
+        return tuple(filter(has_restarted, members))
 
     def _was_token_lost(self, wait: _TokenWait, holders: Sequence[int]) -> bool:
         """Return whether the token was lost and retransmitted, whether or not a capture shows the retransmission."""
@@ -488,6 +496,13 @@ class TokenDelayDetector:
         ):
             return "ended"
         return "cut off" if first.seq > ring_id.seq and not facts.has_token_on_wire(first) else "silent"
+
+
+def _classify_total_failure(
+    wait: _TokenWait, members: Sequence[int], restarted: Sequence[int]
+) -> tuple[SilenceKind, int]:
+    """Return the kind and the end of a silence of all members. It has no end if some of them never return."""
+    return ("ended", wait.until_ns) if len(restarted) == len(members) else ("gone", FOREVER_NS)
 
 
 def _find_recurring(lengths_ns: dict[object, int]) -> set[object]:
