@@ -308,15 +308,32 @@ class LogHistory(msgspec.Struct, dict=True):
             last = entry if entry.template != BOOT_MARKER else None
 
     def find_reunion(self, one_ns: int, other_ns: int) -> RingChange | None:
-        """Return a membership of all nodes that some of them joined between two local times, given in any order.
+        """Return a new membership of all nodes that formed between two local times, given in any order.
 
         The last two seconds don't count, because the nodes log the same membership at slightly different times.
         """
-        if NO_TIME in (one_ns, other_ns):
-            return None
-        since_ns, length_s = min(one_ns, other_ns), abs(one_ns - other_ns) / SECOND - 2
-        rings = (ring for host in self.hosts for ring in host.rings.find_within(since_ns + 1, 0, length_s))
-        return next((ring for ring in rings if ring.joined and ring.size == len(self.ids)), None)
+        return next((ring for ring in self._iter_new_rings(one_ns, other_ns) if ring.size == len(self.ids)), None)
+
+    def have_merged_between(self, one: RingChange, other: RingChange) -> bool:
+        """Return whether the members of two memberships, given in any order, were together at some time in between."""
+        members = one.members | other.members if one.members and other.members else self.ids
+        return any(
+            ring.size == len(self.ids) or members <= (ring.members or frozenset())
+            for ring in self._iter_new_rings(one.time_ns, other.time_ns)
+        )
+
+    def _iter_new_rings(self, one_ns: int, other_ns: int) -> Iterator[RingChange]:
+        if NO_TIME not in (one_ns, other_ns):
+            since_ns, length_s = min(one_ns, other_ns), abs(one_ns - other_ns) / SECOND - 2
+            for host in self.hosts:
+                rings = host.rings.find_within(since_ns + 1, 0, length_s)
+                yield from (ring for ring in rings if ring.joined or ring.ring_id is not None)
+
+    def measure_time_since_departure_s(self, ring: RingChange, limit_s: float) -> float:
+        """Return how long before a membership change its log last shows that a node left, but at most `limit_s`."""
+        host = self.find_host(ring.host)
+        earlier = host.rings.find_within(ring.time_ns - 1, limit_s, 0) if host is not None else ()
+        return min(((ring.time_ns - other.time_ns) / SECOND for other in earlier if other.gone), default=limit_s)
 
     def find_rejoin(self, node: str, missed_ns: int) -> NodeRejoin | None:
         """Find the log entry that shows that a node rejoined the cluster after it had dropped out.

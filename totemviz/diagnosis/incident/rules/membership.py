@@ -74,14 +74,12 @@ def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> 
 
 
 def _find_guest_freezes(history: LogHistory, ring: RingChange) -> list[LogEntry]:
-    """Return the lines in which HA froze guests just before. HA does that only for a planned restart."""
-    states = (
-        entry
-        for host in history.hosts
-        for entry in host.select(*catalog.GUEST_STATE).find_within(ring.time_ns, BOOT_S, 0)
-    )
+    """Return the lines in which HA froze guests since the previous node left. It does so only for a planned restart."""
+    before_s = history.measure_time_since_departure_s(ring, BOOT_S)
+    lines = (host.select(*catalog.GUEST_STATE).find_within(ring.time_ns, before_s, 0) for host in history.hosts)
+    states = {entry.values[0]: entry for entries in lines for entry in entries}
     # A guest that has been thawed since then belongs to an earlier restart.
-    return [entry for entry in {entry.values[0]: entry for entry in states}.values() if entry.values[2] == "freeze"]
+    return [entry for entry in states.values() if entry.values[2] == "freeze"]
 
 
 def _follows_token_loss(host: HostLog, ring: RingChange) -> bool:
@@ -206,7 +204,7 @@ def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> b
             # This is an earlier ring that contained both nodes.
             together = bool(other.members and ring.members) and not apart
             is_isolated = lost or (host is node_log and not together and find_unclean_leavers(history, host, other))
-            if is_isolated and history.find_reunion(ring.time_ns, other.time_ns) is None:  # It might have failed twice.
+            if is_isolated and not history.have_merged_between(ring, other):  # They might be two failures.
                 return True
     return False
 

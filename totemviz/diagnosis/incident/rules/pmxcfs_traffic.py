@@ -25,7 +25,6 @@ from totemviz.units import SECOND
 
 MAX_ROUTINE_UPDATES = 9
 """During a planned reboot, a node always misses a few changes to the status files of HA."""
-MAX_NAMED_FILES = 2
 
 
 @register_host_rule("pmxcfs_blocked")
@@ -198,13 +197,10 @@ def detect_file_writes(history: LogHistory) -> Iterator[Finding]:
     for deletion in _select_captured(history, FILE_DELETED):
         yield make_finding([deletion.node], [deletion], "deleted", file=deletion.values[0])
     for writes in split_at_gaps(_select_captured(history, FILE_WRITTEN), SETTLING_S * SECOND):
-        files = list(dict.fromkeys(entry.values[0] for entry in writes))
-        is_long = len(files) > MAX_NAMED_FILES
         yield make_finding(
             sorted({entry.node for entry in writes}),
             writes,
-            files=files[:1] if is_long else files,
-            count=len(files) if is_long else None,
+            files=list(dict.fromkeys(entry.values[0] for entry in writes)),
             since=writes[0],
             until=writes[-1] if writes[-1].time_ns // SECOND > writes[0].time_ns // SECOND else None,
         )
