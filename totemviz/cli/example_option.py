@@ -22,8 +22,8 @@ def _resolve_example(context: click.Context, _option: click.Parameter, name: str
     if name:
         return find_recording(name)
     for recording in list_recordings():
-        print_line(f"{recording.name:<17}{recording.title}")
-        print_line(f"{'':<17}{recording.look_for}")
+        print_line(f"{recording.name:<20}{recording.title}")
+        print_line(f"{'':<20}{recording.look_for}")
     print_line()
     print_line(f"To open a recording, run: totemviz {context.command.name} --example NAME")
     return context.exit()

@@ -6,6 +6,7 @@ from collections import defaultdict
 from typing import TypeAlias
 
 from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_data import REMOVED
 from totemviz.state.facts import UNKNOWN_FACT, Component, Fact, FactKey, Status, read_corosync, read_power_off
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, find_rings
@@ -153,7 +154,10 @@ class _Network:
             credible = (peer for peer in self._reports[nodeid] if not self._is_to_blame(self._reports, peer))
             peers = tuple(sorted(credible))
             return self._describe_reports(nodeid, peers)._replace(is_inferred=True) if peers else UNKNOWN_FACT
-        return self._read_links(nodeid)
+        fact = self._read_links(nodeid)
+        # The reports about a removed node end with the processes that made them, which doesn't mean that it is back.
+        is_healthy = fact.status in (Status.LINKS_UP, Status.OTHER_LINKS_UP)
+        return UNKNOWN_FACT if is_healthy and node.state_text == REMOVED else fact
 
     def _read_links(self, nodeid: int) -> Fact:
         if not (self._cuts[nodeid] or self._losses[nodeid] or self._delays[nodeid] or self._reports[nodeid]):

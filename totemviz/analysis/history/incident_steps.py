@@ -79,6 +79,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         place: The name of the lane or plot in which the step is marked, such as `corosync`, or "" for none.
         detail: The default for `{detail}`.
         plural_verb: The form of `verb` for several nodes, or "" if it is the same.
+        inferred_verb: The `verb` of a step that a recording only implies, or "" if it is the same.
         is_outcome: Whether the step belongs in a one-line summary of the run.
     """
 
@@ -90,6 +91,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     detail: str = ""
     is_outcome: bool = False
     plural_verb: str = ""
+    inferred_verb: str = ""
 
 
 _TABLES = tomllib.loads(Path(__file__).with_name("incident_steps.toml").read_text(encoding="utf-8"))

@@ -199,6 +199,8 @@ class History(IncrementalIndex):
             "detail": step.detail or style.detail,
         }
         subject, verb = style.subject.format_map(values).strip(), len(step.nodes) > 1 and style.plural_verb
+        if style.inferred_verb and step.event_id >= 0 and self.timeline[step.event_id].inferred:
+            verb = style.inferred_verb
         return subject or "cluster", (verb or style.verb).format_map(values).strip()
 
 

@@ -390,6 +390,7 @@ def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterParti
         nodeid: node
         for nodeid, node in state.nodes.items()
         if node.state == "OPERATIONAL"
+        and (node.members or state.is_from_logs)  # A capture that doesn't show a ring's members can miss its end too.
         and not _is_corosync_blocked(node)
         and not (node.is_starting(now_ns) and len(node.members) == 1)
     }

@@ -221,7 +221,7 @@ class NetworkLabels:
         state = self._state
         peers = "any node" if len(sources) == len(state.nodes) - 1 > 1 else format_nodes(state, sources)
         if not state.is_simulated:
-            wordings = [f"✕ no link to {peers}", "✕ no link"]
+            wordings = [f"✕ no link to {peers}", f"✕ to {peers}", f"✕ to {format_count(len(sources), 'node')}"]
         elif all((nodeid, source) in self._cuts for source in sources):
             wordings = [f"✕ no link to {peers}", f"✕ to {peers}", "✕ cut"]
         else:

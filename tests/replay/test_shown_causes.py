@@ -1,0 +1,126 @@
+"""Tests that a recording attributes each failure to the right node, cause, and time."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.diagnosis.incident.test_timeline_events import open_files, open_log
+from tests.replay.read_back import read_back
+from tests.replay.recordings import TRACES, needs_lab_recordings
+from tests.replay.test_read_back import fold
+from tests.replay.test_shown_facts import EXPIRY, draw_cluster, draw_lanes, open_logs, simulate
+from tests.sim.runs import seconds
+from totemviz.analysis.history import History
+from totemviz.export.pcapng import iter_packet_blocks, write_capture
+from totemviz.narration.headline import render_headline
+from totemviz.session.input_loading import Inputs
+from totemviz.sim import interventions as act
+from totemviz.state.facts import Component, FactKey
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+
+def list_cards(inputs: Inputs) -> list[str]:
+    history = History(inputs.timeline)
+    history.update()
+    return [" ".join(history.describe(step)) for step in history.data.chain.steps]
+
+
+# Logs
+
+
+@pytest.mark.slow
+def test_reboot_of_one_node_does_not_explain_the_failure_of_another(tmp_path: Path) -> None:
+    faults = act.ShutDownNode(at=seconds(20), node=2, reboot=True), act.CutPower(at=seconds(45), node=3)
+    inputs = open_logs(simulate(3, 200, *faults, has_ha=True), tmp_path)
+    findings = inputs.diagnosis.events
+    assert [each.nodes for each in findings if each.kind == "node_left_in_order"] == [("pve2",)]
+    assert "pve3 dropped out of the cluster unexpectedly" in inputs.build_report().headline
+    assert not any(each.kind == "split" for each in findings)
+    history = History(inputs.timeline)
+    history.update()
+    lane = history.data.lanes[FactKey(3, Component.NETWORK)]
+    assert not any("links up" in lane.get_state(seconds(time_s)).labels for time_s in range(60, 190, 2))
+
+
+@pytest.mark.slow
+def test_clock_jump_applies_to_the_files_without_memberships(tmp_path: Path) -> None:
+    world = simulate(3, 110, act.SkewClock(at=seconds(20), node=3, offset=seconds(200)), has_ha=True)
+    timelines = world.timeline, open_logs(world, tmp_path).timeline
+    (true_ns,), (shown_ns,) = ([each.time_ns for each in t if isinstance(each.body, ev.NodeFenced)] for t in timelines)
+    assert abs(shown_ns - true_ns) < 2 * SECOND
+
+
+@pytest.mark.slow
+def test_narrow_card_says_which_links_of_a_minority_are_down() -> None:
+    world = simulate(5, 25, act.CutLinks(at=seconds(10), nodes=(4, 5)))
+    timeline = read_back(world, "all logs")
+    assert timeline is not None
+    assert draw_cluster(timeline, 24).count("✕ to 3 nodes") == 2
+
+
+def test_inferred_boot_is_an_upper_bound(tmp_path: Path) -> None:
+    inputs = open_log(
+        tmp_path, EXPIRY.format("10:00:04", 1), "10:20:51+00:00 pve1 pve-ha-lrm[9]: starting service vm:100"
+    )
+    assert "pve1 booted by" in list_cards(inputs)
+
+
+def test_end_of_the_journal_does_not_mean_that_the_power_is_off(tmp_path: Path) -> None:
+    inputs = open_log(
+        tmp_path,
+        "10:00:00+00:00 pve1 systemd-logind[9]: System is rebooting.",
+        "10:00:10+00:00 pve1 corosync[8]:   [MAIN  ] Corosync Cluster Engine exiting normally",
+        "10:00:12+00:00 pve1 systemd-journald[4]: Journal stopped",
+    )
+    assert render_headline(fold(inputs.timeline)).startswith("pve1 goes offline")
+
+
+@needs_lab_recordings
+@pytest.mark.parametrize(("name", "verb"), [("b-power-cut", "expires"), ("c-master-power-cut", "taken over")])
+def test_late_takeover_of_a_lock_is_not_its_expiry(name: str, verb: str) -> None:
+    cards = list_cards(open_files(*sorted((TRACES / "ha" / name).glob("*.log"))))
+    assert [card.partition(" HA lock ")[2] for card in cards if " HA lock " in card] == [verb]
+
+
+# Captures
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("spacing_s", [0, 3])
+def test_power_failure_of_all_nodes_names_all_of_them(tmp_path: Path, spacing_s: int) -> None:
+    cuts = (act.CutPower(at=seconds(10), node=node) for node in (1, 2, 3))
+    starts = (act.StartNode(at=seconds(30 + node * spacing_s), node=node) for node in (1, 2, 3))
+    world = simulate(3, 50, *cuts, *starts)
+    write_capture(tmp_path / "all.pcapng", iter_packet_blocks(world.timeline, range(len(world.timeline))))
+    inputs = open_files(tmp_path / "all.pcapng")
+    assert "corosync on nodes 1, 2 and 3 exited" in inputs.build_report().headline
+    assert "go silent" in draw_lanes(inputs.timeline)
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_nodes_that_shut_down_in_turn_are_no_partitions() -> None:
+    assert "split" not in render_headline(fold(open_files(TRACES / "c-kill" / "pve1.pcap.gz").timeline))
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_node_that_misses_only_large_packets_is_not_isolated() -> None:
+    assert "isolated" not in open_files(TRACES / "n-mtu-hole" / "pve1.pcap.gz").build_report().headline
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_packet_loss_does_not_explain_an_earlier_removal() -> None:
+    cards = list_cards(open_files(TRACES / "n-one-way-loss" / "pve3.pcap.gz"))
+    assert cards.index("cluster packet loss") > cards.index("node 3 rejoined")
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_link_is_down_although_its_nic_sends_no_pings() -> None:
+    folder = TRACES / "k-two-links"
+    headline = open_files(folder / "pve2.pcap.gz", folder / "authkey").build_report().headline
+    assert "link to node 2 was down" in headline
+    assert "wrote 14 files" in headline
