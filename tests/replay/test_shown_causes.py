@@ -66,6 +66,18 @@ def test_inferred_boot_is_an_upper_bound(tmp_path: Path) -> None:
     assert "pve1 booted by" in list_cards(inputs)
 
 
+def test_legend_does_not_deny_what_a_card_shows(tmp_path: Path) -> None:
+    inputs = open_log(
+        tmp_path,
+        "09:59:09+00:00 pve1 kernel: tg3 nic0: Link is down",
+        "09:59:16+00:00 pve1 pve-ha-crm[8]: status change slave => wait_for_quorum",
+        EXPIRY.format("10:00:04", 1),
+    )
+    screen = draw_lanes(inputs.timeline)
+    assert "no quorum" in screen
+    assert "Not recorded: disk, pmxcfs." in screen
+
+
 def test_end_of_the_journal_does_not_mean_that_the_power_is_off(tmp_path: Path) -> None:
     inputs = open_log(
         tmp_path,

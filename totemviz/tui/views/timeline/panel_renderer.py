@@ -260,7 +260,8 @@ class PanelRenderer:
 
     def _draw_legend(self, y: int) -> None:
         parts = ["≈ means inferred, not recorded."]
-        if unknown := [component for component in _EXPECTED_COMPONENTS if component not in self.rows.components]:
+        known = {*self.rows.components, *(step.type.place for step in self._steps)}
+        if unknown := [component for component in _EXPECTED_COMPONENTS if component not in known]:
             parts.append(f"Not recorded: {', '.join(unknown)}.")
         texts = ("  ".join(parts[:count]) for count in range(len(parts), 0, -1))
         self.surface.canvas.put(1, y, choose_label(texts, self.surface.canvas.width - 2), Tone.FAINT)
