@@ -1,0 +1,118 @@
+"""The bodies of the events about high availability: its daemons, the watchdog, and the guests.
+
+`totemviz.trace.events` registers them and makes them available with all other events.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from totemviz.totem.effects import Observation
+
+
+class LrmStateChanged(Observation, frozen=True, gc=False, tag="lrm_state_changed"):
+    """The node's LRM changed state, to `wait_for_agent_lock`, `active`, or `lost_agent_lock`.
+
+    `old` and `new` are the names of the two states.
+    """
+
+    old: str
+    new: str
+
+
+class WatchdogFed(Observation, frozen=True, gc=False, tag="watchdog_fed"):
+    """The HA manager holds its lock and sent a keepalive to watchdog-mux."""
+
+
+class WatchdogDisarmed(Observation, frozen=True, gc=False, tag="watchdog_disarmed"):
+    """The LRM closed its connection to watchdog-mux cleanly, so it no longer has to send keepalives."""
+
+
+class WatchdogWarned(Observation, frozen=True, gc=False, tag="watchdog_warned"):
+    """The HA manager has sent watchdog-mux no keepalive for `silent_s`, and 10 seconds remain."""
+
+    silent_s: int
+
+
+class WatchdogExpired(Observation, frozen=True, gc=False, tag="watchdog_expired"):
+    """The watchdog-mux daemon stopped updating the watchdog device, so the node will be reset.
+
+    `silent_s` is the time since the last keepalive. It is 0 if the HA manager exited without closing its watchdog
+    connection cleanly.
+    """
+
+    silent_s: int
+
+
+class WatchdogChanged(Observation, frozen=True, gc=False, tag="watchdog_changed"):
+    """The state or the deadline of the node's watchdog changed.
+
+    Attributes:
+        state: `idle`, `armed`, `paused` (watchdog-mux is paused), `expired` (updates no longer count), or `broken`.
+        reset_ns: The virtual time of the reset if no more updates come, or -1 if there is none or it isn't known.
+        lrm_reset_ns: What `reset_ns` would be if the CRM disarmed its watchdog, or -1 if there would be no reset.
+    """
+
+    state: str
+    reset_ns: int = -1
+    lrm_reset_ns: int = -1
+
+
+class HaLockChanged(Observation, frozen=True, gc=False, tag="ha_lock_changed"):
+    """The LRM acquired its HA lock, failed to renew it, or gave it up.
+
+    `state` is `held`, `lost`, or `released`.
+    """
+
+    state: str
+
+
+class NodeFenced(Observation, frozen=True, gc=False, tag="node_fenced"):
+    """The watchdog reset this node."""
+
+
+class HaStateChanged(Observation, frozen=True, gc=False, tag="ha_state_changed"):
+    """The CRM on this node changed its own state or, as the master, that of a node or service.
+
+    `subject` is `crm`, `node`, or `service`. `name` is the node name or the service ID, such as `vm:100`. `old` and
+    `new` are the names of the two states.
+    """
+
+    subject: str = msgspec.field(name="what")
+    name: str
+    old: str
+    new: str
+
+
+class GuestConfigPlaced(Observation, frozen=True, gc=False, tag="guest_placed"):
+    """The configuration file of a guest is now on this node, regardless of where the guest runs.
+
+    `guest` is the HA service ID, such as `vm:100`.
+    """
+
+    guest: str
+
+
+class GuestStarted(Observation, frozen=True, gc=False, tag="guest_started"):
+    """A guest is now running on this node.
+
+    Attributes:
+        guest: The HA service ID, such as `vm:100`.
+        source: The ID of the node that the guest was live-migrated from, or 0 if it was started here.
+        twice: Whether the guest is also running on another node.
+    """
+
+    guest: str
+    source: int = 0
+    twice: bool = False
+
+
+class GuestStopped(Observation, frozen=True, gc=False, tag="guest_stopped"):
+    """A guest is no longer running on this node.
+
+    `guest` is the HA service ID, such as `vm:100`. `reason` is `stopped`, `moved`, `crashed`, or `host` (the node went
+    down).
+    """
+
+    guest: str
+    reason: str = msgspec.field(name="why")
