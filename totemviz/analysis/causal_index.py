@@ -33,6 +33,8 @@ AVAILABILITY_STATES = ("online", "maintenance")
 AVAILABILITY_KEY = ("a node has become available or unavailable",)
 """The HA states of a node that can make guests migrate, and the index key of the events in which a node enters one."""
 
+_EVENTS_WITH_NODES = ev.RunStarted, ev.NodeAdded
+
 
 class CausalIndex(IncrementalIndex):
     """The IDs of the events in an append-only timeline, by body type and by the keys that `_INDEX_KEYS` returns.
@@ -67,7 +69,7 @@ class CausalIndex(IncrementalIndex):
         if body_type in self._postponed_ids:
             self._postponed_ids[body_type].append(event.id)
             return
-        if isinstance(body, (ev.RunStarted, ev.NodeAdded)):
+        if isinstance(body, _EVENTS_WITH_NODES):
             infos = body.nodes if isinstance(body, ev.RunStarted) else (body.info,)
             self._node_ids |= {info.name: info.nodeid for info in infos}
         self._add_keys(event, body_type)
@@ -82,13 +84,14 @@ class CausalIndex(IncrementalIndex):
 
     def _find_previous(self, kind: type | tuple[type, ...], key: object, before: Event) -> int:
         """Return the ID of the latest event of this type and key that precedes `before`, or -1."""
-        kinds = kind if isinstance(kind, tuple) else (kind,)
-        if not isinstance(kind, tuple) and (postponed_ids := self._postponed_ids.get(kind)):
+        if isinstance(kind, tuple):
+            return max((self._find_previous(body_type, key, before) for body_type in kind), default=-1)
+        if postponed_ids := self._postponed_ids.get(kind):
             for event_id in postponed_ids:
                 self._add_keys(self.timeline[event_id], kind)
             postponed_ids.clear()
-        id_lists = (self._event_ids.get((body_type, key), ()) for body_type in kinds)
-        return max((ids[index - 1] for ids in id_lists if (index := bisect_left(ids, before.id))), default=-1)
+        ids = self._event_ids.get((kind, key), ())
+        return ids[index - 1] if (index := bisect_left(ids, before.id)) else -1
 
     def _find_latest(self, kind: type | tuple[type, ...], keys: Iterable[object], before: Event, window_ns: int) -> int:
         """Return the ID of the latest event with one of the keys, at most `window_ns` before `before`, or -1."""

@@ -63,6 +63,8 @@ LOSS_PERIOD_NS = 30 * SECOND
 
 BECAUSE = "because"
 
+_TOKEN_LOSS_TIMER, _TOKEN_RETRANSMIT_TIMER = totem.TotemTimer.TOKEN_LOSS.value, totem.TotemTimer.TOKEN_RETRANSMIT.value
+
 
 class Cause(NamedTuple):
     """An earlier event that led to another event.
@@ -548,12 +550,12 @@ class CausalRules(CausalIndex):
 
     def _why_timer_expired(self, event: Event, body: ev.TimerExpired) -> Cause | None:
         """Attribute a token retransmit to the loss of the token, and an early token timeout to the lower setting."""
-        if body.timer == totem.TotemTimer.TOKEN_LOSS.value:
+        if body.timer == _TOKEN_LOSS_TIMER:
             changed = max(self._find_previous(ev.TimeoutsChanged, node, event) for node in (ev.WORLD, event.node))
             timeouts_ms = self.timeline[changed].body.timeouts_ms if changed >= 0 else {}
             is_too_low = timeouts_ms.get("token", 0) <= timeouts_ms.get("hold", -1)
             return Cause(changed, "an idle ring holds the token for longer") if is_too_low else None
-        if body.timer != totem.TotemTimer.TOKEN_RETRANSMIT.value:
+        if body.timer != _TOKEN_RETRANSMIT_TIMER:
             return None
         lost = self._find_previous(ev.DatagramDropped, "token", event)
         return Cause(lost, "no node has the message") if lost > event.cause else None

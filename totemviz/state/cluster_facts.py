@@ -193,8 +193,9 @@ class _Network:
         return tuple(sorted(peers)) if any(is_shared) else ()
 
     def _affects_all_peers(self, faults: _Faults, nodeid: int) -> bool:
-        peer_count = len(self._state.nodes) - (nodeid in self._state.nodes)
-        return nodeid != ev.WORLD and len(faults[nodeid]) - (ev.WORLD in faults[nodeid]) >= max(1, peer_count)
+        nodes, peers = self._state.nodes, faults[nodeid]
+        count = len(peers) - (ev.WORLD in peers)
+        return nodeid != ev.WORLD and count > 0 and count >= len(nodes) - (nodeid in nodes)
 
     def _is_isolated(self, node: NodeSnapshot) -> bool:
         nodeid, links = node.info.nodeid, self._state.links

@@ -202,9 +202,8 @@ class FactLog:
     def _can_change_node_facts(self, event: ev.Event) -> bool:
         """Return whether a simulated event that isn't applied yet can change a result of `read_node_facts`."""
         if isinstance(event.body, totem.StateEntered) and event.node in self._node_facts:
-            # A ring that keeps failing to form has many such steps. They can only interrupt a countdown.
-            is_step = event.body.state in FORMING_STATES and self.state.nodes[event.node].state in FORMING_STATES
-            return not is_step or self._node_facts[event.node][Component.WATCHDOG].status is Status.COUNTING_DOWN
+            # A ring that keeps failing to form takes many steps from one of these states to another.
+            return event.body.state not in FORMING_STATES or self.state.nodes[event.node].state not in FORMING_STATES
         if isinstance(event.body, pmxcfs.DfsmModeChanged):
             return event.body.machine == "dcdb"
         return type(event.body) not in _EVENTS_WITHOUT_NODE_FACTS

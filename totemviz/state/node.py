@@ -265,7 +265,8 @@ class NodeSnapshot(msgspec.Struct):
 
     def is_starting(self, now_ns: int) -> bool:
         """Return whether corosync is running, and is still in its normal startup at the virtual time `now_ns`."""
-        return self.corosync_alive and self.corosync_started_ns >= 0 and now_ns < self.startup_end_ns
+        is_recent = self.corosync_started_ns >= 0 and now_ns - self.corosync_started_ns < MAX_STARTUP_NS
+        return self.corosync_alive and is_recent and now_ns < self.startup_end_ns
 
     def get_silence(self, now_ns: int) -> str:
         """Return the `silence_kind` if a recording doesn't hear the node at the virtual time `now_ns`, or else ""."""

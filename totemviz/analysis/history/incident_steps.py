@@ -223,6 +223,19 @@ class StepChain:
         self.by_event[event.id] = step
         return step
 
+    def count(self, kind: str, event: ev.Event, causes: list[IncidentStep] | None = None) -> None:
+        """Do what `add` does for an event that affects no particular node, but faster if the event is a repetition.
+
+        A lossy network causes hundreds of such events per second. `kind` must be one whose repetitions are counted.
+        """
+        step = self._latest.get(kind)
+        is_repeat = step is not None and 0 <= event.time_ns - step.last_ns < REPEAT_WINDOW_NS
+        if step is not None and is_repeat and (causes is None or causes == step.causes):
+            step.repeats_ns.append(event.time_ns)
+            self.by_event[event.id] = step
+        else:
+            self.add(kind, event, causes=causes)
+
     def _is_recurrence(self, step: IncidentStep, time_ns: int) -> bool:
         """Return whether a loss at `time_ns` belongs to the same period as a step. A rejoin ends such a period."""
         rejoin = self._latest.get("rejoined")

@@ -80,7 +80,7 @@ class PlotBuilder:
         # Nodes resend the token during every stall. That is a step of the story only if it replaces a lost packet.
         causes = self._data.chain.find_causes(event, can_add=False, max_steps=3)
         if causes and causes[0].kind in ("packets_lost", "drop_token", "drop_packet"):
-            self._data.chain.add("token_resent", event, causes=causes)
+            self._data.chain.count("token_resent", event, causes)
 
     def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
         if not (body.resent or body.requested) and (self._data.is_simulation or event.inferred):

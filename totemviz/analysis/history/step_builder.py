@@ -296,7 +296,7 @@ class StepBuilder:
 
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
         if is_random_loss(event):
-            self._chain.add("packets_lost", event)
+            self._chain.count("packets_lost", event)
 
     # The membership and quorum
 
