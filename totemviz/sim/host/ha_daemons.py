@@ -346,8 +346,9 @@ class HaDaemons:
         if new == "silent":
             silence_cause = mux.last_event if client is None else self._find_silence_cause(client)
             self.watchdog.reset_cause = self.processes.record(silence_cause, ev.WatchdogWarned(silent_s))
+            mux.warning_events[pid] = self.watchdog.reset_cause
         else:
-            cause = mux.last_event if new == "gone" or self.watchdog.reset_cause < 0 else self.watchdog.reset_cause
+            cause = mux.last_event if new == "gone" else mux.warning_events.get(pid, mux.last_event)
             self.watchdog.reset_cause = self.processes.record(
                 cause, ev.WatchdogExpired(0 if new == "gone" else silent_s)
             )

@@ -39,6 +39,7 @@ class HaProcess:
         in_call: Whether the process is waiting for an operation on /etc/pve.
         is_watched: Whether the process has an open connection to watchdog-mux.
         holds_lock: Whether the process is an LRM that holds its HA lock.
+        warning_events: For watchdog-mux, the ID of the latest warning about each client, by PID.
         daemon: The name of the daemon, from the `name` argument.
         name: The name of the node that the process runs on.
     """
@@ -55,6 +56,7 @@ class HaProcess:
         self.pid: int = processes.next_pid()
         self.name = processes.info.name
         self.manager: HaDaemon | None = None
+        self.warning_events: dict[int, EventId] = {}
         """The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers."""
         self.alive = self.in_call = self.is_watched = self.holds_lock = False
         self.fed_at_ns = self.fed_at_s = 0
