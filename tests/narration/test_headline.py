@@ -17,8 +17,8 @@ from totemviz.narration.headline import render_headline
 from totemviz.narration.statements.nodes import report_partitions
 from totemviz.session.input_loading import InputOpener
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import CutLinks, CutPower, RunHaManager
-from totemviz.sim.scenario import HaSpec, load_scenario
+from totemviz.sim.interventions import CutLinks, CutPower, RunHaManager, StallDisk
+from totemviz.sim.scenario import ClusterSpec, HaSpec, load_scenario
 from totemviz.sim.world import World
 from totemviz.trace import events as ev
 from totemviz.trace.events import Intervened
@@ -118,3 +118,15 @@ def test_late_membership_line_is_not_a_partition() -> None:
 def test_switch_demo_fails_the_switch_instead_of_isolating_single_nodes() -> None:
     (fault,) = (event.body for event in simulate_demo("2-switch") if isinstance(event.body, Intervened))
     assert "switch" in fault.text
+
+
+@pytest.mark.slow
+def test_headline_names_the_daemon_that_waits_for_the_disk() -> None:
+    faults = CutPower(at=seconds(20), node=4), StallDisk(at=seconds(25), node=2, duration=seconds(30))
+    world = run_cluster(
+        50, *faults, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 2, 3, 4, 5)), host_model=HostModel.MEASURED, seed=1
+    )
+    cursor = Cursor(world.timeline)
+    cursor.seek_time(world.now_ns)
+    assert not world.hosts[2].processes.threads["pmxcfs"].blocked
+    assert "corosync is waiting for the disk." in render_headline(cursor.state, world.now_ns)
