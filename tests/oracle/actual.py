@@ -34,6 +34,11 @@ class Actual(NamedTuple):
     def is_powered(self) -> bool:
         return self.host.processes.powered
 
+    @property
+    def is_frozen(self) -> bool:
+        processes = self.host.processes
+        return self.world.now_ns < processes._frozen_until_ns and any(map(self.is_blocked, processes.threads))
+
     def is_blocked(self, process: str) -> bool:
         return self.host.processes.is_alive(process) and self.host.processes.threads[process].blocked
 

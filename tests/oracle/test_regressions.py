@@ -7,7 +7,7 @@ import pytest
 from tests.oracle.checks.cards import check_causes
 from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.labels import check_labels_are_true
-from tests.oracle.checks.lanes import check_node_lanes
+from tests.oracle.checks.lanes import check_guest_lanes, check_node_lanes
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import Run, make_busy_run, make_run
@@ -94,6 +94,12 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_run(15, (7, "Add a node", 1), (8, "Turn off the switch", 1, "4s"), seed=24, host_model=ARTICLE),
         check_node_lanes,
     ),
+    "pmxcfs starts on a thread that waits for the disk": (make_busy_run(421)._replace(duration_s=15), check_node_lanes),
+    "pmxcfs reconnects seconds after corosync has restarted": (
+        make_run(13, (5, "Restart a service", 2, "corosync")),
+        check_node_lanes,
+    ),
+    "a guest is frozen with its node": (make_run(12, (6, "Freeze all", 2, "3s")), check_guest_lanes),
     "an LRM exits after it has lost its lock": (
         make_run(
             60,

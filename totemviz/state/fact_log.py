@@ -101,7 +101,10 @@ _READERS_BY_COMPONENT: dict[Component, tuple[_Reader, ...]] = {
 
 _NO_PROBLEM = (Status.UNKNOWN, Status.UNUSED, Status.RUNNING, Status.ARMED)
 _ROUTINE_IF_BRIEF = BLOCKED_STATUSES | {Status.RESYNCING, Status.KNET_LINK_DOWN, Status.AWAITING_VOTE}
-_WORKING = (Status.RUNNING, Status.RESYNCING, Status.LINKS_UP, Status.OTHER_LINKS_UP, Status.VOTES_FOR_ALL)
+_INTERRUPTIBLE = (
+    *(Status.RUNNING, Status.CONNECTING, Status.DISCONNECTED, Status.RESYNCING),
+    *(Status.LINKS_UP, Status.OTHER_LINKS_UP, Status.VOTES_FOR_ALL),
+)
 """The statuses that a lane can keep showing during a brief interruption."""
 
 
@@ -151,6 +154,7 @@ class FactLog:
         """What to read at the end of the given instant. One fault can change every link, and each has an event."""
         self._node_facts: dict[int, dict[Component, Fact]] = {}
         self._guests: dict[str, GuestSnapshot] = {}
+        self._frozen_nodes: set[int] = set()
 
     def get_fact(self, owner: int | str, component: Component) -> Fact:
         """Return the latest recorded fact about a component. See `FactKey` for the arguments."""
@@ -244,6 +248,9 @@ class FactLog:
         previous, self._node_facts[nodeid] = self._node_facts.get(nodeid, {}), facts
         if facts == previous:
             return
+        if node.is_frozen != (nodeid in self._frozen_nodes):
+            self._frozen_nodes ^= {nodeid}
+            self._guests = {}  # `add` then reads all guests again.
         for component, fact in facts.items():
             is_new = fact != previous.get(component)
             if (
@@ -286,7 +293,7 @@ class FactLog:
         node = self.state.nodes.get(change.key.owner) if isinstance(change.key.owner, int) else None
         if status is Status.NO_QUORUM and node is not None and node.is_starting(change.time_ns):
             return 0 if old_status is Status.QUORATE else node.startup_end_ns
-        is_interruption = status is Status.FORMING or (status in _ROUTINE_IF_BRIEF and old_status in _WORKING)
+        is_interruption = status is Status.FORMING or (status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE)
         if not (self.state.is_simulated and is_interruption):
             return 0
         if old_status is Status.OTHER_LINKS_UP and change.fact.nodes == self.get_fact(*change.key).nodes:

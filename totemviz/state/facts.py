@@ -86,6 +86,8 @@ class Status(StrEnum):
     BLOCKED_BY_PMXCFS = auto()
     STALLED = auto()
     SILENT = auto()
+    CONNECTING = auto()
+    DISCONNECTED = auto()
     RESYNCING = auto()
     FAILED = auto()
     # Quorum
@@ -123,6 +125,7 @@ class Status(StrEnum):
     # Guests
     RUNS_ON_NODE = auto()
     RUNS_TWICE = auto()
+    FROZEN_WITH_NODE = auto()
     DOWN = auto()
     DOWN_WITH_ERROR = auto()
     AWAITING_FENCING = auto()
@@ -255,6 +258,8 @@ def _read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
         return Fact(Status.FAILED)
     if (wait := node.waits.get("pmxcfs")) is not None:
         return _describe_wait(state, "pmxcfs", wait)
+    if state.is_simulated and node.dcdb_mode in ("START", "LEAVE"):
+        return Fact(Status.DISCONNECTED if node.has_joined_group else Status.CONNECTING)
     if state.is_simulated and node.dcdb_mode in ("START_SYNC", "UPDATE"):  # A log can omit the end of a resync.
         return Fact(Status.RESYNCING)
     return _RUNNING if node.pmxcfs_alive else UNKNOWN_FACT
@@ -289,7 +294,11 @@ def read_guest_fact(state: ClusterState, guest: GuestSnapshot) -> Fact:
     """Return where a guest runs, or why it doesn't."""
     is_fenced = guest.state == "fence" or guest.is_being_recovered
     if state.is_simulated and guest.runs_on:  # The guest might still be running on a node that hasn't been reset.
-        return Fact(Status.RUNS_TWICE if guest.runs_on[1:] else Status.RUNS_ON_NODE, guest.runs_on)
+        if guest.runs_on[1:]:
+            return Fact(Status.RUNS_TWICE, guest.runs_on)
+        return Fact(
+            Status.FROZEN_WITH_NODE if state.nodes[guest.runs_on[0]].is_frozen else Status.RUNS_ON_NODE, guest.runs_on
+        )
     if is_fenced:
         return Fact(Status.RECOVERING if guest.is_being_recovered else Status.AWAITING_FENCING)
     if guest.runs_on:  # A log can omit the stop on the previous node.

@@ -188,6 +188,8 @@ class NodeSnapshot(msgspec.Struct):
     only_wal_header_written: bool = False
     has_unsynced_wal: bool = False
     dcdb_mode: str = ""
+    has_joined_group: bool = False
+    """Whether the current pmxcfs process has ever been a member of its CPG group."""
     quorum_ring_id: totem.RingId | None = None
     """The ring for which the node last calculated quorum."""
     quorate: bool | None = None
@@ -249,6 +251,11 @@ class NodeSnapshot(msgspec.Struct):
         return self.blocked_since_ns >= 0 and self.state != "DOWN"
 
     @property
+    def is_frozen(self) -> bool:
+        """Whether the whole host is paused, including its guests."""
+        return any(wait.is_frozen for wait in self.waits.values())
+
+    @property
     def ha_lock_name(self) -> str:
         """The name of the node's HA lock in /etc/pve/priv/lock."""
         return f"ha_agent_{self.info.name}_lock"
@@ -279,8 +286,10 @@ class NodeSnapshot(msgspec.Struct):
     def on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         """Record that the node is powered on and, if the process is corosync or pmxcfs, that it is running."""
         self.is_powered_off = False
+        if wait := next((wait for wait in self.waits.values() if body.process in wait.thread), None):
+            self.waits = self.waits | {body.process: wait}  # It starts on a thread that is already blocked.
         if body.process == "pmxcfs":
-            self.pmxcfs_alive, self.pmxcfs_exit, self.dcdb_mode = True, "", ""
+            self.pmxcfs_alive, self.pmxcfs_exit, self.dcdb_mode, self.has_joined_group = True, "", "", False
         elif body.process == "corosync":
             self.corosync_alive, self.corosync_started_ns, self.is_booting = True, event.time_ns, False
             self.silence = self.silence if self.get_silence(event.time_ns) == "cut off" else None
@@ -444,6 +453,7 @@ class NodeSnapshot(msgspec.Struct):
         """Set `dcdb_mode` if the event is about the pmxcfs state machine that replicates /etc/pve. Ignore others."""
         if body.machine == "dcdb":
             self.dcdb_mode = body.mode
+            self.has_joined_group |= body.mode != "START"
 
 
 class GuestSnapshot(msgspec.Struct, frozen=True):

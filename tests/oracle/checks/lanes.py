@@ -37,7 +37,9 @@ def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
     if process == "pmxcfs" and node.pmxcfs_mode == "ERROR":
         return {Status.FAILED}
     if process == "pmxcfs" and (node.pmxcfs_mode in ("START_SYNC", "UPDATE") or node.is_blocked(process)):
-        working.add(Status.RESYNCING)
+        working |= {Status.RESYNCING, Status.CONNECTING, Status.DISCONNECTED}
+    elif process == "pmxcfs" and node.pmxcfs_mode in ("START", "LEAVE"):
+        working = {Status.CONNECTING, Status.DISCONNECTED}
     if not node.is_blocked(process):
         return working
     thread = node.host.processes.threads[process]
@@ -106,7 +108,9 @@ def check_node_lanes(sample: Sample) -> Iterator[str]:
 def check_guest_lanes(sample: Sample) -> Iterator[str]:
     for guest in sample.world.guests._running_on:
         fact, nodeids = sample.history.data.facts.get_fact(guest, Component.GUEST), sample.find_guest_nodes(guest)
-        shown = fact.nodes if fact.status in (Status.RUNS_ON_NODE, Status.RUNS_TWICE) else ()
+        is_frozen = len(nodeids) == 1 and sample.actual[nodeids[0]].is_frozen
+        on_one_node = Status.FROZEN_WITH_NODE if is_frozen else Status.RUNS_ON_NODE
+        shown = fact.nodes if fact.status in (on_one_node, Status.RUNS_TWICE) else ()
         if tuple(sorted(shown)) != nodeids or (fact.status is Status.RUNS_TWICE) != (len(nodeids) > 1):
             yield f"the lane of {guest} says {fact.status} {fact.nodes}, but it runs on {nodeids}"
 

@@ -140,7 +140,7 @@ class HostLabels:
         if not guests:
             return create_label("guests", Tone.FAINT, "none", value=())
         running = tuple(guest.name for guest in guests if guest.runs_on)
-        if running and any(wait.is_frozen for wait in self._node.waits.values()):
+        if running and self._node.is_frozen:
             wordings = [f"{names} frozen" for names in _format_guests(guests)]
             return create_label("guests_frozen", Tone.PROBLEM, *wordings, "frozen", value=running)
         wordings = [*_format_guests(guests), f"{len(running)} running", f"● {len(running)}"]
