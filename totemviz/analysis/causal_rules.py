@@ -351,18 +351,20 @@ class CausalRules(CausalIndex):
         return Cause(max((-1, *starts, *leaves)), "pmxcfs joins the group")
 
     def _why_process_blocked(self, event: Event, body: ev.ProcessBlocked) -> Cause | None:
-        """Attribute a block on a failing disk to the fault, and a long block on a replaced disk to the replacement."""
+        """Attribute a block on a failing disk to the fault, and a long block on a busy or new disk to that change."""
         if body.disk == "works":
-            return Cause(self._find_slow_replacement(event, body), "the new disk is slow")
+            return Cause(self._find_slowdown(event, body), "the disk is slow")
         if body.disk != "fails":
             return None
         fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged, ev.DiskLoadStarted), event.node, event)
         return Cause(fault, "the process has been waiting for the disk")
 
-    def _find_slow_replacement(self, event: Event, body: ev.ProcessBlocked) -> int:
-        """Return the ID of the replacement of a disk that blocks a process for long without any fault, or -1."""
-        changes = self._event_ids.get((ev.DiskChanged, ("replaced", event.node)), [])
-        if not changes or event.cause < 0:
+    def _find_slowdown(self, event: Event, body: ev.ProcessBlocked) -> int:
+        """Return the ID of the load or replacement of a disk that blocks a process for long without a fault, or -1."""
+        change = self._find_previous(ev.DiskLoadStarted, event.node, event)
+        if change < 0 or event.time_ns - self.timeline[change].time_ns > self.timeline[change].body.duration_ns:
+            change = self._find_previous(ev.DiskChanged, ("replaced", event.node), event)
+        if change < 0 or event.cause < 0:
             return -1
         request = self.timeline[event.cause]
         causes = (self.timeline[index].body for index in (request.id, request.cause) if index >= 0)
@@ -371,7 +373,7 @@ class CausalRules(CausalIndex):
         resumes = self._event_ids.get((ev.ProcessResumed, (body.processes[0], event.node)), [])
         end = bisect_left(resumes, event.id)
         is_long = end == len(resumes) or self.timeline[resumes[end]].body.blocked_ns >= BRIEF_NS
-        return self._find_previous(ev.DiskChanged, ("replaced", event.node), event) if is_long else -1
+        return change if is_long else -1
 
     def _why_process_resumed(self, event: Event, body: ev.ProcessResumed) -> Cause | None:
         """Attribute the end of a block to a repair of the disk during the block."""
@@ -500,7 +502,8 @@ class CausalRules(CausalIndex):
         if (lost := self._find_latest(corosync.QuorumChanged, [("lost", event.node)], event, HA_DELAY_NS)) < 0:
             return None
         before = self._find_previous(corosync.QuorumChanged, event.node, self.timeline[lost])
-        had_quorum = before >= 0 and self.timeline[before].body.quorate
+        started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), self.timeline[lost])
+        had_quorum = before > started and self.timeline[before].body.quorate
         return Cause(lost, "the lock can't be renewed without quorum") if had_quorum else None
 
     def _why_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Cause | None:

@@ -146,7 +146,7 @@ class StepBuilder:
             case Component.PMXCFS | Component.COROSYNC if change.key.owner == event.node:
                 self._add_daemon_change(change, event)
             case Component.QUORUM if new is Status.NO_QUORUM:
-                self._chain.add("quorum_lost", event, [int(change.key.owner)])
+                self._add_quorum_loss(int(change.key.owner), event)
             case Component.QUORUM if (old, new) == (Status.NO_QUORUM, Status.QUORATE):
                 causes = self._find_recovery_causes(event)
                 self._chain.add("quorum_regained", event, [int(change.key.owner)], causes=causes)
@@ -154,6 +154,14 @@ class StepBuilder:
                 _add_guest(self._chain.add("guest_duplicated", event), str(change.key.owner))
             case Component.GUEST if old in _GUEST_OUTAGES and isinstance(event.body, ev.GuestStarted):
                 _add_guest(self._add("guest_restarted", event), event.body.guest)
+
+    def _add_quorum_loss(self, node: int, event: ev.Event) -> None:
+        """Add a lack of quorum. If it was normal until a fault came, it is a problem only once the startup is over."""
+        is_interrupted = any(
+            step.type.role is StepRole.ACTION and step.event_id > event.id for step in self._chain.steps
+        )
+        time_ns = self._data.facts.state.nodes[node].startup_end_ns if is_interrupted else None
+        self._chain.add("quorum_lost", event, [node], time_ns=time_ns)
 
     def _add_daemon_change(self, change: FactChange, event: ev.Event) -> None:
         chain, daemon, new = self._chain, change.key.component, change.fact.status

@@ -263,15 +263,32 @@ def _group_owners(
         own = {component: rows[key] for component in components if (key := FactKey(owner, component)) in rows}
         if not own:
             continue
+        if _repeats_lack_of_quorum(own.get(Component.PMXCFS), own.get(Component.QUORUM)):
+            del own[Component.PMXCFS]
         shapes = {component: _get_shape(row) for component, row in own.items() if row.has_problem}
         group = next((group for group in groups if _look_alike(group.shapes, shapes)), None)
         if group is None:
             groups.append(_Group(shapes, [owner], own))
             continue
         group.owners.append(owner)
-        for component in group.rows.keys() & own.keys():
-            _merge_rows(group.rows[component], own[component])
+        # A row can't stand for a node that doesn't use the component, such as a watchdog that was never armed.
+        group.rows = {component: row for component, row in group.rows.items() if component in own}
+        for component, row in group.rows.items():
+            _merge_rows(row, own[component])
     return sorted(groups, key=lambda group: group.first_problem_column)
+
+
+def _repeats_lack_of_quorum(pmxcfs: LaneRow | None, quorum: LaneRow | None) -> bool:
+    """Return whether the only problem of pmxcfs is that it is disconnected while writes fail anyway."""
+    if pmxcfs is None or quorum is None or not pmxcfs.has_problem:
+        return False
+    outages = [span for span in quorum.spans if span.state.is_problem]
+    return all(
+        span.state == LANE_TEMPLATES[Status.DISCONNECTED]
+        and any(outage.start - 1 <= span.start and span.end <= outage.end for outage in outages)
+        for span in pmxcfs.spans
+        if span.state.is_problem
+    )
 
 
 def _merge_rows(row: LaneRow, other: LaneRow) -> None:

@@ -9,6 +9,7 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.tui.drawing.palette import Tone
@@ -226,7 +227,7 @@ class PanelRenderer:
         if is_comparison and surface.data.is_simulation and surface.run.history.end_ns < surface.cursor_ns - SECOND:
             return ["Still simulating…"]
         if surface.scene.explanation is not None and surface.run is surface.scene.runs[0]:
-            if not any(step.is_problem and step.time_ns <= surface.cursor_ns for step in surface.run.history.steps):
+            if not self._has_gone_wrong():
                 return ["Nothing has gone wrong" if surface.data.is_simulation else "No problem so far"]
             return ["Only the causes of one event are shown", "Causes only"]
         if not surface.data.has_times:
@@ -243,6 +244,13 @@ class PanelRenderer:
         # A later fencing is worse than the first outcome, so no summary leaves it out.
         first = fencings[:1] or outcomes[:1]
         return [*filter(None, [complete]), " · ".join(dict.fromkeys(first + outcomes[-1:])), *first]
+
+    def _has_gone_wrong(self) -> bool:
+        """Return whether a card or a lane has shown a failure up to the cursor."""
+        cursor_ns, lanes = self.surface.cursor_ns, self.surface.data.lanes.values()
+        worst = (lane.states[lane.find_worst_index(0, cursor_ns + 1)] for lane in lanes)
+        has_problem = any(step.is_problem and step.time_ns <= cursor_ns for step in self.surface.run.history.steps)
+        return has_problem or any(state.severity is LaneSeverity.FAULT for state in worst)
 
     def _format_when(self, step: IncidentStep) -> str:
         """Return a phrase such as `at +63.0 s`, or `from +63.0 s` if the step reached its nodes at different times."""

@@ -1,0 +1,77 @@
+"""Tests that the Timeline view and its explanations claim no more than what happened."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.analysis.histories import list_arrows, simulate
+from tests.sim.runs import seconds
+from tests.tui.timeline.situations import HA, show
+from tests.tui.timeline.test_pictures import get_text
+from totemviz.analysis.causal_chain import build_causal_chain, find_last_event
+from totemviz.analysis.history import History
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.state.facts import Component, FactKey
+from totemviz.trace import events as ev
+from totemviz.tui.views.timeline.scene import EventExplanation
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+
+pytestmark = pytest.mark.slow
+
+START = seconds(5)
+
+
+def list_causes(history: History, kind: str, node: int) -> list[ev.Event]:
+    """Return the chain of causes of the last event of a kind, starting with the root cause."""
+    event_id = find_last_event(history.timeline, kind, node)
+    return [step.event for step in build_causal_chain(history.graph, event_id).steps]
+
+
+def list_labels(history: History, owner: int | str, component: Component) -> list[str]:
+    return [state.labels[-1] for state in history.data.lanes[FactKey(owner, component)].states if state.labels]
+
+
+def test_a_lock_that_is_lost_in_a_restart_of_corosync_is_not_blamed_on_quorum():
+    history = simulate(33, do.RestartService(at=seconds(20), node=2, process="corosync", downtime=seconds(8)), ha=HA)
+    assert list_labels(history, 2, Component.PMXCFS)[-3:] == ["running", "disconnected", "running"]
+    kinds = [ev.get_event_kind(event.body) for event in list_causes(history, "lrm_state_changed", 2)]
+    assert kinds[0] == "intervened"
+    assert "quorum_changed" not in kinds
+
+
+def test_a_watchdog_expires_because_of_the_client_that_was_late_first():
+    history = simulate(73, do.InjectDiskFault(at=seconds(20), node=1, fault="io_error"), ha=HA, seed=1)
+    warning, expiry = list_causes(history, "watchdog_expired", 1)[-2:]
+    assert expiry.time_ns - warning.time_ns == seconds(expiry.body.silent_s - warning.body.silent_s)
+
+
+def test_a_long_fsync_on_a_busy_disk_is_attributed_to_the_load():
+    load = do.AddDiskLoad(at=START, node=2, kind="vm-io")
+    history = simulate(12, load, ha=HA, host_model=HostModel.ARTICLE, disks={"2": "sd-card"})
+    assert "B disk saturated > B pmxcfs blocked" in list_arrows(history)
+
+
+def test_a_crashed_guest_counts_as_something_that_has_gone_wrong():
+    history = simulate(8, do.CrashGuest(at=seconds(7), node=2), ha=HA)
+    for at_s, is_calm in ((6, True), (8, False)):
+        scene = replace(show(history, at_s=at_s), explanation=EventExplanation(history.steps, []))
+        assert ("Nothing has gone wrong" in get_text(draw_timeline(scene, 120, 35).canvas)) == is_calm
+
+
+def test_a_shared_row_does_not_arm_the_watchdog_of_a_new_node():
+    text = get_text(draw_timeline(show(simulate(18, do.AddNode(at=START), ha=HA)), 120, 35).canvas)
+    assert not ("A B C D" in text and "armed" in text)
+
+
+def test_a_guest_is_paused_while_its_node_is_frozen():
+    history = simulate(10, do.PauseProcess(at=START, node=1, process="host", duration=seconds(2)), ha=HA)
+    assert list_labels(history, "vm:110", Component.GUEST)[-3:] == ["on A", "paused", "on A"]
+
+
+def test_a_fault_during_the_startup_comes_before_the_lack_of_quorum():
+    history = simulate(8, do.FailSwitch(at=seconds(0.105), duration=seconds(20)))
+    assert [step.kind for step in history.steps][:1] == ["fail_switch"]
+    assert "quorum_lost" in [step.kind for step in history.steps]
