@@ -94,7 +94,6 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_run(15, (7, "Add a node", 1), (8, "Turn off the switch", 1, "4s"), seed=24, host_model=ARTICLE),
         check_node_lanes,
     ),
-    "pmxcfs starts on a thread that waits for the disk": (make_busy_run(421)._replace(duration_s=15), check_node_lanes),
     "pmxcfs reconnects seconds after corosync has restarted": (
         make_run(13, (5, "Restart a service", 2, "corosync")),
         check_node_lanes,

@@ -286,8 +286,6 @@ class NodeSnapshot(msgspec.Struct):
     def on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         """Record that the node is powered on and, if the process is corosync or pmxcfs, that it is running."""
         self.is_powered_off = False
-        if wait := next((wait for wait in self.waits.values() if body.process in wait.thread), None):
-            self.waits = self.waits | {body.process: wait}  # It starts on a thread that is already blocked.
         if body.process == "pmxcfs":
             self.pmxcfs_alive, self.pmxcfs_exit, self.dcdb_mode, self.has_joined_group = True, "", "", False
         elif body.process == "corosync":

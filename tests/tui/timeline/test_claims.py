@@ -75,3 +75,10 @@ def test_a_fault_during_the_startup_comes_before_the_lack_of_quorum():
     history = simulate(8, do.FailSwitch(at=seconds(0.105), duration=seconds(20)))
     assert [step.kind for step in history.steps][:1] == ["fail_switch"]
     assert "quorum_lost" in [step.kind for step in history.steps]
+
+
+def test_pmxcfs_is_blocked_if_it_starts_on_a_blocked_thread():
+    restart = do.RestartService(at=START, node=1, downtime=seconds(11))
+    faults = do.StallDisk(at=seconds(5.5), node=1, duration=seconds(20)), do.CutPower(at=seconds(6), node=3)
+    history = simulate(18, restart, *faults, host_model=HostModel.ARTICLE)
+    assert list_labels(history, 1, Component.PMXCFS)[-2:] == ["stopped", "blocked"]
