@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.oracle.checks.cards import check_causes
+from tests.oracle.checks.cards import check_causes, check_explain_why
 from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_guest_lanes, check_node_lanes
@@ -15,6 +15,10 @@ from tests.oracle.sample import Check
 from totemviz.sim.host.threads import HostModel
 
 ARTICLE = HostModel.ARTICLE
+
+KILLED_DURING_REBOOT = make_run(
+    36, (8, "Break the watchdog", 2), (14, "Reboot", 1), (27, "Kill corosync", 1), nodes=2, seed=4040
+)
 
 CAUSES = {
     "QNetd drops a frozen node": make_run(
@@ -90,6 +94,8 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_run(24, (15, "Hang the disk", 3), (20, "Pause corosync", 3, "1s"), host_model=ARTICLE),
         check_node_lanes,
     ),
+    "a shutdown flushes the changes of a killed pmxcfs": (KILLED_DURING_REBOOT, check_labels_are_true),
+    "a node reboots after its daemons were killed": (KILLED_DURING_REBOOT._replace(duration_s=200), check_explain_why),
     "knet links come up one after another": (
         make_run(15, (7, "Add a node", 1), (8, "Turn off the switch", 1, "4s"), seed=24, host_model=ARTICLE),
         check_node_lanes,

@@ -37,6 +37,7 @@ from totemviz.units import MS, SECOND
 MEMBERSHIP_REASONS = (corosync.ConfchgReason.NODEDOWN, corosync.ConfchgReason.NODEUP)
 
 _DAEMONS = ("pmxcfs", "corosync")
+_BOOTS = (ev.Intervened, ev.NodeFenced, ev.NodeAdded)  # Any other cause of a boot is the last step of a shutdown.
 _EXIT_EVENTS = (ev.ProcessKilled, pmxcfs.PmxcfsExited, corosync.DaemonExited)
 
 _HA_REQUEST_STATES = ("request_start", "request_start_balance", "request_stop", "migrate", "relocate")
@@ -403,7 +404,8 @@ class CausalRules(CausalIndex):
         repaired = self._find_latest(ev.DiskRepaired, [event.node], event, SECOND)
         if 0 <= event.cause < self._find_previous(ev.BootStalled, event.node, event) < repaired:
             return Cause(repaired, "the disk responds again")
-        if event.cause < 0 or not isinstance(self.timeline[event.cause].body, corosync.DaemonExited):
+        last_step = self.timeline[event.cause].body if event.cause >= 0 else None
+        if not (isinstance(last_step, corosync.DaemonExited) or self._is_simulated) or isinstance(last_step, _BOOTS):
             return None
         return Cause(self._find_previous(ev.Intervened, ("shutdown", event.node), event))
 

@@ -223,10 +223,12 @@ class Disk:
             self._sync(name)
         return expired
 
-    def sync_all(self) -> None:
-        """Make all completed operations durable, as a clean shutdown does."""
-        for name in {operation.io.file: None for operation in self._unsynced}:
+    def sync_all(self) -> tuple[str, ...]:
+        """Make all completed operations durable, as a clean shutdown does, and return the names of their files."""
+        names = tuple({operation.io.file: None for operation in self._unsynced})
+        for name in names:
             self._sync(name)
+        return names
 
     def handle_process_exit(self) -> None:
         """Discard the incomplete SQLite operations of a killed process. Its completed writes remain.
