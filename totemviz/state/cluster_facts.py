@@ -162,10 +162,10 @@ class _Network:
     def _read_links(self, nodeid: int) -> Fact:
         if not (self._cuts[nodeid] or self._losses[nodeid] or self._delays[nodeid] or self._reports[nodeid]):
             return _LINKS_UP
-        if peers := self._find_own_faults(self._cuts, nodeid):
+        if self._cuts[nodeid] and (peers := self._find_own_faults(self._cuts, nodeid)):
             return Fact(Status.LINKS_CUT, peers)
         for status, faults in ((Status.PACKET_LOSS, self._losses), (Status.HIGH_LATENCY, self._delays)):
-            if peers := self._find_own_faults(faults, nodeid):
+            if faults[nodeid] and (peers := self._find_own_faults(faults, nodeid)):
                 amount = max(faults[nodeid][peer] for peer in peers)
                 return Fact(status, () if self._affects_all_peers(faults, nodeid) else peers, amount=amount)
         if peers := self._find_own_faults(self._reports, nodeid):

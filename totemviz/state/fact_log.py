@@ -26,7 +26,7 @@ from totemviz.state.facts import (
 )
 from totemviz.state.membership_changes import MembershipChange, MembershipChanges
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
-from totemviz.state.rings import FORMING_STATES
+from totemviz.state.rings import RING_STATES
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.state.votes import find_unreachable_peers
 from totemviz.state.watchdog import find_next_watchdog_change_ns
@@ -206,8 +206,8 @@ class FactLog:
     def _can_change_node_facts(self, event: ev.Event) -> bool:
         """Return whether a simulated event that isn't applied yet can change a result of `read_node_facts`."""
         if isinstance(event.body, totem.StateEntered) and event.node in self._node_facts:
-            # A ring that keeps failing to form takes many steps from one of these states to another.
-            return event.body.state not in FORMING_STATES or self.state.nodes[event.node].state not in FORMING_STATES
+            # No fact of a node depends on which of these states it is in.
+            return event.body.state not in RING_STATES or self.state.nodes[event.node].state not in RING_STATES
         if isinstance(event.body, pmxcfs.DfsmModeChanged):
             return event.body.machine == "dcdb"
         return type(event.body) not in _EVENTS_WITHOUT_NODE_FACTS

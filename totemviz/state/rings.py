@@ -15,6 +15,9 @@ from totemviz.totem import effects as totem
 FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
 """The states that a node goes through while a membership forms, in order."""
 
+RING_STATES = ("OPERATIONAL", *FORMING_STATES)
+"""The states of a node that belongs to a ring or is forming one."""
+
 
 class RingStatus(StrEnum):
     """Whether a group of nodes has a working ring (`OPERATIONAL`), is `FORMING` one, or belongs to no ring (`NONE`)."""
@@ -64,7 +67,7 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
     the view of a stalled corosync counts only if no other view includes the node or its members.
     """
     unassigned = set(state.nodes)
-    running = [node for node in state.nodes.values() if node.state in ("OPERATIONAL", *FORMING_STATES)]
+    running = [node for node in state.nodes.values() if node.state in RING_STATES]
     stalled = {node.info.nodeid for node in running if find_process_stall(node, "corosync", now_ns)}
     groups = []
     for node in sorted(running, key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns)):

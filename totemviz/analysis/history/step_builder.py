@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from totemviz.analysis.causal_rules import PLANNED_STOP_FINDING, is_random_loss
+from totemviz.analysis.causal_rules import PLANNED_STOP_FINDING
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, STEP_TYPES, IncidentStep, StepRole, StepType
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
@@ -303,7 +303,7 @@ class StepBuilder:
             chain.add(kind, event, nodes, causes=[] if cause is None else [cause])
 
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
-        if is_random_loss(event):
+        if body.reason == ev.RANDOM_LOSS_REASON:
             self._chain.count("packets_lost", event)
 
     # The membership and quorum
