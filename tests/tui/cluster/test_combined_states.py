@@ -17,6 +17,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.watchdog import read_watchdog
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.palette import Tone
+from totemviz.tui.views.cluster.revealable_layers import VALUE_ONLY
 from totemviz.tui.views.cluster.scene import ClusterScene
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
@@ -294,3 +295,11 @@ def test_lost_change_is_not_called_a_lost_file() -> None:
     winner = do.WriteFile(at=at(15), node=3, count=3)
     picture = draw(simulate(25, *faults, *writes, winner, do.RestoreLinks(at=at(19))))
     assert "change to storage.cfg lost" in picture
+
+
+@pytest.mark.parametrize("width", [48, 120])
+def test_lesson_that_hides_the_ring_shows_no_token_in_rows_or_cards(width: int) -> None:
+    canvas = draw_scene(build_scene(get_context(simulate(3)), VALUE_ONLY), width, 24)
+    text = "\n".join(map(canvas.get_text, range(24)))
+    assert "pve1" in text
+    assert not [part for part in ("token", "◆", "lap") if part in text]

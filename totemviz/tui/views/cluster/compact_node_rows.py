@@ -133,7 +133,7 @@ def _draw_focus_card(
 ) -> None:
     draw_card(canvas, scene, node, x, plan, is_selected)
     ring, y, right = scene.find_ring(node.nodeid), plan.rows[LayoutRow.RING], x + plan.width
-    if ring.status is RingStatus.NONE:
+    if ring.status is RingStatus.NONE or not scene.shows_ring:
         return
     path = [PathCell(column, y, "▶" if column in (x - 1, right + 1) else "─") for column in range(x - 2, right + 2)]
     draw_ring_line(canvas, ring, path, None)
@@ -177,8 +177,11 @@ class _RowPainter:
             top = y + (has_loop or ring is scene.rings[0])
             for y, nodeids in enumerate(lines, top):
                 self._draw_row(nodeids, y)
-            if has_loop:
+            if has_loop and scene.shows_ring:
                 self._draw_loop(ring, lines, top)
+            elif has_loop:
+                self._draw_packet(ring, lines, top)
+                self._draw_packet_label(ring, _NAME_X - 1, top + len(lines))
             y = top + len(lines) + has_loop
         return y
 
@@ -277,10 +280,15 @@ class _RowPainter:
             text = "✕" if token.motion is TokenMotion.LOST else "◆"
             canvas.put_chip(max(0, path[index].x - 1), path[index].y, text, token.tone)
             x = draw_token_labels(canvas, token, 0, bottom, x, self._right) + 1
+        x = self._draw_packet_label(ring, x, bottom)
+        draw_captions(canvas, fit_labels(ring.captions, self._right - x + 2, 4), x, bottom)
+
+    def _draw_packet_label(self, ring: RingScene, x: int, y: int) -> int:
+        """Draw the label of the ring's packet if there is one, and return the next free column."""
         if ring.packet and Layer.MESSAGES in self._scene.layers:
             for label, text in fit_labels([ring.packet.label], self._right - x, 2):
-                x = canvas.put_chip(x, bottom, text, label.tone) + 1
-        draw_captions(canvas, fit_labels(ring.captions, self._right - x + 2, 4), x, bottom)
+                x = self._canvas.put_chip(x, y, text, label.tone) + 1
+        return x
 
     def _draw_packet(self, ring: RingScene, lines: list[list[int]], top: int) -> None:
         packet = ring.packet
