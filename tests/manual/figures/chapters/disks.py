@@ -68,7 +68,7 @@ def tell_hung_disk(story: Story) -> None:
     fenced_s = story.elapsed_s
     story.wait(0.5)
     story.step(
-        "After 69 seconds, the watchdog resets C. The token didn't stop until this reset.",
+        "The watchdog has just reset C, 69 seconds after the disk hung. Only now does the token stop.",
         round(fenced_s) == 69,
         "node(A).members == 3 and token.lost and token.age < 2s",
     )

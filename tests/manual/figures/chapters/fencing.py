@@ -27,9 +27,10 @@ def tell_fencing(story: Story) -> None:
     story.do(do.CutLinks(nodes=(C,)))
     story.wait(25)
     story.step(
-        "C is isolated and loses quorum, so it can't renew the lock. The watchdog gets no more updates, and it counts "
-        "down to a reset.",
+        "C is isolated and loses quorum. It can't renew the lock, so it treats the lock as lost. The watchdog gets no "
+        "more updates, and it counts down to a reset.",
         "not node(C).quorate and node(C).reset_in > 0s",
+        story.state.nodes[C].lrm_state == "lost_agent_lock",
         focus=[(WATCHDOG, C), (LOCK, C)],
     )
     story.wait(25)

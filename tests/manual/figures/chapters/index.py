@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import COROSYNC, RING, SPACING
+from tests.manual.figures.drawing import RING, SPACING
 from tests.manual.figures.story import VM_100, A, Story, set_memory
+from totemviz.tui.views.cluster.layout import LayoutRow
 from totemviz.tui.views.cluster.rows import corosync, high_availability, pmxcfs, value
 
 
 def tell_parts(story: Story) -> None:
     story.start(VM_100.replace(", managed = false", ""), at_s=8)
-    story.show("pmxcfs", hide=[value.NOTICE, *COROSYNC])
+    details = [value.NOTICE, pmxcfs.FUSE, pmxcfs.CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, *SPACING]
+    story.show("client", "disk", "messages", hide=details)
     story.step(
         "On each node, **pmxcfs** keeps a copy of all files in `/etc/pve`. One of them is the configuration of VM 100.",
         story.memory == (2048, 2048, 2048),
+        focus=[(value.VALUE, nodeid) for nodeid in story.state.nodes],
     )
     story.do(set_memory(A, 4096))
     story.run_until("happened(fuse_called, A)")
-    story.show("client", hide=[value.NOTICE, *COROSYNC])
     story.step(
         "A **client** on node A, such as the web interface, asks pmxcfs to set the VM's memory to 4096.",
         "not write(2).done",
@@ -24,21 +26,18 @@ def tell_parts(story: Story) -> None:
         focus=[(pmxcfs.CLIENT, A)],
     )
     story.run_until("happened(message_ordered, A)", "happened(messages_multicast, A)")
-    story.show("client", "messages", hide=[value.NOTICE, corosync.QUEUE, *SPACING])
     story.step(
         "pmxcfs hands the change to **corosync**, which sends it to all nodes and gives it a place in a common order.",
         "unsent == 0 and write(2).applied == 0",
         focus=[(corosync.HEADER, A)],
     )
     story.run_until("write(2).applied == 3", "happened(token_received, A)")
-    details = [value.NOTICE, corosync.ACTIVITY, corosync.QUEUE, *SPACING, *RING]
-    story.show("client", "disk", hide=details)
     story.step(
         "Each pmxcfs applies the change to its copy, and stores it in a database on the node's system **disk**.",
         story.memory == (4096, 4096, 4096),
         focus=[(pmxcfs.DISK, nodeid) for nodeid in story.state.nodes],
     )
-    story.show("client", "disk", "guests", "watchdog", hide=details)
+    story.show("client", "disk", "guests", "watchdog", hide=[*details, *RING])
     story.step(
         "**HA** builds on all of this. It runs VM 100 on node A, and arms the **watchdog**, which resets A if the "
         "layers below stop working.",

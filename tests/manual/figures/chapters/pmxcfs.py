@@ -114,8 +114,7 @@ def tell_catching_up(story: Story) -> None:
     story.do(set_memory(A, 4096))
     story.run_until("write(2).applied == 2")
     story.wait(0.1)
-    rows = [NOTICE, CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, *SPACING]
-    story.show("sync", hide=rows)
+    story.show("sync", hide=[NOTICE, CPG, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS, FILE_SYNC, *SPACING])
     story.step(
         "While node C is isolated, an admin on A changes the memory of VM 100. Totem won't resend this message to C, "
         "because C isn't a member.",
@@ -138,7 +137,6 @@ def tell_catching_up(story: Story) -> None:
         "it has the lower node ID.",
         "node(A).version == 30 and node(B).version == 30 and node(C).version == 29",
         sync is not None and sync.leader == A,
-        focus=[FILE_SYNC],
     )
     story.run_until("every(mode == SYNCED)")
     story.step(

@@ -51,13 +51,13 @@ def tell_membership(story: Story) -> None:
     story.step(
         "**Commit.** A has the lowest ID, so it sends a **commit token** around the new ring twice. Each member adds "
         "the ID of its old ring, and its aru, which shows which of the old messages it has.",
-        "node(A).state == COMMIT",
+        "node(A).state == COMMIT and node(A).aru == 42 and node(B).aru == 42",
         focus=[COMMIT_TOKEN],
     )
     story.run_until("node(B).state == RECOVERY")
     story.step(
         "**Recovery.** The members resend any old messages that one of them is missing, so that they all deliver the "
-        "same ones.",
+        "same ones. Here, A and B have the same aru, so there is nothing to resend.",
         "node(A).state == RECOVERY",
     )
     story.run_until("node(A).members == 2", "happened(sync_completed, B)", "happened(token_received, A)")

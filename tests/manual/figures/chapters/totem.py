@@ -92,8 +92,7 @@ def tell_token(story: Story) -> None:
 
 def tell_order(story: Story) -> None:
     story.start(VM_100)
-    details = [NOTICE, CPG, *SPACING]
-    story.show("pmxcfs", "messages", "token", hide=details)
+    story.show("pmxcfs", "order", hide=[NOTICE, CPG, *SPACING])
     story.run_until("happened(token_received, B)")
     story.do(set_memory(A, 4096), set_memory(B, 8192))
     story.run_until("happened(token_received, C)")
@@ -117,12 +116,12 @@ def tell_order(story: Story) -> None:
         "for B will be late.",
         "token.seq == 43 and node(A).queue == 0",
     )
-    story.run_until("happened(token_passed, B)")
-    story.show("pmxcfs", "order", hide=details)
+    story.run_until("happened(token_passed, B)", "write(2).applied == 2")
     story.step(
-        "B reads 43 from the token, so its own change becomes message 44. That settles the order. The table shows "
-        "which messages each node has delivered so far.",
-        "token.seq == 44 and node(B).queue == 0",
+        "B reads 43 from the token, so its own change becomes message 44. That settles the order, although B hasn't "
+        "received 43 yet.",
+        "token.seq == 44 and node(B).queue == 0 and node(B).aru == 42",
+        story.memory == (4096, 2048, 4096),
     )
     story.run_until("write(3).applied == 2")
     story.step(
@@ -147,8 +146,7 @@ def tell_four_stages(story: Story) -> None:
     story.do(set_memory(B, 4096))
     story.run_until("happened(token_received, B)")
     story.step(
-        "**Receive.** Node B accepts the token and reads its fields. B would ignore a duplicate, or a token from "
-        "another membership.",
+        "**Receive.** Node B accepts the token and reads its fields. B would ignore a duplicate.",
         "token.seq == 42 and node(B).queue == 1",
     )
     story.run_until("happened(retransmit_checked, B)")
