@@ -237,7 +237,9 @@ def open_site(
         build_site(directory, ADDRESSES)
     device = {"viewport": {"width": size[0], "height": size[1]}, "has_touch": not uses_keyboard}
     root = ADDRESSES.root_path
-    with serve(directory, root) as url, sync_playwright() as playwright, TemporaryDirectory() as profile:
+    # After a failure, the browser is still writing its profile, and an error in the cleanup would hide that failure.
+    temporary = TemporaryDirectory(ignore_cleanup_errors=True)
+    with serve(directory, root) as url, sync_playwright() as playwright, temporary as profile:
         if firefox:
             browser = playwright.firefox.launch(executable_path=firefox, channel="moz-firefox")
             context = browser.new_context(base_url=url, **device)

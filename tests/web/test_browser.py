@@ -72,6 +72,8 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
         page.fill("#pasted", SWITCH_OUTAGE_LOG.read_text())
         message = page.inner_text("#report.loading")
         page.wait_for_selector("#report figure >> text=pve4")
+        for selector in ("#pasted", "#report h2"):
+            assert 0 <= page.locator(selector).bounding_box()["y"] < page.viewport_size["height"] / 2, selector
         check_download_size(message, sent_bytes)
         user.check_accessibility()
         page.tap("text=Open in the simulator")
@@ -122,7 +124,7 @@ def check_first_lesson_on_a_phone(user: BrowserUser, sent_bytes: list[int]) -> N
     page = user.page
     page.goto(".")
     downloads = {url.rpartition("/")[2] for url in user.requested_urls}
-    assert downloads == {"", "shared.css", "page.css", "page.js", "logo.svg", "overview-narrow.svg"}
+    assert downloads == {"", "shared.css", "page.css", "page.js", "color-scheme.js", "logo.svg", "overview-narrow.svg"}
     sent_bytes.clear()
     page.tap("text=Start the first lesson")
     message = page.inner_text("#status.loading")
@@ -162,7 +164,7 @@ def check_lesson_on_a_phone(user: BrowserUser) -> None:
     user.complete_lesson("rebooted")
     assert not [url for url in user.requested_urls if re.search("(rare|analyzer)[.]bundle", url)]
     page.go_back()
-    page.wait_for_selector("figure img")
+    page.wait_for_selector("#recording svg")
     assert not page.inner_text("#status"), "the loading message is gone"
     page.tap("text=Open the simulator")
     page.tap("#menu >> text=Sandbox")

@@ -64,7 +64,7 @@ def test_every_page_has_the_same_header(pages: dict[str, str]) -> None:
     expected = [ROOT, f"{ROOT}#play", f"{ROOT}manual/index.html", f"{ROOT}analyze.html", ADDRESSES.source_url]
     for url, html in pages.items():
         (header,) = re.findall("<header.*?</header>", html, re.DOTALL)
-        assert [link for link in list_links(url, header) if not link.endswith("/logo.svg")] == expected, url
+        assert [link for link in list_links(url, header) if not link.endswith((".svg", ".js"))] == expected, url
 
 
 def test_every_page_is_in_the_sitemap_and_has_a_link_preview(site: Path, pages: dict[str, str]) -> None:

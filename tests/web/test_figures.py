@@ -1,4 +1,4 @@
-"""Steps through a figure of the manual in Chromium."""
+"""Controls a figure of the manual and the recording on the home page in Chromium."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ pytestmark = BROWSER_TEST
 
 PAGE = "manual/how-it-works/totem.html"
 MEASURE_TEXT_HEIGHT_JS = "text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().d"
+LIST_PLAY_STATES_JS = "svg => svg.getAnimations({ subtree: true }).map(animation => animation.playState)"
 
 
 def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> None:
@@ -68,7 +69,20 @@ def test_reader_controls_a_figure(site: Path) -> None:
         for scheme, color in ("dark", "rgb(14, 18, 24)"), ("light", "rgb(251, 250, 246)"):
             page.emulate_media(color_scheme=scheme)
             expect(figure.locator("svg > rect")).to_have_css("fill", color)
+        page.get_by_role("button", name="Switch between light and dark mode").tap()
+        expect(figure.locator("svg > rect")).to_have_css("fill", "rgb(14, 18, 24)")
+        expect(page.locator("body")).to_have_attribute("data-md-color-scheme", "slate")
+        page.goto("analyze.html")  # The choice applies to the whole site.
+        expect(page.locator("body")).to_have_css("background-color", "rgb(14, 18, 24)")
         assert [url for url in user.requested_urls if "pyodide" in url] == []
+
+
+def test_recording_on_the_home_page_can_be_paused(site: Path) -> None:
+    with open_site(site) as user:
+        user.page.goto(".")
+        for button, state in ("Pause", "paused"), ("Play", "running"):
+            user.page.get_by_role("button", name=button).tap()
+            assert set(user.page.locator("#recording svg").evaluate(LIST_PLAY_STATES_JS)) == {state}
 
 
 def test_figure_keeps_its_image_and_captions_without_its_script(site: Path) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gzip
 import importlib
+import os
 import re
 import sys
 from contextvars import Context
@@ -27,7 +28,7 @@ from totemviz.web import bundler
 from totemviz.web.__main__ import main
 from totemviz.web.html_panels import render_page_state
 from totemviz.web.pages import Addresses, render_pages
-from totemviz.web.textual_driver import BrowserDriver, dispatch_input
+from totemviz.web.textual_driver import BrowserDriver, dispatch_input, set_color_scheme
 
 DOWNLOAD_MB = {"simulator": 12, "analyzer": 9}
 
@@ -135,6 +136,15 @@ async def test_start_menu_is_mirrored_and_keeps_its_keys() -> None:
         BrowserDriver(user.app)  # This hides the menu in the terminal.
         await user.press("down")
         assert re.findall(r'data-option="(\d+)" class="selected"', render_page_state(user.app)["lesson"]) == ["1"]
+
+
+async def test_color_scheme_applies_to_the_running_app_and_to_later_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TOTEMVIZ_THEME", "")
+    async with drive(TotemvizApp(started()), (50, 40)) as user:
+        monkeypatch.setattr(BrowserDriver, "active", BrowserDriver(user.app))
+        set_color_scheme("light")
+        await user.wait_until(lambda: render_page_state(user.app)["colorScheme"] == "light")
+        assert os.environ["TOTEMVIZ_THEME"] == user.app.theme
 
 
 async def test_app_exits_while_it_waits_for_the_terminal(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -75,7 +75,8 @@ def _configure_theme(project: Path, config_file: Path, addresses: Addresses) -> 
     (project / "theme").mkdir()
     shutil.copy(TEMPLATES / "manual.html", project / "theme/main.html")
     shutil.copy(TEMPLATES / "shared.html", project / "theme")
-    shutil.copy(TEMPLATES.with_name("site") / "logo.svg", project / "docs")
+    for name in ("logo.svg", "color-scheme.js"):
+        shutil.copy(TEMPLATES.with_name("site") / name, project / "docs")
     (project / "docs/shared.css").write_text(render_shared_css(), encoding="utf-8")
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import sys
 from contextlib import suppress
 from threading import Thread
@@ -22,6 +23,7 @@ from textual.geometry import Size
 from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
+from totemviz.tui.drawing.theme import DARK, LIGHT
 from totemviz.tui.screens.fault_menu import NodeButton
 from totemviz.tui.terminal.textual_internals import create_input_parser
 from totemviz.tui.widgets.messages import CommandRequested
@@ -143,6 +145,10 @@ class BrowserDriver(Driver):
                 field.value = text
                 field.focus()
 
+    def set_theme(self, name: str) -> None:
+        """Switch the application to the color theme with this name."""
+        self.app.theme = name
+
     def exit_app(self) -> None:
         """Exit the application, so that another command can start."""
         self.app.exit()
@@ -165,6 +171,13 @@ def set_terminal_size(columns: int, rows: int) -> None:
     BrowserDriver.columns, BrowserDriver.rows = columns, rows
     if BrowserDriver.active is not None:
         BrowserDriver.active.send_resize()
+
+
+def set_color_scheme(scheme: str) -> None:
+    """Use the "light" or the "dark" theme for the running application and for later ones."""
+    name = LIGHT.name if scheme == "light" else DARK.name
+    os.environ["TOTEMVIZ_THEME"] = name
+    dispatch_input("set_theme", name)
 
 
 def disable_threads() -> None:

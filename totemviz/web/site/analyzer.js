@@ -33,8 +33,10 @@ async function showResult(request) {
     const loading = `Loading the log analyzer. The first visit downloads about ${document.body.dataset.analyzerMb} MB.`;
     section.textContent = isWorkerReady ? "Analyzing…" : loading;
     section.className = "loading";
-    const isTyping = document.activeElement === byId("pasted"); // Don't scroll the text area out of view.
-    if (!isTyping) section.scrollIntoView({ block: "center" });
+    // The user might still be typing, so the text area must stay in view. The report starts directly below it.
+    const textArea = byId("pasted");
+    const isTyping = document.activeElement === textArea;
+    section.scrollIntoView({ block: isTyping ? "nearest" : "center" });
     latestRequest = request;
     const result = await new Promise(resolve => {
         pendingReplies.push(resolve);
@@ -47,14 +49,14 @@ async function showResult(request) {
         const chart = result.chart && `<figure tabindex="0">${result.chart}</figure>`; // The keyboard can scroll it.
         const extras = chart + (result.post ? ACTIONS_HTML : "");
         section.innerHTML = result.html.replace("</h2>", () => `</h2>${extras}`);
-        if (!isTyping) section.scrollIntoView();
+        (isTyping ? textArea : section).scrollIntoView();
     }
     return result;
 }
 
 /** Show the report for the files, or pass them to `openInSimulator` if they are captures or saved runs. */
 export async function analyze(files, openInSimulator) {
-    const result = await showResult({ files, prefersLight: matchMedia("(prefers-color-scheme: light)").matches });
+    const result = await showResult({ files, prefersLight: document.documentElement.dataset.colorScheme === "light" });
     if (result.openInSimulator) openInSimulator(files);
     if (!result.post) return;
     byId("copy").onclick = async () => {

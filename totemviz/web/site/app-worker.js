@@ -8,7 +8,7 @@ const WORKING_DIRECTORY = "/home/pyodide/Downloads"; // Files that are written h
 const MIN_FRAME_BYTES = 5000; // A write of this size is a full screen, and not just terminal setup.
 
 const openedFiles = new Set(); // The names of the user's own files, which aren't offered as downloads.
-let FS, python, driver, terminalSize, prefetchTimer;
+let FS, python, driver, terminalSize, colorScheme, prefetchTimer;
 let queue = Promise.resolve();
 let latestRequest;
 
@@ -62,6 +62,7 @@ async function initialize({ siteUrl, prefersLight }) {
     driver = python.pyimport("totemviz.web.textual_driver");
     driver.disable_threads();
     driver.set_terminal_size(...terminalSize);
+    if (colorScheme) driver.set_color_scheme(colorScheme);
     python.pyimport("totemviz.lessons.recordings").download_recording = downloadRecording;
     python.pyimport("os").chdir(WORKING_DIRECTORY);
     setInterval(offerDownloads, 500);
@@ -112,6 +113,9 @@ onmessage = ({ data }) => {
     } else if (data.resize) {
         terminalSize = data.resize; // Python might not be loaded yet.
         driver?.set_terminal_size(...terminalSize);
+    } else if (data.colorScheme) {
+        colorScheme = data.colorScheme;
+        driver?.set_color_scheme(colorScheme);
     } else if (data.initialize) {
         enqueue(() => initialize(data.initialize));
     } else {

@@ -32,7 +32,7 @@ let serviceWorkerTimer;
 
 const isVisible = () => body.classList.contains("running");
 const isNarrow = () => innerWidth < 600;
-const prefersLight = () => matchMedia("(prefers-color-scheme: light)").matches;
+const prefersLight = () => document.documentElement.dataset.colorScheme === "light";
 const sendInput = (method, ...args) => worker.postMessage({ input: [method, ...args] });
 
 /** Show or hide the simulator, and keep the title and the URL up to date. */
@@ -295,6 +295,10 @@ export async function start(hash, command) {
     await mount();
     worker.postMessage({ resize: [terminal.cols, terminal.rows] });
     worker.postMessage({ initialize: { siteUrl: SITE_URL, prefersLight: prefersLight() } });
+    addEventListener("colorschemechoice", ({ detail }) => {
+        worker.postMessage({ colorScheme: detail });
+        if (isVisible()) focusTerminal(); // Otherwise, the space bar would press the switch again.
+    });
     currentHash = hash;
     run({ command });
     globalThis.totemviz = { terminal, run }; // For tests and debugging.

@@ -105,6 +105,32 @@ function handlePastedText(textArea) {
     });
 }
 
+/** Let the user pause the recording on the home page. An image can't be paused, so its SVG is put into the page. */
+function handlePauseButton(button, recording) {
+    const image = recording.querySelector("img");
+    const picture = recording.attachShadow({ mode: "open" });
+    picture.innerHTML = `<slot></slot><style>
+        svg { display: block; width: 100%; height: auto; }
+        g { animation-play-state: var(--play-state, running); }</style>`;
+    async function replaceImage() {
+        const response = await fetch(image.currentSrc).catch(() => null);
+        if (!response?.ok) return;
+        const svg = new DOMParser().parseFromString(await response.text(), "image/svg+xml");
+        picture.firstChild.replaceWith(svg.documentElement);
+        button.hidden = false;
+    }
+    image.addEventListener("load", replaceImage); // This also fires when a new window size selects the other image.
+    if (image.complete) replaceImage();
+    button.addEventListener("click", () => {
+        const shouldPause = recording.style.getPropertyValue("--play-state") !== "paused";
+        recording.style.setProperty("--play-state", shouldPause ? "paused" : "running");
+        button.textContent = shouldPause ? "Play" : "Pause";
+    });
+}
+
+const recording = document.getElementById("recording");
+if (recording) handlePauseButton(document.getElementById("pause"), recording);
+
 if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function") {
     showStatus("This site needs a recent browser with WebAssembly enabled. Update your browser, or try a different one.");
 } else {
