@@ -36,7 +36,9 @@ from totemviz.replay.logs.line_writer import find_line_writer
 from totemviz.sim import interventions as do
 
 EXAMPLES = 150
-REASSURANCE = re.compile(r"harmless|None of these lines|Nothing broke|No failure is logged|show no failure")
+REASSURANCE = re.compile(
+    r"harmless|None of these lines|Nothing broke|No node failed|No failure is logged|show no failure"
+)
 STAMP = "Jun 02 09:00:{:02} pve1 "
 HARMLESS_LINES = (
     "corosync[9]:   [TOTEM ] Retransmit List: 1a",

@@ -12,7 +12,7 @@ from totemviz.diagnosis.incident.diagnosis import (
 )
 from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutdown, is_deliberate_excerpt
 from totemviz.diagnosis.incident.failure_chain import IncidentChain, build_incident_chain
-from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory, FindingValue
+from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.templates import (
     DAY_NS,
     format_date,
@@ -184,12 +184,14 @@ def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> st
 
 
 def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, first: Finding) -> str:
-    """Return a sentence about a failure shortly before the incident that hit other nodes or was over by then, or ""."""
+    """Return a sentence about a recent failure or stop that hit other nodes or was over before the incident, or ""."""
     history, described = diagnosis.history, [finding for group in chain.groups for finding in group]
     named = {node for finding in described for node in history.resolve_names(finding.nodes)}
     earlier = [
         finding
-        for finding in diagnosis.filter_by_category(FindingCategory.FAILURE)
+        for finding in diagnosis.events
+        if finding.type.category is FindingCategory.FAILURE
+        or (finding.kind == "node_left_in_order" and not history.find_reunion(finding.time_ns, first.began_ns))
         if NO_TIME < finding.time_ns < first.began_ns - SETTLING_S * SECOND
         and is_same_incident(finding, first)
         and diagnosis.graph.find_superseding(finding) is None
@@ -224,11 +226,10 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         for finding in diagnosis.events
         if not finding.is_current and diagnosis.graph.find_superseding(finding) is None
     ]
-    kinds = dict.fromkeys(finding.kind for finding in minor)
-    notable_kinds = [kind for kind in kinds if not FINDING_TYPES[kind].is_symptom] or list(kinds)
-    text = _describe_in_sequence(
-        diagnosis, [[finding for finding in minor if finding.kind == kind] for kind in notable_kinds[:3]]
-    )
+    groups: dict[tuple[str, bool], list[Finding]] = {}
+    for finding in [finding for finding in minor if not finding.type.is_symptom] or minor:
+        groups.setdefault((finding.kind, finding.case == "reboot"), []).append(finding)
+    text = _describe_in_sequence(diagnosis, [*groups.values()][:3])
     gaps = diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)
     if diagnosis.verdict == CANNOT_TELL and gaps:
         is_calm = bool(minor) or all(entry.template in HARMLESS_TEMPLATES for entry in history.logs.entries)
@@ -239,7 +240,7 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         gap = finish_sentence(history, render_finding(get_finding_templates(gaps[0]).template, gaps[0], history))
         return " ".join(filter(None, [text, reassurance, gap]))
     if diagnosis.verdict == NOTHING_BROKE:
-        return _describe_quiet_logs(diagnosis, text)
+        return _describe_quiet_logs(diagnosis, text, is_routine=all(finding.type.is_routine for finding in minor))
     return text
 
 
@@ -271,19 +272,19 @@ def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Findin
     return max(counted, key=lambda finding: finding.began_ns)
 
 
-def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
+def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool) -> str:
     """Say that no failure appears, and what that doesn't rule out if a log is partial or ends without a shutdown."""
-    history = diagnosis.history
+    history, verdict = diagnosis.history, "Nothing broke" if is_routine else "No node failed"
     open_ends = {
         host.name: end for host in history.hosts if (end := find_log_end_without_shutdown(history, host)) is not None
     }
     captured_ns, entries = history.logs.captured_ns, history.logs.entries
     if captured_ns is not None and entries and all(end.entry.time_ns <= captured_ns[1] for end in open_ends.values()):
         end_time = format_time(entries[-1], (entries[-1].time_ns - captured_ns[1]) / MS).partition(".")[0]
-        return f"Nothing broke in the period that the capture covers, which ends at {end_time}. {events}".strip()
+        return f"{verdict} in the period that the capture covers, which ends at {end_time}. {events}".strip()
     excerpt_summary = f"{events} These lines show no failure, but a partial log can't rule one out.".strip()
     if not open_ends or diagnosis.filter_by_category(FindingCategory.HEALTHY):
-        complete_summary = f"Nothing broke in the period that the input covers. {events}".strip()
+        complete_summary = f"{verdict} in the period that the input covers. {events}".strip()
         return complete_summary if is_full_journal(history) else excerpt_summary
     # The log that continues the longest would show if another node had failed.
     node, end = max(open_ends.items(), key=lambda item: item[1].time_ns)

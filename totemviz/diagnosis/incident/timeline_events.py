@@ -12,7 +12,7 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence, was_shutdown_planned
-from totemviz.diagnosis.incident.rules.membership import find_unclean_leavers
+from totemviz.diagnosis.incident.rules.membership import find_unclean_leavers, has_only_unannounced_stops
 from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_corosync_uptime_ms
 from totemviz.diagnosis.incident.time_windows import BOOT_S, HA_LOCK_S, INCIDENT_S, SAME_MOMENT_S
 from totemviz.diagnosis.incident.timeline_episodes import (
@@ -33,7 +33,7 @@ from totemviz.diagnosis.incident.timeline_recoveries import add_recoveries
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.logcatalog.phrases import phrases
 from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
-from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs import PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.guest_outages import find_last_contact_ns
 from totemviz.replay.logs.node_history import HostLog
@@ -62,6 +62,7 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
 def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
     """Like `derive_timeline_events`, but return the builder, which also knows the events that show each finding."""
     episodes = EpisodeBuilder(diagnosis)
+    episodes.events.has_pmxcfs = not diagnosis.is_other_stack
     for host in diagnosis.history.hosts:
         _add_watchdog_episodes(episodes, host)
         _mark_unclean_leavers(episodes, host)
@@ -144,17 +145,10 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
         for membership in episodes.events.find_stated(finding.evidence, MembershipInstalled):
             episodes.add_episode(finding, [membership])
         return
-    node, card = episodes.events.node_ids[host.name], None
-    previous_ns = NO_TIME
-    for entry in sorted(host.stops, key=episodes.events.locate):
-        has_restarted = host.starts.find_first_since(previous_ns + 1) is not host.starts.find_first_since(
-            entry.time_ns + 1
-        )
-        is_new_stop = card is None or has_restarted or entry.time_ns - previous_ns > INCIDENT_S * SECOND
-        previous_ns = entry.time_ns
-        if is_new_stop:
-            card = episodes.note_onset(episodes.create_cards(replace(finding, nodes=(host.name,)), entry)[0])
-            episodes.add_episode(finding, [card])
+    node, stops = episodes.events.node_ids[host.name], sorted(finding.evidence, key=episodes.events.locate)
+    card = episodes.note_onset(episodes.create_cards(replace(finding, nodes=(host.name,)), stops[0])[0])
+    episodes.add_episode(finding, [card])
+    for entry in stops:
         if entry.template in catalog.JOURNAL_STOPPED:
             time_ns, position = episodes.events.locate(entry)
             episodes.events.add_at(time_ns, position + 0.5, node, ev.NodePoweredOff()).cause = card
@@ -279,17 +273,13 @@ def _mark_unclean_leavers(episodes: EpisodeBuilder, host: HostLog) -> None:
 
 
 def _link_stops_without_leave_message(episodes: EpisodeBuilder, host: HostLog) -> None:
-    """Link a planned stop to the token timeout and the removal that follow if no leave message arrives.
-
-    This applies only to the memberships in which the diagnosis attributes every departure to a planned stop.
-    """
+    """Link a planned stop to the token timeout and the removal that follow if no leave message arrives."""
     for ring in host.rings:
-        missing = (ring.unannounced or frozenset()) - ring.joined
-        if not missing or find_unclean_leavers(episodes.history, host, ring):
+        if not has_only_unannounced_stops(episodes.history, host, ring):
             continue
         for membership in episodes.events.find_stated(ring.entries, MembershipInstalled):
             since_ns = membership.time_ns - BOOT_S * SECOND
-            for node in sorted(map(episodes.events.find_node_id, missing)):
+            for node in sorted(map(episodes.events.find_node_id, (ring.unannounced or frozenset()) - ring.joined)):
                 stop = episodes.find_onset(node, since_ns, membership.time_ns)
                 if stop is not None and isinstance(stop.body, ev.ProblemReported):
                     timeout = episodes.find_token_timeout(membership.time_ns)

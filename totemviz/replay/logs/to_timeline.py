@@ -69,6 +69,7 @@ def build_log_timeline(events: LogEvents) -> Timeline:
         nodes=tuple(ev.NodeInfo(number, names[number]) for number in sorted(names)),
         timeouts_ms=infer_timeouts_ms(history, len(names)),
         epoch_ns=drafts[0].time_ns if has_times else 0,
+        has_pmxcfs=events.has_pmxcfs,
     )
     writer = _DraftWriter(Timeline(), drafts[0].time_ns)
     writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not has_known_timeouts(history))

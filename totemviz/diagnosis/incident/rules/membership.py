@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import groupby
 
 from totemviz.diagnosis.incident.finding import (
     Finding,
@@ -12,11 +13,17 @@ from totemviz.diagnosis.incident.finding import (
     register_output_rule,
     register_rule,
 )
-from totemviz.diagnosis.incident.rules.ring_instability import PAUSE_MESSAGES, TOKEN_LOSS_MESSAGES
+from totemviz.diagnosis.incident.rules.ring_instability import (
+    PAUSE_MESSAGES,
+    TOKEN_LOSS_MESSAGES,
+    find_next_ring,
+    summarize_retransmits,
+)
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
     DAY_S,
     FAILOVER_S,
+    INCIDENT_S,
     REACTION_S,
     RESTART_S,
     SAME_MOMENT_S,
@@ -31,6 +38,7 @@ from totemviz.replay.logs import BOOT_MARKER, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, TypedNodeDeletionCommand
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, parse_number
+from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.trace.events import STALLED
 from totemviz.units import MS, SECOND
 
@@ -124,6 +132,11 @@ def find_unclean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -
     return frozenset(node for node in gone if not _was_stopped(history, node, ring))
 
 
+def has_only_unannounced_stops(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
+    """Return whether leave messages are missing in a membership change, although every departure was planned."""
+    return bool((ring.unannounced or frozenset()) - ring.joined) and not find_unclean_leavers(history, host, ring)
+
+
 def is_in_minority(history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str]) -> bool:
     """Return whether a node ended up on the smaller side of a membership change, so that it was isolated itself.
 
@@ -212,6 +225,37 @@ def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> b
 # Nodes that left
 
 
+@register_host_rule("token_lost")
+def detect_token_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect that the token timed out, so corosync started to form a new membership.
+
+    The rule yields one finding for each occurrence in the log.
+    """
+    lost = sorted(
+        host.iter_entries(*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31), key=lambda entry: entry.time_ns
+    )
+    for entry in lost or host.iter_entries(*catalog.TOKEN_LOST_IN_OPERATIONAL):
+        token_ms, consensus_ms = map(parse_number, entry.values) if entry.template in catalog.TOKEN_LOST else (0.0, 0.0)
+        case = "with_timeouts" if token_ms and consensus_ms else ""
+        if host.select(*catalog.NOT_SCHEDULED).has_any_within(entry.time_ns, SAME_MOMENT_S, SAME_MOMENT_S):
+            case = "after_pause"
+        ring = find_next_ring(host, entry, FAILOVER_S)
+        later_ms = (ring.time_ns - entry.time_ns) / 1e6 if ring is not None else None
+        is_usual = case == "with_timeouts" and abs((later_ms or 0.0) - consensus_ms) < consensus_ms / 7
+        was_planned = ring is not None and has_only_unannounced_stops(history, host, ring)
+        yield make_finding(
+            [host.name],
+            [entry],
+            "after_stop" if was_planned else case,
+            summarize_retransmits(host, entry),
+            caused_by=("node_left_in_order",) if was_planned else None,
+            token_ms=round(token_ms),
+            consensus_ms=round(consensus_ms),
+            delay=later_ms,
+            total_timeout=token_ms + consensus_ms if is_usual else None,
+        )
+
+
 @register_rule("node_left_in_order")
 def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node, or its corosync, was shut down on purpose.
@@ -220,8 +264,7 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
     """
     reported = {host.name for host in history.hosts if host.stops}
     for host in history.hosts:
-        if any(entry.channel != RECORD_CHANNEL for entry in host.stops):
-            yield _make_shutdown_finding(host)
+        yield from (_make_shutdown_finding(host, stops) for stops in _group_by_stop(host))
     for host in history.hosts:
         for ring in host.rings:
             left = {
@@ -242,22 +285,29 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([entry.values[0]], [entry], "by_admin")
 
 
-def _make_shutdown_finding(host: HostLog) -> Finding:
+def _group_by_stop(host: HostLog) -> Iterator[Sequence[LogEntry]]:
+    """Split a node's shutdown lines into one list per stop. A stop that only a boot record shows is left out."""
+    for _, lines in groupby(host.stops, lambda entry: id(host.starts.find_first_since(entry.time_ns + 1))):
+        stops = split_at_gaps([*lines], INCIDENT_S * SECOND)
+        yield from (stop for stop in stops if any(entry.channel != RECORD_CHANNEL for entry in stop))
+
+
+def _make_shutdown_finding(host: HostLog, stops: Sequence[LogEntry]) -> Finding:
     """Create a finding from a node's own log that says how it was stopped and whether it is still off."""
-    last = host.stops[-1]
+    last = stops[-1]
     restart = host.starts.find_first_since(last.time_ns)
-    command = next((entry.values[0] for entry in host.stops if " ; COMMAND=" in entry.template), "")
-    case = ""
-    if restart is not None and restart.time_ns - last.time_ns < RESTART_S * SECOND:
+    command = next((entry.values[0] for entry in stops if " ; COMMAND=" in entry.template), "")
+    case = "reboot" if any(phrases.REBOOTING.search(entry.text) for entry in stops) else ""
+    if not case and restart is not None and restart.time_ns - last.time_ns < RESTART_S * SECOND:
         case = "corosync_restart"
     elif command:
         case = "command"
-    elif any(phrases.POWER_KEY.search(entry.text) for entry in host.stops):
+    elif any(phrases.POWER_KEY.search(entry.text) for entry in stops):
         case = "power_key"
     is_off = restart is None and any(
-        entry.template in catalog.STOPPED_BY_SYSTEMD and phrases.POWERING_OFF.search(entry.text) for entry in host.stops
+        entry.template in catalog.STOPPED_BY_SYSTEMD and phrases.POWERING_OFF.search(entry.text) for entry in stops
     )
-    return make_finding([host.name], host.stops, case, command=command, powered_off=[host.name] if is_off else ())
+    return make_finding([host.name], stops, case, command=command, powered_off=[host.name] if is_off else ())
 
 
 @register_output_rule("configurations_deleted", TypedNodeDeletionCommand)
@@ -399,7 +449,13 @@ def _make_partition_finding(
         values |= _locate_fault(alone if is_single_node else ())
         return make_finding(alone, ring.entries, case, values, earlier_ms=since_ms, others=gone)
     if ring.size == len(gone) or (ring.size is None and not alive):
-        return make_finding([], ring.entries, "halves_running" if alive else "halves", earlier_ms=since_ms, others=gone)
+        window_s = _get_partition_window_s(history)
+        sides = (other for other in history.hosts if other.rings.has_any_within(ring.time_ns, window_s, window_s))
+        is_tie = 2 * len(gone) >= len(history.ids) and all(  # A QDevice or a quorum option lets one half continue.
+            side.select(*catalog.NOT_QUORATE).has_any_within(ring.time_ns, window_s, window_s) for side in sides
+        )
+        case = "halves_running" if alive else "halves"
+        return make_finding([], ring.entries, case, earlier_ms=since_ms, others=gone, is_tie=is_tie or None)
     is_single_node = len(alive) == 1 and ring.size not in (None, 1)
     values |= _locate_fault(sorted(alive) if is_single_node else ())
     return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)

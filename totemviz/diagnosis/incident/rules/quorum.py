@@ -216,11 +216,10 @@ def _make_no_quorum_finding(history: LogHistory, output: QuorumStatus) -> Findin
     """Create the finding for a node whose status shows no quorum."""
     count, missing = _count_expected_nodes(history, output), _find_missing_nodes(history, output)
     no_vote = output.device_votes > 0 and not output.has_device_vote
-    alone = "two_nodes" if count == 2 else "isolated"
     return make_finding(
         [output.local_id or output.host],
         output.to_entries(*_VOTE_FIELDS),
-        "current" if output.node_count > 1 else alone,
+        "two_nodes" if count == 2 and output.node_count <= 1 else "current",
         votes=output.total_votes or None,
         expected=output.expected or None,
         needed=output.quorum_votes or None,

@@ -8,7 +8,6 @@ from itertools import pairwise
 from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, register_host_rule, register_rule
 from totemviz.diagnosis.incident.rules.pmxcfs import find_sync_blocked_by_retransmits
 from totemviz.diagnosis.incident.time_windows import (
-    FAILOVER_S,
     INCIDENT_S,
     REACTION_S,
     RESUME_S,
@@ -63,35 +62,6 @@ def detect_late_token(history: LogHistory, host: HostLog) -> Iterator[Finding]:
         is_last = history.is_outcome_unknown(host, late[-1])
         waited_ms = max(round(parse_number(entry.values[0])) for entry in late)
         yield make_finding([host.name], late, "at_end_of_log" if is_last else "", times=len(late), waited_ms=waited_ms)
-
-
-@register_host_rule("token_lost")
-def detect_token_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
-    """Detect that the token timed out, so corosync started to form a new membership.
-
-    The rule yields one finding for each occurrence in the log.
-    """
-    lost = sorted(
-        host.iter_entries(*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31), key=lambda entry: entry.time_ns
-    )
-    for entry in lost or host.iter_entries(*catalog.TOKEN_LOST_IN_OPERATIONAL):
-        token_ms, consensus_ms = map(parse_number, entry.values) if entry.template in catalog.TOKEN_LOST else (0.0, 0.0)
-        case = "with_timeouts" if token_ms and consensus_ms else ""
-        if host.select(*catalog.NOT_SCHEDULED).has_any_within(entry.time_ns, SAME_MOMENT_S, SAME_MOMENT_S):
-            case = "after_pause"
-        ring = find_next_ring(host, entry, FAILOVER_S)
-        later_ms = (ring.time_ns - entry.time_ns) / 1e6 if ring is not None else None
-        is_usual = case == "with_timeouts" and abs((later_ms or 0.0) - consensus_ms) < consensus_ms / 7
-        yield make_finding(
-            [host.name],
-            [entry],
-            case,
-            summarize_retransmits(host, entry),
-            token_ms=round(token_ms),
-            consensus_ms=round(consensus_ms),
-            delay=later_ms,
-            total_timeout=token_ms + consensus_ms if is_usual else None,
-        )
 
 
 def summarize_retransmits(host: HostLog, entry: LogEntry) -> dict[str, FindingValue]:
