@@ -1,22 +1,31 @@
 """Tests that a recording attributes each failure to the right node, cause, and time."""
 
+import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from tests.diagnosis.incident.test_timeline_events import open_files, open_log
+from tests.diagnosis.incident.test_timeline_events import open_files, open_log, open_story
 from tests.replay.read_back import read_back
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import EXPIRY, draw_cluster, draw_lanes, open_logs, simulate
 from tests.sim.runs import seconds
 from totemviz.analysis.history import History
+from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
+from totemviz.analysis.history.state_lanes import Lane
+from totemviz.export.logfiles import write_logs
 from totemviz.export.pcapng import iter_packet_blocks, write_capture
 from totemviz.narration.headline import render_headline
 from totemviz.session.input_loading import Inputs
+from totemviz.session.session import Session
 from totemviz.sim import interventions as act
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.trace import events as ev
+from totemviz.tui.svg.timeline import build_incident_scene
+from totemviz.tui.views.timeline.lane_rows import LaneRows
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
 
 
@@ -89,10 +98,10 @@ def test_end_of_the_journal_does_not_mean_that_the_power_is_off(tmp_path: Path) 
 
 
 @needs_lab_recordings
-@pytest.mark.parametrize(("name", "verb"), [("b-power-cut", "expires"), ("c-master-power-cut", "taken over")])
-def test_late_takeover_of_a_lock_is_not_its_expiry(name: str, verb: str) -> None:
+@pytest.mark.parametrize("name", ["d-pmxcfs-stopped-90s", "c-master-power-cut"])
+def test_late_takeover_of_a_lock_is_not_its_expiry(name: str) -> None:
     cards = list_cards(open_files(*sorted((TRACES / "ha" / name).glob("*.log"))))
-    assert [card.partition(" HA lock ")[2] for card in cards if " HA lock " in card] == [verb]
+    assert [card.partition(" HA lock ")[2] for card in cards if " HA lock " in card] == ["taken over"]
 
 
 # Captures
@@ -136,3 +145,119 @@ def test_link_is_down_although_its_nic_sends_no_pings() -> None:
     headline = open_files(folder / "pve2.pcap.gz", folder / "authkey").build_report().headline
     assert "link to node 2 was down" in headline
     assert "wrote 14 files" in headline
+    assert "Nothing broke" not in headline
+
+
+# Summaries
+
+
+@pytest.mark.slow
+def test_halves_of_an_incomplete_cluster_are_no_tie(tmp_path: Path) -> None:
+    faults = act.ShutDownNode(at=seconds(5), node=3), act.FailSwitch(at=seconds(50), duration=seconds(20))
+    inputs = open_logs(simulate(3, 62, *faults), tmp_path)
+    assert {each.values.get("is_tie") for each in inputs.diagnosis.events if each.kind == "split"} == {None}
+    assert "pve3 was stopped on purpose" in inputs.build_report().headline
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("keeps_quorum", [False, True])
+def test_halves_are_tied_only_if_both_lose_quorum(tmp_path: Path, keeps_quorum: bool) -> None:
+    world = simulate(2, 22, act.CutLinks(at=seconds(10), nodes=(1,)))
+    paths = write_logs(world.timeline, tmp_path, world.epoch_s)
+    for path in paths if keeps_quorum else ():
+        lines = path.read_text().splitlines(keepends=True)
+        path.write_text("".join(line for line in lines if "pve2" in path.name or "non-primary" not in line))
+    splits = [each for each in open_files(*paths).diagnosis.events if each.kind == "split"]
+    assert {"is_tie" in each.values for each in splits} == {not keeps_quorum}
+
+
+def test_summary_names_a_reboot_after_a_restart_of_corosync(tmp_path: Path) -> None:
+    inputs = open_log(
+        tmp_path,
+        "10:00:00+00:00 pve1 corosync[8]:   [MAIN  ] Corosync Cluster Engine exiting normally",
+        "10:00:01+00:00 pve1 corosync[9]:   [MAIN  ] Corosync Cluster Engine 3.1.9 starting up",
+        "10:01:00+00:00 pve1 systemd-logind[7]: System is rebooting.",
+    )
+    assert "restarted on purpose. At 10:01:00, pve1 was rebooted on purpose." in inputs.build_report().headline
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_planned_stop_without_a_leave_message_explains_the_token_timeout() -> None:
+    headline = open_files(*sorted((TRACES / "ha" / "i-commands").glob("*.log"))).build_report().headline
+    assert "pve3 was stopped on purpose" in headline
+    assert "root cause" not in headline
+
+
+# Lanes, cards, and labels
+
+
+@pytest.mark.slow
+def test_guest_is_not_down_before_its_node_is_fenced(tmp_path: Path) -> None:
+    world = simulate(3, 160, act.KillProcess(at=seconds(20), node=2, process="pmxcfs"), has_ha=True)
+    timeline = open_logs(world, tmp_path).timeline
+    history = History(timeline)
+    history.update()
+    fenced_ns = next(each.time_ns for each in timeline if isinstance(each.body, ev.NodeFenced))
+    (lane,) = (lane for key, lane in history.data.lanes.items() if key.component is Component.GUEST)
+    assert not lane.get_state(fenced_ns - 2 * SECOND).is_problem
+    assert lane.get_state(fenced_ns + 2 * SECOND).is_problem
+    assert "not updated (inferred)" in draw_cluster(timeline, fenced_ns / SECOND - 40)
+    expiry = next(each for each in timeline if isinstance(each.body, ev.WatchdogExpired))
+    session = Session(timeline)
+    session.cursor.move_to(expiry.id)
+    assert render_headline(session.cursor.state).count(" in about ") == 1
+
+
+def test_only_survivor_has_no_links_that_are_up(tmp_path: Path) -> None:
+    inputs = open_log(
+        tmp_path,
+        "10:00:00+00:00 pve1 corosync[8]:   [KNET  ] link: host: 2 link: 0 is down",
+        "10:00:05+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.9) was formed. Members left: 2",
+        "10:00:05+00:00 pve1 corosync[8]:   [QUORUM] Members[1]: 1",
+        "10:00:06+00:00 pve2 corosync[8]:   [QUORUM] Members[1]: 2",
+        EXPIRY.format("10:01:00", 2),
+        "10:02:00+00:00 pve1 pve-ha-lrm[9]: starting service vm:100",
+    )
+    assert "links up" not in draw_lanes(inputs.timeline)
+
+
+def test_shared_row_is_healthy_only_where_all_of_its_lanes_are() -> None:
+    data = History(simulate(2, 0).timeline).data
+    for node, time_ns in ((1, 0), (2, 2)):
+        data.lanes[FactKey(node, Component.WATCHDOG)] = lane = Lane()
+        lane.append(time_ns, LANE_TEMPLATES[Status.ARMED])
+    rows = LaneRows(data, [*range(10)], 20, set())
+    (row, *_) = rows.list_node_rows(show_context=True, show_healthy=False, is_shown=lambda _: True)
+    assert [span.start for span in row.spans if span.state.labels] == [2]
+
+
+@pytest.mark.slow
+def test_card_of_a_recording_counts_all_repeats() -> None:
+    timeline = open_story("packet-loss").timeline
+    scene = build_incident_scene(timeline)
+    counts = set()
+    for cursor_ns in range(0, timeline[-1].time_ns, 3 * SECOND):
+        canvas = draw_timeline(replace(scene, cursor_ns=cursor_ns), 120, None, flat=True).canvas
+        counts.update(re.findall(r"lost ×\d+", "".join(map(canvas.get_text, range(canvas.height)))))
+    assert len(counts) == 1
+
+
+def test_pacemaker_cluster_has_no_read_only_file_system() -> None:
+    timeline = open_story("log-half-of-four").timeline
+    screen = draw_cluster(timeline, 1) + draw_lanes(timeline)
+    assert "no quorum" in screen
+    assert "read-only" not in screen
+
+
+def test_peer_without_a_log_is_not_operational_while_its_ring_forms() -> None:
+    assert "operational" not in draw_cluster(open_story("log-one-broken-pair-of-three").timeline, 5)
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_restarting_corosync_is_not_reported_as_stopped() -> None:
+    timeline = open_files(*sorted((TRACES / "n-fast-restarts").glob("*.log.gz"))).timeline
+    session = Session(timeline)
+    session.cursor.move_to(next(each.id for each in timeline if getattr(each.body, "undated_ns", 0)))
+    assert "has stopped" not in render_headline(session.cursor.state)

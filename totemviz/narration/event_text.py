@@ -285,7 +285,8 @@ def _describe_quorum_changed(body: corosync.QuorumChanged, node: str, state: Clu
         lost = formatting.list_node_labels(state, [nodeid for nodeid in state.nodes if nodeid not in body.members])
         lacks_vote = body.votes <= count_votes(state, body.members)
         counted += f" without {formatting.join_with_and([*lost, *['the QDevice'] * lacks_vote])}"
-    return f"{node} {'has quorum' if body.quorate else 'has no quorum, so its /etc/pve is read-only'}{counted}"
+    effect = ", so its /etc/pve is read-only" if state.has_pmxcfs else ""
+    return f"{node} {'has quorum' if body.quorate else f'has no quorum{effect}'}{counted}"
 
 
 def _describe_change_applied(body: pmxcfs.ChangeApplied, node: str, state: ClusterState) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.event_text import EVENT_TEXTS, is_milestone
 from totemviz.narration.statements import (
     EventOccurred,
@@ -119,6 +119,10 @@ def _repeats_step(problem: Statement, step: Statement) -> bool:
     """Return whether a statement about a problem adds nothing to the statement about the current step."""
     if isinstance(step, EventOccurred) and isinstance(step.event.body, QuorumChanged):
         return problem == nodes.NodesWithoutQuorum((step.event.node,))
+    if isinstance(step, EventOccurred) and isinstance(step.event.body, DaemonExited) and step.event.body.undated_ns:
+        return isinstance(problem, nodes.NodesOffline) and problem.nodes == (step.event.node,)  # It is restarting.
+    if isinstance(step, EventOccurred) and isinstance(step.event.body, ev.WatchdogExpired):
+        return isinstance(problem, watchdog.FencingPredicted) and problem.nodes == (step.event.node,)
     if isinstance(step, watchdog.NodesFenced):
         return isinstance(problem, nodes.NodesOffline) and problem.nodes == step.nodes
     # One node's view of a membership change is enough.

@@ -118,6 +118,11 @@ class ClusterData:
         return self.visit.passed or self.visit.received
 
     @property
+    def has_pmxcfs(self) -> bool:
+        """Whether the nodes have /etc/pve, which the nodes of another stack, such as Pacemaker, don't."""
+        return self.run is None or self.run.has_pmxcfs
+
+    @property
     def is_from_logs(self) -> bool:
         """Whether the state was read from logs alone, which show neither the token nor the messages."""
         return self.run is not None and not self.is_simulated and not self.run.transport

@@ -201,7 +201,7 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
         Component.DISK: _read_disk(state, node, now_ns),
         Component.PMXCFS: _read_pmxcfs(state, node),
         Component.COROSYNC: corosync,
-        Component.QUORUM: _read_quorum(node),
+        Component.QUORUM: _read_quorum(state, node),
         Component.WATCHDOG: _describe_watchdog(state, node, watchdog),
     }
 
@@ -284,10 +284,10 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
     return Fact(Status.RUNNING, is_inferred=True) if node.is_inferred else _RUNNING
 
 
-def _read_quorum(node: NodeSnapshot) -> Fact:
+def _read_quorum(state: ClusterState, node: NodeSnapshot) -> Fact:
     if node.quorate is None:
         return _UNUSED if node.state == "DOWN" else UNKNOWN_FACT
-    return _QUORATE if node.quorate else Fact(Status.NO_QUORUM)
+    return _QUORATE if node.quorate else Fact(Status.NO_QUORUM, name="/etc/pve" if state.has_pmxcfs else "")
 
 
 def read_guest_fact(state: ClusterState, guest: GuestSnapshot) -> Fact:
@@ -299,6 +299,8 @@ def read_guest_fact(state: ClusterState, guest: GuestSnapshot) -> Fact:
         return Fact(
             Status.FROZEN_WITH_NODE if state.nodes[guest.runs_on[0]].is_frozen else Status.RUNS_ON_NODE, guest.runs_on
         )
+    if guest.state == "fence" and not state.is_simulated and guest.down_since_ns < 0:
+        return UNKNOWN_FACT  # The HA master can give up on a node before the watchdog resets it.
     if is_fenced:
         return Fact(Status.RECOVERING if guest.is_being_recovered else Status.AWAITING_FENCING)
     if guest.runs_on:  # A log can omit the stop on the previous node.

@@ -16,7 +16,6 @@ from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.formatting import format_duration, format_round_duration
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import (
     BLOCKED_STATUSES,
@@ -33,9 +32,6 @@ from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 SLOW_WRITE_NS = 2 * SECOND
-
-MAX_LOCK_EXPIRY_NS = (LOCK_TIMEOUT_S + 15) * SECOND
-"""The time from a failure by which the node's HA lock has expired and a running HA master has noticed that."""
 
 MAX_REBOOT_NS = 600 * SECOND
 _ABSENCE_KINDS = ("node_silent", f"finding:{PLANNED_STOP_FINDING}")
@@ -395,9 +391,6 @@ class StepBuilder:
             state = self._data.facts.state
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
             step = self._chain.add("lock_expired", event, nodes)
-            # A log shows only when the HA master acquires the lock. If the master failed too, that is long after.
-            if event.inferred and not 0 < event.time_ns - step.root.time_ns <= MAX_LOCK_EXPIRY_NS:
-                step.detail = "taken over"
             step.guests = sorted(name for name, guest in state.guests.items() if guest.state == "fence")
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:

@@ -167,6 +167,8 @@ class HostLabels:
             return NO_LABEL, 0.0
         if watchdog.state is WatchdogState.BROKEN:
             return create_label("watchdog_broken", Tone.PROBLEM, "broken"), 0.0
+        if self._node.watchdog is None and self._node.lrm_state == "lost_agent_lock":  # A log has no deadline yet.
+            return create_label("watchdog_not_updated", Tone.PROBLEM, "not updated (inferred)", "≈ not updated"), 0.0
         if watchdog.state is WatchdogState.UNKNOWN:
             return create_not_recorded_label(self._state), 0.0
         if watchdog.state is WatchdogState.IDLE:
@@ -287,7 +289,7 @@ class HostLabels:
         node = self._node
         if node.dcdb_mode == "ERROR":
             return create_label("pmxcfs_error", Tone.PROBLEM, "failed")
-        if node.quorate is False and (node.dcdb_mode or self._state.is_from_logs):
+        if node.quorate is False and self._state.has_pmxcfs and (node.dcdb_mode or self._state.is_from_logs):
             return create_label("pmxcfs_read_only", Tone.PROBLEM, "read-only")
         if node.dcdb_mode != "SYNCED" and (node.dcdb_mode or self._state.is_simulated):
             return create_label("pmxcfs_syncing", Tone.MEMBERSHIP, "syncing" if node.corosync_alive else "no CPG")

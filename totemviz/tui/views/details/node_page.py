@@ -209,7 +209,8 @@ def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[
         unknown = "?" if context.is_recording else "unknown"
         lines = [_draw_field("quorum", "none without corosync" if node.state == "DOWN" else unknown, Tone.DIM)]
     else:
-        status = (" ✓", Tone.SUCCESS) if node.quorate else (" ✖ /etc/pve is read-only", Tone.PROBLEM)
+        lacking = " ✖ /etc/pve is read-only" if context.state.has_pmxcfs else " ✖"
+        status = (" ✓", Tone.SUCCESS) if node.quorate else (lacking, Tone.PROBLEM)
         members = [context.state.nodes[nodeid] for nodeid in node.members if nodeid in context.state.nodes]
         parts = [(node_glyphs.get_node_letter(member), member.info.votes) for member in members]
         parts += [("QDevice", node.qdevice_votes)] if node.qdevice_votes else []

@@ -200,7 +200,8 @@ def _make_card(surface: RunCanvas, step: IncidentStep, height: int) -> StepCard:
     if len(subject) == 1 and height > 1:
         subject = f"node {subject}"
     is_ahead = step.time_ns > surface.cursor_ns and step.kind != "no_timeout"
-    if repeats := len(step.repeats_ns) if is_ahead else bisect_right(step.repeats_ns, surface.cursor_ns):
+    shows_total = is_ahead or surface.data.source is not TimelineSource.SIMULATION
+    if repeats := len(step.repeats_ns) if shows_total else bisect_right(step.repeats_ns, surface.cursor_ns):
         verb += f" ×{repeats + 1}"
     time = scene.format_step_time(step.time_ns - surface.run.origin_ns)
     if step.kind == "no_timeout":

@@ -294,8 +294,8 @@ def _repeats_lack_of_quorum(pmxcfs: LaneRow | None, quorum: LaneRow | None) -> b
 def _merge_rows(row: LaneRow, other: LaneRow) -> None:
     """Let a row also stand for another one that has the same problems, and keep only the labels that fit both."""
     row.keys += other.keys
-    if any(span.state.mark is SpecialLaneState.COUNTDOWN for span in row.spans):
-        row.spans = _unite_countdowns(row.spans, other.spans)
+    if not row.has_problem or any(span.state.mark is SpecialLaneState.COUNTDOWN for span in row.spans):
+        row.spans = _unite_spans(row.spans, other.spans)
     for index, span in enumerate(row.spans):
         middle = (span.start + span.end - 1) // 2
         state = next(theirs.state for theirs in other.spans if theirs.end > middle)
@@ -304,11 +304,12 @@ def _merge_rows(row: LaneRow, other: LaneRow) -> None:
             row.spans[index] = span._replace(state=span.state._replace(labels=()))
 
 
-def _unite_countdowns(spans: list[LaneSegment], others: list[LaneSegment]) -> list[LaneSegment]:
-    """Return the states of two watchdogs, with a countdown in each column in which one of them has one."""
+def _unite_spans(spans: list[LaneSegment], others: list[LaneSegment]) -> list[LaneSegment]:
+    """Return the states of two lanes. A column has a countdown if either has one, and is healthy only if both are."""
 
     def choose(ours: LaneSegment, theirs: LaneSegment) -> LaneSegment:
-        return theirs if theirs.state.mark is SpecialLaneState.COUNTDOWN and not ours.state.is_problem else ours
+        prevails = theirs.state.mark is SpecialLaneState.COUNTDOWN or theirs.state.severity < ours.state.severity
+        return theirs if prevails and not ours.state.is_problem else ours
 
     by_column = ([span for span in each for _ in range(span.start, span.end)] for each in (spans, others))
     united: list[LaneSegment] = []
