@@ -53,8 +53,13 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
         (
             "--no-ha --fault 'power_loss node=1' --fault 'power_loss node=2' --fault 'power_loss node=3' "
             "--fault 'restart node=2 at=30s' --fault 'restart node=3 at=40s'",
-            "pve1 went offline, pve2 lost quorum for 12 s, and ",
+            "pve1 went offline, corosync restarted on pve2 and pve3, pve2 lost quorum for 12 s, and ",
         ),
+        (
+            "--no-ha --nodes 1 --fault 'kill node=1 process=corosync at=5s' --fault 'restart node=1 at=8s' --for 20s",
+            "corosync restarted on pve1.",
+        ),
+        ("--no-ha --nodes 1 --fault 'add_node at=5s' --for 20s", "pve1 lost quorum for 3.55 s.\n"),
         (
             "--no-ha --nodes 2 --fault 'power_loss node=2'",
             "pve2 went offline, no node has quorum at the end, and VM 120 is still down.",
@@ -84,6 +89,22 @@ def test_figures_agree_with_the_events() -> None:
     assert outcome.downtime_s == {"vm:110": 0, "vm:120": 0, "vm:130": pytest.approx(restarted.time_s - fenced.time_s)}
     assert (outcome.guests_down, outcome.watchdog_margin_s, outcome.pending_resets_s) == ((), 0, {})
     assert run.advance("3min").chain() == outcome.chain, "the run was finished too early"
+
+
+@pytest.mark.slow
+def test_outcome_has_the_reloaded_token_timeout() -> None:
+    run = totemviz.simulate(faults=["edit_conf node=2 key=totem.token value=20000 at=6s"], ha=False)
+    assert run.advance("5s").outcome().token_timeout_s == 20.125
+
+
+@pytest.mark.slow
+def test_nodes_are_without_quorum_only_while_they_run_and_until_the_end() -> None:
+    starts = ["restart node=1 at=10s", "restart node=2 at=25s"]
+    faults = ["partition nodes=1 at=5s", *(f"power_loss node={node} at=6s" for node in (1, 2, 3)), *starts]
+    outcome = totemviz.simulate(faults=faults, ha=False).advance("35s").outcome()
+    losses = [(step.nodes, step.time_s > 25) for step in outcome.chain if step.kind == "quorum_lost"]
+    assert losses == [(("pve1",), False), (("pve2",), True)]
+    assert "At the end, pve1 and pve2 still have no quorum." in str(outcome)
 
 
 @pytest.mark.parametrize(("setting", "expected_s"), [("", 70), ('stop_after = "60s"', 60)])

@@ -14,11 +14,11 @@ from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.state.fact_log import NEVER_NS, FactChange
-from totemviz.state.facts import BLOCKED_STATUSES, Component, Status
+from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.guarantees import check_guarantees
 from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.trace import events as ev
-from totemviz.units import MS, SECOND
+from totemviz.units import SECOND
 
 
 class ChainStep(msgspec.Struct, frozen=True):
@@ -76,6 +76,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         fenced: The nodes that their watchdog has reset.
         removed: The nodes that left the membership or were removed from it at some time. A split without a larger side
             doesn't count.
+        restarted: The nodes on which corosync stopped at some time, and is running again at the end.
+        kept_quorum: The original nodes that have had quorum without interruption since they first got it.
         without_quorum_s: The total time that a node was running without quorum, for each node that lost it.
         partitions: The members of each membership at the end. There are several if the cluster is split.
         quorate: The nodes that have quorum at the end.
@@ -101,6 +103,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     has_ha: bool
     fenced: tuple[str, ...]
     removed: tuple[str, ...]
+    restarted: tuple[str, ...]
+    kept_quorum: tuple[str, ...]
     without_quorum_s: dict[str, float]
     partitions: tuple[tuple[str, ...], ...]
     quorate: tuple[str, ...]
@@ -156,6 +160,7 @@ def build_outcome(session: Simulation) -> Outcome:
     quorum_changes = [change for change in history.data.facts.changes if change.key.component is Component.QUORUM]
     started_ns = _find_end_of_startup_ns(quorum_changes, session)
     chain = tuple(step for step in steps if step.time_s > started_ns / SECOND)
+    restarted, kept_quorum = _list_restarted(quorum_changes, session), _list_kept_quorum(quorum_changes, session)
     quorum_changes = [change for change in quorum_changes if change.time_ns > started_ns]
     now_ns, nodes = world.now_ns, {node.info.name: node for _, node in sorted(state.nodes.items())}
     start_ns = min((applied.intervention.at for applied in world.applied), default=0) or READY_TIME
@@ -177,6 +182,8 @@ def build_outcome(session: Simulation) -> Outcome:
         has_ha=world.has_ha,
         fenced=list_affected("fenced"),
         removed=list_affected("removed", "left"),
+        restarted=restarted,
+        kept_quorum=kept_quorum,
         without_quorum_s={name: outage_ns / SECOND for name, outage_ns in outages_ns.items() if outage_ns},
         partitions=tuple(
             tuple(name for name, node in running.items() if node.members == members)
@@ -201,7 +208,7 @@ def build_outcome(session: Simulation) -> Outcome:
         guests_down=tuple(name for name, guest in sorted(state.guests.items()) if guest.down_since_ns >= 0),
         writes=_measure_writes(measured, start_ns, now_ns),
         longest_token_wait_s=history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns) / SECOND,
-        token_timeout_s=world.conf.totem.timeouts_ms["token"] * MS / SECOND,
+        token_timeout_s=history.data.get_timeout_ns("token", now_ns) / SECOND,
         guarantees=list_guarantees(session),
         chain=chain,
     )
@@ -209,6 +216,26 @@ def build_outcome(session: Simulation) -> Outcome:
 
 _UNUSABLE_STATUSES = BLOCKED_STATUSES | {Status.FAILED, Status.CRASHED, Status.EXITED, Status.STOPPED}
 _MEASURED_TYPES = frozenset({ev.WriteStarted, ev.WriteFinished, ev.WatchdogChanged, ev.NodeFenced, ev.NodePoweredOff})
+
+
+def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tuple[str, ...]:
+    """Return the running nodes whose quorum lane has a gap, which it gets when corosync stops."""
+    stopped = {
+        change.key.owner
+        for change in quorum_changes
+        if change.old_fact.status in (Status.QUORATE, Status.NO_QUORUM)
+        and change.fact.status in (Status.UNUSED, *OFFLINE_STATUSES)
+    }
+    nodes = sorted(session.cursor.state.nodes.items())
+    return tuple(node.info.name for nodeid, node in nodes if node.corosync_alive and nodeid in stopped)
+
+
+def _list_kept_quorum(quorum_changes: list[FactChange], session: Simulation) -> tuple[str, ...]:
+    """Return the original nodes that have quorum, and whose quorum lane has never changed from that."""
+    interrupted = {change.key.owner for change in quorum_changes if change.old_fact.status is Status.QUORATE}
+    kept = {node.nodeid for node in session.history.data.start.nodes} - interrupted
+    nodes = sorted(session.cursor.state.nodes.items())
+    return tuple(node.info.name for nodeid, node in nodes if node.quorate and nodeid in kept)
 
 
 def _find_end_of_startup_ns(quorum_changes: list[FactChange], session: Simulation) -> int:

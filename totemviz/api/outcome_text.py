@@ -133,11 +133,12 @@ def _describe_quorum(outcome: Outcome) -> list[str]:
     if left := [name for name in outcome.removed if name not in (*lost, *outcome.fenced, *outcome.offline)]:
         has_returned = set(left) <= set(quorate)
         clauses.append(f"{name_nodes(left, outcome)} left the membership{' and rejoined' if has_returned else ''}")
+    # If all nodes stop at the same time, none is left to remove the others.
+    if restarted := [name for name in outcome.restarted if name not in (*outcome.fenced, *left)]:
+        clauses.insert(0, f"corosync restarted on {name_nodes(restarted, outcome)}")
     if not (clauses or outcome.fenced or outcome.offline):
         return ["no node lost quorum"]
-    # If all nodes stop at the same time, none is left to remove the others.
-    restarted = [name for step in outcome.chain if step.kind == "power_loss" for name in step.nodes]
-    if kept := [name for name in quorate if name not in (*lost, *outcome.fenced, *outcome.removed, *restarted)]:
+    if kept := [name for name in outcome.kept_quorum if name not in (*lost, *outcome.removed)]:
         clauses.append(f"{name_nodes(kept, outcome)} kept quorum{with_vote}")
     return clauses
 
@@ -193,7 +194,11 @@ def _iter_facts(outcome: Outcome) -> Iterator[tuple[str, str]]:
         yield "Watchdogs", watchdogs
     if lost:
         parts = [f"{name_nodes(names, outcome)} had no quorum for {time}" for time, names in _group_by_time(lost)]
-        yield "Quorum", format_sentence(join_clauses(parts), outcome.letters)
+        sentences = [format_sentence(join_clauses(parts), outcome.letters)]
+        if inquorate := outcome.inquorate:
+            verb = pluralize(inquorate, "has", "have")
+            sentences.append(f"At the end, {name_nodes(inquorate, outcome)} still {verb} no quorum.")
+        yield "Quorum", " ".join(sentences)
     if (supported := outcome.qdevice_votes_for) is not None:
         yield "QDevice", f"At the end, it votes for {name_nodes(supported, outcome) if supported else 'no node'}."
     if down:

@@ -6,7 +6,7 @@ from totemviz.analysis.history.incident_steps import StepRole
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import Intervention
 from totemviz.state.watchdog import read_watchdog
-from totemviz.units import MS, SECOND
+from totemviz.units import SECOND
 
 QUIET_NS = 60 * SECOND
 """A cluster has settled when nothing has changed for this long, in addition to the waits that are known."""
@@ -27,13 +27,12 @@ def is_settled(session: Simulation) -> bool:
         return True
     if any(read_watchdog(node, world.now_ns).is_counting_down for node in state.nodes.values()):
         return False
-    timeouts_ms = world.conf.totem.timeouts_ms
-    waits_ns = [(timeouts_ms["token"] + timeouts_ms["consensus"]) * MS]
+    session.history.update(world.now_ns)
+    waits_ns = [sum(session.history.data.get_timeout_ns(key, world.now_ns) for key in ("token", "consensus"))]
     if any(node.is_powered_off for node in state.nodes.values()):
         waits_ns.append(world.scenario.ha.boot_time)
     if world.has_ha and not all(guest.runs_on for guest in state.guests.values()):
         waits_ns.append(HA_LOCK_TIMEOUT_NS)
-    session.history.update(world.now_ns)
     # Retransmits and slow writes continue for as long as their cause does.
     changes_ns = [
         step.last_ns for step in session.history.steps if step.type.role not in (StepRole.TOKEN, StepRole.DATA)

@@ -213,6 +213,8 @@ class StepChain:
             is_near |= not causes and step is not None and self._is_recurrence(step, time_ns)
         if step is not None and not set(nodes) <= set(step.nodes):  # A node's effect can't precede its own action.
             is_near &= not any(cause.type.role is StepRole.ACTION and cause.time_ns > step.time_ns for cause in causes)
+            if self.find_recent(("booted", "restart"), step.time_ns + 1, set(nodes) - set(step.nodes)):
+                step = None  # The node wasn't running at the time of that step.
         if step is not None and (is_near or (_has_same_origin(step, causes, ends) and _can_join(step, nodes, time_ns))):
             _merge(step, nodes, time_ns)
         else:
