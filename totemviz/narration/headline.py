@@ -30,6 +30,7 @@ MERGE_DETECT = "memb_merge_detect"
 
 _MEMBERSHIP_STATEMENTS = (ring.NodeGathering, ring.MembershipForming, ring.RingFormed)
 _WARNINGS = (watchdog.GuestsRunningTwice, watchdog.FencingPredicted)
+_PREDICTIONS = (watchdog.FencingPredicted, watchdog.WatchdogsAtRisk)
 _STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 
 
@@ -96,7 +97,7 @@ def select_statements(
     blockages = ring_problems or [*nodes.report_blocked_pmxcfs(state, now_ns)]
     problems = _order_problems(state, now_ns, ring_problems) if topics.hosts else blockages
     if not topics.countdown:
-        problems = [problem for problem in problems if not isinstance(problem, watchdog.FencingPredicted)]
+        problems = [problem for problem in problems if not isinstance(problem, _PREDICTIONS)]
     problems = [problem for problem in problems if not (step and _repeats_step(problem, step[0]))]
     routine: list[Statement] = []
     if not step and not blockages:
@@ -200,8 +201,9 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *guests.report_recovered_guests(state, now_ns),
         *nodes.report_blocked_node_outside_ring(state, now_ns),
         *(() if is_fence_reported else nodes.report_offline_nodes(state, now_ns)),
-        *nodes.report_qdevice_keeps_quorum(state),
+        *watchdog.report_watchdogs_at_risk(state, now_ns),
         *guests.report_guests_down(state, now_ns),
+        *nodes.report_qdevice_keeps_quorum(state),
         *nodes.report_link_down(state),
         *nodes.report_unreachable_qdevice(state),
         *(() if warnings else nodes.report_latent_disk_problem(state, now_ns)),

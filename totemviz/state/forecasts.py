@@ -102,6 +102,7 @@ _CONDITION_BY_CAUSE = {
     FenceCause.NO_PMXCFS: Condition.PMXCFS_RECOVERS,
     FenceCause.NO_MEMBERSHIP: Condition.MEMBERSHIP_FORMS,
     FenceCause.SYNCING: Condition.LOCK_IS_RENEWED,
+    FenceCause.NEXT_ROUND: Condition.LOCK_IS_RENEWED,
     FenceCause.UNKNOWN: Condition.LOCK_IS_RENEWED,
 }
 

@@ -67,6 +67,7 @@ class FenceCause(StrEnum):
         NO_PMXCFS: pmxcfs isn't running, or has failed.
         NO_MEMBERSHIP: corosync is still forming a membership, or counting its votes.
         SYNCING: pmxcfs is still synchronizing /etc/pve with the other members.
+        NEXT_ROUND: An earlier cause has gone, but HA hasn't updated the watchdog since.
         UNKNOWN: None of the other causes applies.
     """
 
@@ -82,6 +83,7 @@ class FenceCause(StrEnum):
     NO_PMXCFS = "no_pmxcfs"
     NO_MEMBERSHIP = "no_membership"
     SYNCING = "syncing"
+    NEXT_ROUND = "next_round"
     UNKNOWN = "unknown"
 
 
@@ -97,12 +99,14 @@ class Watchdog(NamedTuple):
         reset_ns: The virtual time of the reset if no more updates come, or -1 if there is none or it isn't known.
         cause: Why the updates have stopped. It is None unless `is_counting_down`.
         is_inferred: Whether `reset_ns` was calculated from a log message.
+        is_at_risk: Whether an armed watchdog gets no more updates, although none is overdue yet.
     """
 
     state: WatchdogState
     reset_ns: int = -1
     cause: FenceCause | None = None
     is_inferred: bool = False
+    is_at_risk: bool = False
 
     @property
     def is_counting_down(self) -> bool:
@@ -141,9 +145,12 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     is_prevented = cause in _LASTING_CAUSES and _is_update_missed(reset_ns, now_ns)
     is_urgent = report.reset_ns - now_ns < URGENT_NS
     has_begun = reset_ns <= node.announced_reset_ns
+    if has_begun and cause is FenceCause.UNKNOWN and not (is_inferred or node.disk_fault):
+        cause = FenceCause.NEXT_ROUND
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, cause, is_inferred)
-    return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred)
+    is_at_risk = cause in _LASTING_CAUSES and not is_inferred
+    return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred, is_at_risk)
 
 
 def keep_countdown(node: NodeSnapshot, now_ns: int) -> None:
@@ -153,7 +160,8 @@ def keep_countdown(node: NodeSnapshot, now_ns: int) -> None:
     """
     if node.watchdog is not None and _is_update_missed(node.watchdog.reset_ns, now_ns):
         watchdog = read_watchdog(node, now_ns - 1)  # A stall of the disk has already ended at `now_ns`.
-        if watchdog.state is WatchdogState.COUNTING and _is_update_missed(watchdog.reset_ns, now_ns):
+        is_explained = watchdog.state is WatchdogState.COUNTING and watchdog.cause is not FenceCause.UNKNOWN
+        if is_explained and _is_update_missed(watchdog.reset_ns, now_ns):
             node.announced_reset_ns = watchdog.reset_ns
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.oracle.actual import Actual
+from tests.oracle.checks.labels import cannot_write
 from tests.oracle.sample import Sample, also_mid_step, sometimes
 from totemviz.narration.statements import (
     EventOccurred,
@@ -119,6 +120,7 @@ def verify_fence_cause(cause: FenceCause, host: Host) -> bool:
             or host.daemon.votequorum._syncing
         ),
         FenceCause.SYNCING: host.pmxcfs is not None and host.pmxcfs.dcdb.mode.name != "SYNCED",
+        FenceCause.NEXT_ROUND: host.pmxcfs is not None and not cannot_write(Actual(host.world, host.nodeid)),
         FenceCause.EXPIRED: "expired" in Actual(host.world, host.nodeid).watchdog_states,
         FenceCause.NO_COROSYNC: host.daemon is None,
         FenceCause.NO_QUORUM: host.daemon is not None
@@ -380,6 +382,9 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         verify_fence_cause(cause, truth.host(node)) for cause, nodeids in statement.causes for node in nodeids
     ),
     watchdog.IdleNodeHoldsLock: lambda statement, truth: truth.host(statement.node).processes.powered,
+    watchdog.WatchdogsAtRisk: lambda statement, truth: all(
+        "armed" in node.watchdog_states and cannot_write(node) for node in map(truth.sample.actual.get, statement.nodes)
+    ),
     watchdog.WatchdogsBroken: lambda statement, truth: all(
         "broken" in node.watchdog_states and node.guests and (not node.holds_ha_lock or node.is_lock_taken_away)
         for node in map(truth.sample.actual.get, statement.nodes)

@@ -248,6 +248,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "watchdog_broken": lambda shown: "broken" in shown.node.watchdog_states,
     "watchdog_idle": lambda shown: "idle" in shown.node.watchdog_states,
     "watchdog_armed feed_idle": lambda shown: "armed" in shown.node.watchdog_states,
+    "watchdog_at_risk": lambda shown: "armed" in shown.node.watchdog_states and cannot_write(shown.node),
     "watchdog_fences": shows_countdown,
     "feed_waits feed_paused": lambda shown: "counting" in shown.node.watchdog_states,
     "feed_expired": lambda shown: "expired" in shown.node.watchdog_states,

@@ -303,3 +303,31 @@ def test_lesson_that_hides_the_ring_shows_no_token_in_rows_or_cards(width: int) 
     text = "\n".join(map(canvas.get_text, range(24)))
     assert "pve1" in text
     assert not [part for part in ("token", "◆", "lap") if part in text]
+
+
+@pytest.mark.slow
+def test_node_without_quorum_is_warned_before_an_update_is_overdue() -> None:
+    session = simulate(14, do.CutLinks(at=at(5), nodes=(3,)), ha=True)
+    assert not session.world.hosts[3].daemon.votequorum.quorate
+    assert draw(session).count("gets no updates") == 1
+    assert "C can't renew its HA lock and might be fenced." in read_narration(session)
+
+
+@pytest.mark.slow
+def test_countdown_after_a_repair_says_that_ha_will_try_again() -> None:
+    faults = do.InjectDiskFault(at=at(5), node=2, fault="full"), do.RepairDisk(at=at(24), node=2)
+    session = simulate(30, *faults, do.RestartService(at=at(25), node=2), ha=True)
+    assert session.world.hosts[2].pmxcfs.dcdb.mode.name == "SYNCED"
+    assert "HA tries to renew the lock in each round" in read_narration(session)
+
+
+@pytest.mark.slow
+def test_command_that_creates_disks_does_not_wait_for_pmxcfs() -> None:
+    picture = draw(simulate(7, do.CreateGuest(at=at(5), node=1, duration=at(20))))
+    assert ("runs 2.0 s" in picture or "running for 2.0 s" in picture) and "▼ FUSE" not in picture
+
+
+@pytest.mark.slow
+def test_advice_for_a_node_that_has_power_is_to_start_corosync() -> None:
+    session = simulate(14, *(do.KillProcess(at=at(5), node=node, process="corosync") for node in (2, 3)))
+    assert "start corosync on B or C" in read_narration(session)

@@ -341,10 +341,12 @@ class NodesToStart(Statement, frozen=True):
     Attributes:
         nodes: The IDs of these nodes, with 0 for the QDevice.
         needs_all: Whether all of these nodes are needed. Otherwise, any one of them is enough.
+        are_online: Whether all of these nodes have power, so that only corosync must be started.
     """
 
     nodes: tuple[int, ...]
     needs_all: bool
+    are_online: bool = False
 
 
 class QuorumLossPredicted(Statement, frozen=True):
@@ -449,7 +451,9 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int]) -> Itera
         enough = tuple(peer_id for peer_id, count in votes.items() if count >= missing_votes)
         by_votes = sorted(votes, key=votes.__getitem__, reverse=True)
         count = 1 + sum(total < missing_votes for total in accumulate(votes[peer_id] for peer_id in by_votes))
-        yield NodesToStart(enough or tuple(by_votes[:count]), needs_all=not enough)
+        chosen = enough or tuple(by_votes[:count])
+        are_online = all(peer_id in state.nodes and not state.nodes[peer_id].is_powered_off for peer_id in chosen)
+        yield NodesToStart(chosen, needs_all=not enough, are_online=are_online)
 
 
 def predict_quorum_loss(state: ClusterState, now_ns: int) -> Iterator[Statement]:

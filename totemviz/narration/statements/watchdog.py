@@ -61,6 +61,12 @@ class IdleNodeHoldsLock(Statement, frozen=True):
     node: int
 
 
+class WatchdogsAtRisk(Statement, frozen=True):
+    """A statement that the nodes with the IDs `nodes` can't renew their HA locks, although no update is overdue yet."""
+
+    nodes: tuple[int, ...]
+
+
 class WatchdogsBroken(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` run guests without an HA lock, and can't be fenced."""
 
@@ -97,6 +103,12 @@ def report_fencing(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     fenced = [nodeid for nodeid, node in state.nodes.items() if node.is_fenced]
     if unnoticed := tuple(nodeid for nodeid in fenced if find_peers_with_node_as_member(state, nodeid)):
         yield NodesFenced(unnoticed)
+
+
+def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the nodes whose watchdogs will start counting down unless something changes, if any."""
+    if nodeids := tuple(nodeid for nodeid, node in state.nodes.items() if read_watchdog(node, now_ns).is_at_risk):
+        yield WatchdogsAtRisk(nodeids)
 
 
 def report_broken_watchdogs(state: ClusterState) -> Iterator[Statement]:

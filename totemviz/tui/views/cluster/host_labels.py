@@ -9,7 +9,7 @@ from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import classify_guest
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
-from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.stall_detection import STALL_NS, find_process_stall
 from totemviz.state.watchdog import (
     CAUSES_WITH_RENEWED_LOCK,
     FULL_COUNTDOWN_NS,
@@ -120,6 +120,12 @@ class HostLabels:
     def _is_recent(self, time_ns: int) -> bool:
         return self._now_ns - time_ns < RESULT_VISIBLE_NS
 
+    def _is_between_calls(self, write: WriteProgress) -> bool:
+        """Return whether a command that hasn't ended is doing work outside /etc/pve, such as creating disks."""
+        node = self._node
+        applied_ns = write.changes[-1].applied.get(self._nodeid, self._now_ns) if write.changes else self._now_ns
+        return self._now_ns - applied_ns > STALL_NS and node.dcdb_mode == "SYNCED" and not node.waits
+
     def _add_duration(self, since_ns: int, *texts: str) -> list[str]:
         """Return each text followed by the time since `since_ns`, or an empty list if no time has passed yet."""
         elapsed_ns = self._now_ns - since_ns
@@ -175,6 +181,8 @@ class HostLabels:
             return create_label("watchdog_idle", Tone.FAINT, "not armed", "idle"), 0.0
         left_ns = watchdog.get_left_ns(self._now_ns)
         share = max(0.0, 1 - left_ns / FULL_COUNTDOWN_NS) if watchdog.reset_ns >= 0 else 0.0
+        if watchdog.is_at_risk:
+            return create_label("watchdog_at_risk", Tone.PROBLEM, "gets no updates", "no updates", "at risk"), share
         if not self._threat:
             return create_label("watchdog_armed", Tone.FAINT, "armed"), share
         left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
@@ -220,6 +228,8 @@ class HostLabels:
         if write.finished_ns < 0:
             waited = format_countdown(self._now_ns - write.started_ns)
             wordings = [f"waiting for {waited}", f"waits {waited}", "waits"]
+            if self._is_between_calls(write):
+                wordings = [f"running for {waited}", f"runs {waited}", "runs"]
             return LayerLabels(
                 create_label("client_waits", Tone.DATA, *wordings, solid=self._stage is WriteStage.CALLED), file
             )
@@ -237,9 +247,12 @@ class HostLabels:
 
         It says whether a call is passing through, waiting, or denied. If the node is off, it is `NO_LABEL`.
         """
-        is_writing = self._own_write is not None and self._own_write.finished_ns < 0
+        write = self._own_write
+        is_writing = write is not None and write.finished_ns < 0 and not self._is_between_calls(write)
         if self._node.is_powered_off:
             return NO_LABEL
+        if self._pmxcfs_stall and self._threat and write is not None and not is_writing:
+            return create_label("fuse_waits", Tone.PROBLEM, "▼ HA waits for pmxcfs", "▼ HA waits")
         if self._pmxcfs_stall and (self._threat or is_writing):
             return create_label("fuse_waits", Tone.PROBLEM, "▼ waits for pmxcfs", "▼ waits")
         if self._threat in (FenceCause.NO_QUORUM, FenceCause.NO_COROSYNC, FenceCause.NO_PMXCFS):
