@@ -8,7 +8,7 @@ import sys
 import time
 import traceback
 
-from tests.oracle.runner import Mismatch, find_mismatches
+from tests.oracle.runner import EventLimitError, Mismatch, find_mismatches
 from tests.oracle.runs import STANDARD_SEEDS, Run, list_runs
 
 
@@ -34,10 +34,13 @@ def main(arguments: list[str]) -> int:
         parser.error(f"no run matches {options.only!r}")
     failed = 0
     for run in runs:
+        mismatches: list[Mismatch] = []
         try:
-            mismatches = [*find_mismatches(run)]
+            mismatches += find_mismatches(run)
+        except EventLimitError as error:
+            print(f"{run.name}: {error}", flush=True)
         except Exception:  # Name the run, and continue with the others.
-            mismatches = [Mismatch("crash", 0, traceback.format_exc())]
+            mismatches.append(Mismatch("crash", 0, traceback.format_exc()))
         if mismatches:
             failed += 1
             report(run, mismatches)

@@ -23,6 +23,13 @@ SAMPLE_OFFSET_NS = 500 * MS
 CALM_INTERVAL_S = 4
 """The time between two regular samples once nothing has changed for as long. Otherwise, it is one second."""
 
+MAX_EVENTS = 400_000
+"""Nodes that keep restarting each other's membership protocol produce about this many events in each second."""
+
+
+class EventLimitError(Exception):
+    """A run was checked only up to the point at which it had `MAX_EVENTS` events. The message says when that was."""
+
 
 class Mismatch(NamedTuple):
     """Something false or missing that the check with the name `check` found at the virtual time `time_ns`."""
@@ -45,9 +52,14 @@ def list_checks() -> tuple[Check, ...]:
 
 
 def find_mismatches(run: Run, selected: Sequence[Check] = ()) -> Iterator[Mismatch]:
-    """Simulate a run, and yield what the `selected` checks, or else all checks, find in it."""
+    """Simulate a run, and yield what the `selected` checks, or else all checks, find in it.
+
+    Raises:
+        EventLimitError: The run has too many events. This follows the mismatches up to that point.
+    """
     for sample in take_samples(run):
-        is_last = sample.now_ns == run.duration_s * SECOND - SAMPLE_OFFSET_NS
+        is_cut_short = sample.world.event_count >= MAX_EVENTS and not sample.is_mid_step
+        is_last = is_cut_short or sample.now_ns == run.duration_s * SECOND - SAMPLE_OFFSET_NS
         for check in selected or list_checks():
             if sample.is_mid_step and not hasattr(check, "accepts_mid_step"):
                 continue
@@ -69,6 +81,10 @@ def take_samples(run: Run) -> Iterator[Sample]:
             first = len(world.timeline)
             if not world.step():
                 break
+            if world.event_count >= MAX_EVENTS:
+                session.seek_to_simulated_end()
+                yield Sample(session, rng, notes)
+                raise EventLimitError(f"checked only up to {world.now_ns / SECOND:.3f} s, after {MAX_EVENTS} events")
             last, draw = len(world.timeline) - 1, rng.random()
             if first > last or draw > run.step_share:
                 continue

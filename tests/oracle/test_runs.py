@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from tests.oracle import runner
 from tests.oracle.__main__ import main
 from tests.oracle.checks import cluster_screen, forecasts, headline, labels, lanes, state
 from tests.oracle.runner import find_mismatches
@@ -158,6 +159,15 @@ def test_exit_code_is_1_after_a_mismatch(monkeypatch: pytest.MonkeyPatch, capsys
     monkeypatch.setattr(NodeSnapshot, "is_disk_hung", lambda *_: True)
     assert main(["--first-seed", "11", "--seeds", "1", "--only", "busy"]) == 1
     assert "1 of 1 runs have a mismatch" in capsys.readouterr().out
+
+
+@pytest.mark.slow
+def test_a_run_with_too_many_events_is_checked_up_to_the_limit(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(runner, "MAX_EVENTS", 3000)
+    assert main(["--only", "healthy"]) == 0
+    assert re.match(r"healthy: checked only up to [\d.]+ s, after 3000 events\n0 of 1 ", capsys.readouterr().out)
 
 
 def test_a_refused_command_does_not_hide_the_warning_of_a_reset() -> None:
