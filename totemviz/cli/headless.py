@@ -87,6 +87,7 @@ def run_headless(cluster_options: ClusterOptions, options: HeadlessOptions) -> i
     from totemviz.api.run import Run, create_simulation
     from totemviz.api.scenario_builder import build_scenario
     from totemviz.debugger.conditions import ConditionError
+    from totemviz.narration.event_text import describe_membership_storm
     from totemviz.session.serialize import REPLAYED_BY_TIME_WARNING
 
     scenario, conf = build_scenario(cluster_options)
@@ -103,10 +104,11 @@ def run_headless(cluster_options: ClusterOptions, options: HeadlessOptions) -> i
         warn(f"The simulation was interrupted at {simulation.world.now_ns / 1e9:.3f} s, so the results are partial.")
         exit_code = EXIT_INTERRUPTED
     except _EventLimitError:
+        storm = describe_membership_storm(simulation.timeline)
         warn(
             f"The simulation stopped at {simulation.world.now_ns / 1e9:.3f} s because it reached "
-            f"{simulation.world.event_count} events, so the results are partial. Reduce --for, or use a scenario with "
-            "less activity."
+            f"{simulation.world.event_count} events, so the results are partial. "
+            f"{storm or 'Reduce --for, or use a scenario with less activity.'}"
         )
         exit_code = EXIT_BAD_INPUT
     if simulation.world.has_diverged:

@@ -12,6 +12,7 @@ from textual.message import Message
 from textual.screen import Screen
 from textual.timer import Timer
 
+from totemviz.narration.event_text import describe_membership_storm
 from totemviz.narration.formatting import format_sentence, format_thousands
 from totemviz.session.jobs import Job
 from totemviz.session.session import Session
@@ -449,10 +450,12 @@ class Workspace:
 
     def describe_event_limit(self) -> str:
         """Return the notice that the simulation has paused because it has produced `MAX_EVENTS_PER_PLAY` events."""
-        return (
-            f"Paused after {format_thousands(MAX_EVENTS_PER_PLAY)} events, because they use a lot of memory. "
-            f"Press {self.keymap.describe('play')} to continue."
+        sentences = (
+            f"Paused after {format_thousands(MAX_EVENTS_PER_PLAY)} events, because they use a lot of memory.",
+            describe_membership_storm(self.session.timeline),
+            f"Press {self.keymap.describe('play')} to continue.",
         )
+        return " ".join(filter(None, sentences))
 
     def _play_frame(self) -> None:
         if not self.clock.playing:
