@@ -184,6 +184,8 @@ class GuestManager:
     ) -> None:
         """Migrate a guest as `qm migrate` does. A running guest keeps running on the target node.
 
+        The migration fails if the target is off at any time during the copy.
+
         Args:
             guest: The service ID of the guest, such as `vm:100`.
             node: The ID of the node that the guest is on.
@@ -198,9 +200,16 @@ class GuestManager:
         kind, vmid = guest.split(":")
         source_guest = pve_commands.GuestRef(int(vmid), _TYPE_BY_SID_PREFIX[kind], clients.hosts[node].info.name)
         target_guest = source_guest._replace(node_name=target_name)
+        target_host = clients.hosts[target]
+        target_boot = target_host.reset_count if target_host.powered else None
+
+        def is_target_up() -> bool:
+            return target_host.powered and target_host.reset_count == target_boot
 
         def finish_migration(result: int, event: EventId) -> None:
-            if result >= 0:
+            if result >= 0 and not is_target_up():  # It has failed with the guest while the rename was waiting.
+                event = self.mark_stopped(guest, node, "moved", self.record_placement(guest, target, event))
+            elif result >= 0:
                 event = self.record_placement(guest, target, event)
                 if self.is_running(guest, node):
                     event = self.mark_started(guest, target, self.mark_stopped(guest, node, "moved", event), node)
@@ -212,6 +221,6 @@ class GuestManager:
             clients.run(target, target_guest.path, unlock_program, event, by_daemon=by_daemon)
 
         program = pve_commands.migrate_guest(
-            clients.hosts[node].make_client_process(), source_guest, target_name, copy_ns
+            clients.hosts[node].make_client_process(), source_guest, target_name, copy_ns, is_target_up
         )
         clients.run(node, source_guest.path, program, cause, on_done=finish_migration, by_daemon=by_daemon)

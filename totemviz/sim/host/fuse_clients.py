@@ -27,7 +27,10 @@ CompletionCallback = Callable[[int, EventId], None]
 
 
 class _RunningProgram(msgspec.Struct, eq=False):
-    """The state of a running program. `write` is the ID under which its events are recorded."""
+    """The state of a running program. `write` is the ID under which its events are recorded.
+
+    `failure` has the result and the event ID of the latest system call that pmxcfs has rejected.
+    """
 
     write: int
     node: int
@@ -36,6 +39,7 @@ class _RunningProgram(msgspec.Struct, eq=False):
     on_done: CompletionCallback | None
     result: int | None = None
     is_finished: bool = False
+    failure: tuple[int, EventId] | None = None
 
 
 class FuseClients:
@@ -131,6 +135,7 @@ class FuseClients:
         if client is not None:
             client.result = reply.result
             if reply.result < 0:
+                client.failure = reply.result, event
                 self._resume(client, event)
             else:
                 self.hosts[nodeid].scheduler.after(SYSCALL_GAP_NS, self._resume, client, event)
@@ -199,6 +204,8 @@ class FuseClients:
         client.is_finished = True
         del self._running[client.write]
         took_ns = host.now_ns - client.started_ns
+        if client.failure is not None and client.failure[0] == result:
+            cause = client.failure[1]  # Any later calls have only cleaned up.
         event = host.record(cause, ev.WriteFinished(client.write, result, took_ns))
         if client.on_done is not None and result is not None:
             client.on_done(result, event)

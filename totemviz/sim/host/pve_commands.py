@@ -272,14 +272,17 @@ def create_guest(
     return (yield from _end_task(task, result, f"unable to create {label} {guest.vmid} - {error_text}"))
 
 
-def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, duration_ns: int) -> ClientProgram:
+def migrate_guest(
+    process: ClientProcess, guest: GuestRef, target_name: str, duration_ns: int, is_target_up: Callable[[], bool]
+) -> ClientProgram:
     """Run the source node's part of `qm migrate`: lock the config, copy the guest, and move the config.
 
     The configuration is written once with the lock, and again with the disk sizes (`QemuMigrate.pm: phase1`). The
     rename transfers ownership. The target node then runs `unlock_guest`.
 
-    `target_name` is the name of the target node, and `duration_ns` is the time that the copy takes. The generator
-    yields each step, and returns a negative errno on failure.
+    `target_name` is the name of the target node, and `duration_ns` is the time that the copy takes. If
+    `is_target_up` returns false after the copy, the guest stays and is unlocked (`QemuMigrate.pm: final_cleanup`). The
+    generator yields each step, and returns a negative errno on failure.
     """
     config = process.read_file(guest.path)
     if config is None:
@@ -293,6 +296,9 @@ def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, dur
     error_text = "migration aborted"
     if result >= 0:
         yield SleepStep(duration_ns)
+        if not is_target_up():
+            yield from unlock_guest(process, guest)
+            return (yield from _end_task(task, -Errno.EIO, error_text))
         result = yield SystemCall("rename", guest.path, to=guest._replace(node_name=target_name).path)
         error_text = "migration problems"
     return (yield from _end_task(task, result, error_text))
