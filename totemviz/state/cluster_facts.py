@@ -165,7 +165,7 @@ class _Network:
         if not (self._cuts[nodeid] or self._losses[nodeid] or self._delays[nodeid] or self._reports[nodeid]):
             return _LINKS_UP
         if self._cuts[nodeid] and (peers := self._find_own_faults(self._cuts, nodeid)):
-            return Fact(Status.LINKS_CUT, peers)
+            return Fact(Status.LINKS_CUT, peers, self._find_cut_direction(nodeid, peers))
         for status, faults in ((Status.PACKET_LOSS, self._losses), (Status.HIGH_LATENCY, self._delays)):
             if faults[nodeid] and (peers := self._find_own_faults(faults, nodeid)):
                 amount = max(faults[nodeid][peer] for peer in peers)
@@ -175,6 +175,13 @@ class _Network:
         if peers := tuple(sorted({*self._cuts[nodeid], *self._reports[nodeid]})):
             return Fact(Status.OTHER_LINKS_UP, peers)
         return _LINKS_UP
+
+    def _find_cut_direction(self, nodeid: int, peers: tuple[int, ...]) -> str:
+        """Return `to` or `from` if a node's links with these peers are cut only in that direction, or else ""."""
+        cut = {pair for pair, link in self._state.links.items() if link.cut}
+        is_outgoing = any((nodeid, peer) in cut for peer in peers)
+        is_incoming = any((peer, nodeid) in cut for peer in peers)
+        return "" if is_outgoing and is_incoming else "to" if is_outgoing else "from"
 
     def _describe_reports(self, nodeid: int, peers: tuple[int, ...]) -> Fact:
         number, *others = {self._reports[nodeid][peer] for peer in peers}
@@ -217,5 +224,7 @@ class _Network:
         if node is None:
             return False
         if self._affects_all_peers(faults, nodeid) or node.failed_nics or self._is_isolated(node):
+            return True
+        if faults is self._reports and self._delays[nodeid] and self._affects_all_peers(self._delays, nodeid):
             return True
         return read_corosync(self._state, node, self._now_ns).status not in (Status.RUNNING, Status.UNKNOWN)

@@ -62,6 +62,7 @@ class Status(StrEnum):
     ONLINE = auto()
     OFFLINE = auto()
     POWERED_OFF = auto()
+    REBOOTING = auto()
     FENCED = auto()
     BOOT_STALLED = auto()
     # Disks
@@ -132,7 +133,7 @@ class Status(StrEnum):
     RECOVERING = auto()
 
 
-OFFLINE_STATUSES = frozenset({Status.OFFLINE, Status.POWERED_OFF, Status.FENCED, Status.BOOT_STALLED})
+OFFLINE_STATUSES = frozenset({Status.OFFLINE, Status.POWERED_OFF, Status.REBOOTING, Status.FENCED, Status.BOOT_STALLED})
 BLOCKED_STATUSES = frozenset(
     {
         Status.PAUSED,
@@ -149,7 +150,8 @@ class Fact(NamedTuple):
 
     Attributes:
         nodes: The IDs of the other nodes that are involved, such as those that can't be reached or aren't members.
-        name: The name of the file, NIC, link, or disk profile, or the reason for a failure.
+        name: The name of the file, NIC, link, or disk profile, the reason for a failure, or the direction
+            (`to` or `from`) of links that are cut one way.
         amount: A packet loss in percent, or a latency in nanoseconds.
         memberships: The node IDs of each membership, starting with the one that has the most votes.
         lacks_quorum: Whether none of these memberships has quorum.
@@ -220,6 +222,8 @@ def read_power_off(state: ClusterState, node: NodeSnapshot) -> Fact:
         return Fact(Status.BOOT_STALLED)
     if node.is_fenced:
         return Fact(Status.FENCED)
+    if node.is_rebooting:
+        return Fact(Status.REBOOTING)
     return Fact(Status.POWERED_OFF if state.is_simulated else Status.OFFLINE)
 
 
