@@ -72,8 +72,8 @@ STORIES = {
     6: """B services stopped
         B services stopped > B left cleanly
         corosync.conf edited
-        B started
-        B started > B rejoined
+        B services started
+        B services started > B rejoined
         corosync.conf edited > B corosync exits
         B corosync exits > B left cleanly""",
     7: """C clock 70 s ahead

@@ -12,7 +12,7 @@ import msgspec
 
 from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
 from totemviz.analysis.causal_rules import is_random_loss
-from totemviz.corosync.effects import DaemonExited
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event, is_milestone
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT, format_collapsed_steps, format_duration, format_node
@@ -179,6 +179,11 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         return f"{format_node(state, event.node)} can't renew its HA lock without the other nodes, so "
     if isinstance(event.body, DaemonExited) and event.body.old_conf:
         return f"{format_node(state, event.node)} has an older corosync.conf than the other nodes, so "
+    if isinstance(event.body, QuorumChanged) and not event.body.quorate and state.is_simulated:
+        if isinstance(before.body, ev.LinkChanged):
+            return f"corosync has started on {format_node(state, event.node)} while the link is still cut, so "
+        if state.qdevice is not None and not state.qdevice.powered:
+            return "while the QNetd host is off, "
     return ""
 
 

@@ -624,7 +624,8 @@ class CausalRules(CausalIndex):
             if previous >= 0 and self.timeline[previous].body.new != body.old:  # The master has read an older status.
                 return Cause(self._find_previous(ev.GuestStopped, body.name, event), "so")
             return Cause(previous, "so")
-        command = self._find_latest(ev.Intervened, ["ha_manager"], event, HA_DELAY_NS)
+        actions = ["ha_manager", "migrate_guest"] if body.new == "migrate" else ["ha_manager"]
+        command = self._find_latest(ev.Intervened, actions, event, HA_DELAY_NS)
         if command <= previous and body.new in ("migrate", "relocate") and self._is_simulated:
             if (stop := self._find_previous(ev.GuestStopped, body.name, event)) > previous:
                 return Cause(stop, "the guest can't start on its node")

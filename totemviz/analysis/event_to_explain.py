@@ -43,6 +43,8 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
     def follows(event: ev.Event) -> bool:
         return any(cause.id == latest_id for cause, _ in graph.trace_back(event.id, MAX_SEARCH_STEPS))
 
+    if isinstance(latest.body, ev.NodeFenced) and current.time_ns == latest.time_ns:
+        return latest_id  # If no node is left, the processes that the reset has ended remain the last events.
     if current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and follows(current):
         return current_id
     if not isinstance(latest.body, ev.Intervened):
@@ -57,4 +59,6 @@ def _is_result(body: ev.Body) -> bool:
     """Return whether an intervention that causes no incident can end with such an event."""
     if isinstance(body, ev.WriteFinished):
         return body.write > 0
+    if isinstance(body, ev.ProcessStarted):
+        return body.process in ("corosync", "pmxcfs")
     return isinstance(body, ev.GuestStarted | ev.GuestStopped | ev.CorosyncRepliedToTool | ConfigReloaded)

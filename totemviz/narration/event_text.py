@@ -20,6 +20,7 @@ from totemviz.narration.message_text import describe_message
 from totemviz.narration.templates import format_host, load_templates, render_template
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.pmxcfs.wire import DcdbMessageType
 from totemviz.state.cluster import ClusterState
 from totemviz.state.votes import count_votes
@@ -34,12 +35,16 @@ from totemviz.trace.multicast_dissector import (
     iter_file_changes,
 )
 from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
 STORM_WINDOW_EVENTS = 10_000
 STORM_GATHERS = 100
 """The number of recent events that `describe_membership_storm` reads, and how many of them must restart GATHER."""
+
+MAX_LOCK_EXPIRY_NS = (LOCK_TIMEOUT_S + 15) * SECOND
+"""The age by which a running HA master has noticed that a failed node's HA lock has expired."""
 
 ToneName: TypeAlias = Literal["text", "dim", "head", "problem", "data", "membership"]
 
@@ -307,6 +312,16 @@ def _describe_change_applied(body: pmxcfs.ChangeApplied, node: str, state: Clust
     return f"{node} applies {change}, which brings /etc/pve to version {body.version}"
 
 
+def _has_clock_been_set(node: str, state: ClusterState) -> bool:
+    peers = (peer for nodeid, peer in state.nodes.items() if formatting.format_node(state, nodeid) == node)
+    return any(peer.clock_ahead_ns or peer.clock_jumped_ns >= 0 for peer in peers)
+
+
+def _describe_watchdog_warned(body: ev.WatchdogWarned, node: str, state: ClusterState) -> str:
+    clock = f" by {node}'s clock" if _has_clock_been_set(node, state) else ""
+    return f"{node}'s watchdog is about to expire, because HA last updated it {body.silent_s} s ago{clock}"
+
+
 def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: ClusterState) -> str:
     if any(
         peer.is_watchdog_broken for nodeid, peer in state.nodes.items() if formatting.format_node(state, nodeid) == node
@@ -314,7 +329,8 @@ def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: Clust
         return f"{node}'s watchdog has expired and should reset {node} now, but it is broken"
     if not body.silent_s:
         return f"an HA daemon on {node} has crashed, so {node}'s watchdog is no longer updated"
-    silent = f"{node}'s watchdog has expired after {body.silent_s} s without an update"
+    clock = f" (by {node}'s clock)" if _has_clock_been_set(node, state) else ""
+    silent = f"{node}'s watchdog has expired after {body.silent_s} s without an update{clock}"
     return f"{silent}, and it resets {node} in about 10 s"
 
 
@@ -323,6 +339,8 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
     lock = f"{format_host(state, owner[1])}'s HA lock" if owner else f"the lock {body.path}"
     if body.age_s == ev.UNKNOWN:
         return f"{lock} has expired, so {node} can take it"
+    if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS and not _has_clock_been_set(node, state):
+        return f"a node asks for {lock}, and {node} finds that it expired {body.age_s - LOCK_TIMEOUT_S} s ago"
     return f"{lock} expires, because it is {body.age_s} s old by the clock on {node}, the node with the lowest ID"
 
 
@@ -367,6 +385,7 @@ EVENT_TEXTS: dict[type, EventDisplaySpec] = {
     corosync.CpgDelivered: EventDisplaySpec(_describe_cpg_delivered),
     corosync.QuorumChanged: EventDisplaySpec(_describe_quorum_changed, is_milestone=True, is_headline=True),
     pmxcfs.ChangeApplied: EventDisplaySpec(_describe_change_applied, is_headline=True),
+    ev.WatchdogWarned: EventDisplaySpec(_describe_watchdog_warned, is_milestone=True),
     pmxcfs.LockExpired: EventDisplaySpec(_describe_lock_expired, is_milestone=True),
 }
 """The description and style of each type of event. Every event type needs an entry here or in the TOML file."""

@@ -9,11 +9,14 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
+import msgspec
+
 from totemviz.analysis.causal_rules import PLANNED_STOP_FINDING
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, STEP_TYPES, IncidentStep, StepRole, StepType
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.narration.event_text import MAX_LOCK_EXPIRY_NS
 from totemviz.narration.formatting import format_duration, format_round_duration
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.fact_log import FactChange
@@ -142,7 +145,7 @@ class StepBuilder:
             case Component.PMXCFS | Component.COROSYNC if change.key.owner == event.node:
                 self._add_daemon_change(change, event)
             case Component.QUORUM if new is Status.NO_QUORUM:
-                self._add_quorum_loss(int(change.key.owner), event)
+                self._add_quorum_loss(int(change.key.owner), event, had_quorum=old is Status.QUORATE)
             case Component.QUORUM if (old, new) == (Status.NO_QUORUM, Status.QUORATE):
                 causes = self._find_recovery_causes(event)
                 self._chain.add("quorum_regained", event, [int(change.key.owner)], causes=causes)
@@ -151,13 +154,16 @@ class StepBuilder:
             case Component.GUEST if old in _GUEST_OUTAGES and isinstance(event.body, ev.GuestStarted):
                 _add_guest(self._add("guest_restarted", event), event.body.guest)
 
-    def _add_quorum_loss(self, node: int, event: ev.Event) -> None:
+    def _add_quorum_loss(self, node: int, event: ev.Event, *, had_quorum: bool) -> None:
         """Add a lack of quorum. If it was normal until a fault came, it is a problem only once the startup is over."""
         is_interrupted = any(
             step.type.role is StepRole.ACTION and step.event_id > event.id for step in self._chain.steps
         )
         time_ns = self._data.facts.state.nodes[node].startup_end_ns if is_interrupted else None
-        self._chain.add("quorum_lost", event, [node], time_ns=time_ns)
+        earlier = self._chain.find_recent(["quorum_lost"], 0, [node])
+        step = self._chain.add("quorum_lost", event, [node], time_ns=time_ns)
+        if earlier and step not in earlier and not had_quorum and self._data.is_simulation:
+            step.detail = "no quorum at start"
 
     def _add_daemon_change(self, change: FactChange, event: ev.Event) -> None:
         chain, daemon, new = self._chain, change.key.component, change.fact.status
@@ -181,7 +187,12 @@ class StepBuilder:
 
     def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
         if body.action in STEP_TYPES:
-            self._add(body.action, event, [])
+            step = self._add(body.action, event, [])
+            if (
+                body.action == "restart"
+                and self._data.facts.get_fact(event.node, Component.HOST).status is Status.ONLINE
+            ):
+                step.detail = "services started"
         elif body.action not in ROUTINE_ACTIONS:
             self._add("other_action", event, []).detail = body.action.replace("_", " ")
 
@@ -365,7 +376,10 @@ class StepBuilder:
         if body.result is None or body.write <= 0:
             return
         if body.result < 0:  # A failure that surfaces when a block ends is due to the block.
-            self._add("write_failed", event, [cause.ends or cause for cause in self._chain.find_causes(event)])
+            step = self._add("write_failed", event, [cause.ends or cause for cause in self._chain.find_causes(event)])
+            has_quorum = self._data.facts.get_fact(event.node, Component.QUORUM).status is not Status.NO_QUORUM
+            if has_quorum and step.event_id == event.id:
+                step.custom_type = msgspec.structs.replace(step.type, place=Component.PMXCFS)
         elif body.took_ns >= SLOW_WRITE_NS:
             step = self._add("write_slow", event)
             step.detail = step.detail or format_duration(body.took_ns)
@@ -373,6 +387,8 @@ class StepBuilder:
     def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
         if self._overwritten.add_committed(event.node, body):
             self._add("changes_lost", event)
+        elif body.rows and (forced := self._chain.get_latest("expected_votes")) and event.node not in forced.nodes:
+            self._add("changes_adopted", event)  # Users expect the majority to win, but the higher version does.
 
     # High availability
 
@@ -391,6 +407,8 @@ class StepBuilder:
             state = self._data.facts.state
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
             step = self._chain.add("lock_expired", event, nodes)
+            if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS and step.event_id == event.id:
+                step.detail = "found expired"
             step.guests = sorted(name for name, guest in state.guests.items() if guest.state == "fence")
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
@@ -406,6 +424,8 @@ class StepBuilder:
     def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
         if body.reason == "crashed" and not self._data.is_simulation:  # A simulation shows the intervention.
             _add_guest(self._chain.add("guest_crashed", event), body.guest)
+        elif body.reason == "crashed" and (action := self._chain.find_causing_action(event)):
+            _add_guest(action, body.guest)
 
 
 def _add_guest(step: IncidentStep, guest: str) -> None:

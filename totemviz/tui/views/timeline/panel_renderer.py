@@ -8,7 +8,7 @@ from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.analysis.history.history_data import TimelineSource
-from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
@@ -284,6 +284,8 @@ class PanelRenderer:
         if place in ("token", "tokens_resent") and self._token_plot is not None:
             return self._token_plot.find_y(column, is_timeout=step.kind == "token_timeout")
         owners = {*step.guests} if place == Component.GUEST else {*step.nodes}
+        if place == Component.GUEST and not owners and step.type.role is StepRole.ACTION:
+            return None  # The lane could be that of another guest.
         # The block of a node that is offline covers all of its lanes. Otherwise, another lane would be misleading.
         hosts = (self.surface.data.lanes.get(FactKey(node, Component.HOST)) for node in step.nodes)
         is_offline = any(host and host.get_state(step.time_ns).is_problem for host in hosts)

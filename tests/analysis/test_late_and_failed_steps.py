@@ -1,0 +1,121 @@
+"""Tests that cards, lanes, and explanations don't misdate an event or report a success that didn't happen."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.analysis.histories import index_world, list_arrows, simulate
+from tests.analysis.test_event_to_explain import HA, START, ask_why
+from tests.sim.runs import find_events, run_cluster, seconds
+from totemviz.analysis.causal_chain import narrate_chain
+from totemviz.analysis.history import History
+from totemviz.debugger.cursor import Cursor
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.state.facts import Component, FactKey
+from totemviz.trace import events as ev
+
+
+def explain(history: History, at_s: float) -> list[str]:
+    return [text for _, text in narrate_chain(ask_why(history, at_s), Cursor(history.timeline))]
+
+
+def get_label(history: History, node: int, component: Component) -> str:
+    return history.data.lanes[FactKey(node, component)].current.labels[0]
+
+
+@pytest.mark.slow
+def test_the_lock_of_a_failed_master_is_found_expired_long_after_it_expired():
+    history = simulate(195, do.CutPower(at=seconds(10), node=1), ha=HA)
+    (step,) = (step for step in history.steps if step.kind == "lock_expired")
+    late_s = history.timeline[step.event_id].body.age_s - 120
+    assert history.describe(step) == ("A HA lock", "found expired")
+    assert explain(history, step.time_ns / 1e9 + 2)[-1].endswith(f"B finds that it expired {late_s} s ago")
+
+
+@pytest.mark.slow
+def test_a_watchdog_that_expires_after_a_clock_jump_names_the_clock():
+    history = simulate(12, do.SkewClock(at=seconds(8), node=2, offset=seconds(600)), ha=HA)
+    *_, warning, expiry = explain(history, 12)
+    assert "by B's clock" in warning
+    assert "by B's clock" in expiry
+
+
+@pytest.mark.parametrize("off_s", [4, 6], ids=["before the copy", "during the copy"])
+@pytest.mark.slow
+def test_a_guest_does_not_migrate_to_a_node_that_is_off(off_s):
+    migration = do.MigrateGuest(at=START, node=1, vmid=110, target=3, duration=seconds(3))
+    world = run_cluster(20, do.CutPower(at=seconds(off_s), node=3), migration, ha=HaSpec((1, 2, 3), managed=False))
+    assert world.guests.is_running("vm:110", 1)
+    assert not world.guests.is_running("vm:110", 3)
+    config = world.hosts[2].processes.read_file("nodes/pve1/qemu-server/110.conf")
+    assert config
+    assert b"lock" not in config
+
+
+@pytest.mark.slow
+def test_the_migration_of_an_ha_managed_guest_is_traced_to_the_command():
+    history = simulate(30, do.MigrateGuest(at=START, node=1, vmid=110, target=3), ha=HA)
+    assert "migration requested on A > VM 110 migrated to C" in list_arrows(history)
+
+
+def test_a_write_that_fails_with_quorum_is_explained_by_the_rejected_call():
+    history = simulate(6, *(do.CreateGuest(at=START, node=node, vmid=200) for node in (1, 2)))
+    (step,) = history.steps
+    assert step.type.place == Component.PMXCFS
+    assert "EEXIST" in explain(history, 6)[-2]
+
+
+@pytest.mark.slow
+def test_a_node_that_starts_without_quorum_does_not_seem_to_lose_it_only_then():
+    faults = (
+        do.CutLinks(at=START, nodes=(3,)),
+        do.CutPower(at=seconds(15), node=3),
+        do.StartNode(at=seconds(50), node=3),
+    )
+    history = simulate(65, *faults)
+    verbs = [history.describe(step)[1] for step in history.steps if step.kind == "quorum_lost"]
+    assert verbs == ["no quorum", "no quorum at start"]
+    assert "corosync has started on C while the link is still cut" in explain(history, 65)[-1]
+
+
+@pytest.mark.slow
+def test_the_fencing_of_the_last_node_is_explained_with_the_qnetd_host():
+    faults = do.SetQdevicePower(at=START), do.CutPower(at=seconds(10), node=2)
+    history = simulate(95, *faults, ha=HaSpec((1, 2)), cluster=ClusterSpec(nodes=2, qdevice=True))
+    lines = explain(history, 95)
+    assert lines[-1].endswith("the watchdog resets A")
+    assert any("while the QNetd host is off, A has no quorum" in line for line in lines)
+
+
+@pytest.mark.slow
+def test_a_reboot_is_not_shown_as_a_power_off():
+    world = run_cluster(20, do.ShutDownNode(at=START, node=2, reboot=True))
+    assert find_events(world.timeline, ev.NodePoweredOff)
+    assert get_label(index_world(world), 2, Component.HOST) == "rebooting"
+
+
+def test_the_lanes_show_the_direction_of_a_cut():
+    history = simulate(5.5, do.CutLinkOneWay(at=START, source=2, target=3))
+    labels = [get_label(history, node, Component.NETWORK) for node in (2, 3)]
+    assert labels == ["packets to C are lost", "packets from B are lost"]
+
+
+def test_starting_a_daemon_is_not_shown_as_starting_the_node():
+    history = simulate(9, do.KillProcess(at=START, node=2, process="pmxcfs"), do.StartNode(at=seconds(6), node=2))
+    assert history.describe(history.steps[-1])[1] == "services started"
+    assert "pmxcfs starts on B" in explain(history, 9)[-1]
+
+
+@pytest.mark.slow
+def test_only_the_node_with_the_latency_is_blamed_for_the_knet_links_that_go_down():
+    history = simulate(25, do.SetLinkDelay(at=seconds(20), nodes=(2,), delay=seconds(0.9)), seed=1)
+    lanes = [history.data.lanes[FactKey(node, Component.NETWORK)] for node in (1, 2, 3)]
+    assert [any(state.is_problem for state in lane.states) for lane in lanes] == [False, True, False]
+
+
+@pytest.mark.slow
+def test_a_card_shows_that_the_majority_adopts_the_changes_of_a_node_with_forced_quorum():
+    forced = do.SetExpectedVotes(at=seconds(14), node=3, votes=1), do.WriteFile(at=seconds(15), node=3)
+    history = simulate(25, do.CutLinks(at=START, nodes=(3,)), *forced, do.RestoreLinks(at=seconds(17)))
+    assert history.describe(history.steps[-1]) == ("A B", "adopt newer files")
