@@ -3,21 +3,17 @@
 Every event records the event that directly triggered it. That cause is often uninformative: a token arrives because
 another node passed it on. Rules therefore find a more meaningful cause for some kinds of events. For example, a node
 detects another ring only because a link was repaired or a process resumed, quorum changes because the membership
-changed, and a message is retransmitted because it was lost.
+changed, and a message is retransmitted because it was lost. The rules about HA are in `ha_causal_rules`.
 """
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from totemviz.analysis.causal_index import (
-    AVAILABILITY_KEY,
-    AVAILABILITY_STATES,
-    FENCED_NODE_KEY,
     FOREIGN_NODE_REASONS,
     CausalIndex,
     decode_mcast,
@@ -36,15 +32,8 @@ from totemviz.units import MS, SECOND
 
 MEMBERSHIP_REASONS = (corosync.ConfchgReason.NODEDOWN, corosync.ConfchgReason.NODEUP)
 
-_DAEMONS = ("pmxcfs", "corosync")
+DAEMONS = ("pmxcfs", "corosync")
 _BOOTS = (ev.Intervened, ev.NodeFenced, ev.NodeAdded)  # Any other cause of a boot is the last step of a shutdown.
-_EXIT_EVENTS = (ev.ProcessKilled, pmxcfs.PmxcfsExited, corosync.DaemonExited)
-
-_HA_REQUEST_STATES = ("request_start", "request_start_balance", "request_stop", "migrate", "relocate")
-"""The HA states of a guest in which the master waits for a node to carry out its request."""
-
-_HA_ROUTINE = (ev.WatchdogFed, ev.WriteStarted, ev.WriteFinished, ev.HaStateChanged)
-"""The kinds of event that an HA daemon reports last before a call to pmxcfs that doesn't return."""
 
 MAX_EXPLAINED_GATHERS = 50
 """Nodes that can't all reach each other can restart the gather state thousands of times, always for the same reason."""
@@ -54,9 +43,6 @@ _RETRANSMIT_FINDINGS = ("packet_loss", "message_never_arrived")
 
 STOP_DELAY_NS = 30 * SECOND
 """The longest time from the start of a clean stop to the new membership, in a recording."""
-
-HA_DELAY_NS = 30 * SECOND
-"""The longest time that the HA daemons need to notice a change. Each of them looks once in 10 seconds."""
 
 LOSS_PERIOD_NS = 30 * SECOND
 """For this long, a finding of packet loss explains the retransmits in a recording."""
@@ -101,11 +87,6 @@ class CausalRules(CausalIndex):
         blocked = self._find_previous(ev.ProcessBlocked, (process, node), before)
         ended = self._find_previous((ev.ProcessResumed, ev.ProcessStarted, ev.ProcessKilled), (process, node), before)
         return blocked if blocked > ended else -1
-
-    def _resolve_to_reset(self, event_id: int) -> int:
-        """Return the ID of the watchdog reset that caused an event, or `event_id` if no reset did."""
-        cause = self.timeline[event_id].cause if event_id >= 0 else -1
-        return cause if cause >= 0 and isinstance(self.timeline[cause].body, ev.NodeFenced) else event_id
 
     def _why_datagram_received(self, event: Event, body: ev.DatagramReceived) -> Cause | None:
         queued = self._find_previous(ev.DatagramQueued, (body.sent, event.node), event)
@@ -347,7 +328,7 @@ class CausalRules(CausalIndex):
         if any(member.reason in MEMBERSHIP_REASONS for member in (*body.left, *body.joined)):
             return Cause(self._find_previous(totem.MembershipInstalled, event.node, event), "in this membership")
         joined = [member.nodeid for member in body.joined]
-        starts = (self._find_previous(ev.ProcessStarted, (name, node), event) for node in joined for name in _DAEMONS)
+        starts = (self._find_previous(ev.ProcessStarted, (name, node), event) for node in joined for name in DAEMONS)
         leaves = (self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "LEAVE", node), event) for node in joined)
         return Cause(max((-1, *starts, *leaves)), "pmxcfs joins the group")
 
@@ -462,88 +443,6 @@ class CausalRules(CausalIndex):
         joined = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
         return left if left > joined and self._is_simulated else -1
 
-    def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
-        """Attribute a lost HA lock to a daemon that has ended and not started again, or to a fault of the ring."""
-        if body.new != "lost_agent_lock":
-            return None
-        for daemon, exited in (("pmxcfs", pmxcfs.PmxcfsExited), ("corosync", corosync.DaemonExited)):
-            ended = self._find_previous((ev.ProcessKilled, exited), (daemon, event.node), event)
-            if ended > self._find_previous(ev.ProcessStarted, (daemon, event.node), event):
-                return Cause(ended, f"the lock can't be renewed without {daemon}")
-        if not self._is_simulated:
-            return None
-        cause, write = self._find_ring_fault(event), self.timeline[event.cause].body
-        if cause is None and getattr(write, "quorate", True) and (left := self._find_exit_from_group(event)) >= 0:
-            return Cause(left, "the lock can't be renewed without pmxcfs")
-        is_unexplained = isinstance(write, _HA_ROUTINE) or (isinstance(write, corosync.QuorumChanged) and write.quorate)
-        if cause is None and isinstance(write, ev.WriteFinished) and write.result == -Errno.EBUSY:
-            during = self._find_obstacle_to_writes(event, write.took_ns)
-            cause = during or self._find_obstacle_to_writes(event, write.took_ns + HA_DELAY_NS)
-        return cause or (self._find_reason_for_refusal(event) if is_unexplained else None)
-
-    def _find_reason_for_refusal(self, event: Event) -> Cause:
-        """Find why an LRM that has quorum and a running pmxcfs no longer gets its lock, or gives it up."""
-        node, name = event.node, next(name for name, nodeid in self._node_ids.items() if nodeid == event.node)
-        stall = self._find_latest(ev.ProcessResumed, [("stall", node)], event, HA_DELAY_NS)
-        changes = (
-            self._find_latest(pmxcfs.LockExpired, [f"priv/lock/ha_agent_{name}_lock"], event, HA_DELAY_NS),
-            self._find_latest(ev.HaStateChanged, [(name, "fence")], event, HA_DELAY_NS),
-            self._find_latest(_EXIT_EVENTS, [(daemon, node) for daemon in _DAEMONS], event, HA_DELAY_NS),
-            self.timeline[stall].cause if stall >= 0 else -1,
-            self._find_latest(totem.MembershipInstalled, [node], event, HA_DELAY_NS),
-        )
-        return Cause(next((change for change in changes if change >= 0), -1), "the lock can't be renewed")
-
-    def _find_ring_fault(self, event: Event) -> Cause | None:
-        """Find a membership that is still forming on a quorate node, or a brief loss of quorum that is already over."""
-        verdict = self._find_previous(corosync.QuorumChanged, event.node, event)
-        if verdict < 0 or not self.timeline[verdict].body.quorate:
-            return None
-        if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > verdict:
-            return Cause(timeout, "the lock can't be renewed without a membership")
-        if (lost := self._find_latest(corosync.QuorumChanged, [("lost", event.node)], event, HA_DELAY_NS)) < 0:
-            return None
-        before = self._find_previous(corosync.QuorumChanged, event.node, self.timeline[lost])
-        started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), self.timeline[lost])
-        had_quorum = before > started and self.timeline[before].body.quorate
-        return Cause(lost, "the lock can't be renewed without quorum") if had_quorum else None
-
-    def _why_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Cause | None:
-        """Attribute a watchdog warning to what keeps an HA daemon waiting for the renewal of its lock."""
-        trigger = self.timeline[event.cause].body if event.cause >= 0 else None
-        if isinstance(trigger, ev.ProcessBlocked):
-            return Cause(event.cause, "so its HA lock is not renewed")
-        if not self._is_simulated or not isinstance(trigger, _HA_ROUTINE):
-            return None
-        silent_ns = (body.silent_s + 1) * SECOND
-        if (lost := self._find_latest(ev.LrmStateChanged, [event.node], event, silent_ns)) >= 0:
-            return Cause(lost, "so the LRM stops updating the watchdog")
-        return self._find_obstacle_to_writes(event, silent_ns)
-
-    def _find_obstacle_to_writes(self, event: Event, window_ns: int) -> Cause | None:
-        """Find a member that holds up a synchronization, or else the node's first GATHER in the last `window_ns`."""
-        if (blocked := self._find_blocked_member(event)) >= 0:
-            return Cause(blocked, "the other nodes wait for it, and can't renew their HA locks")
-        gathers = self._event_ids.get((totem.StateEntered, ("gather", event.node)), [])
-        first = bisect_left(gathers, event.time_ns - window_ns, key=lambda index: self.timeline[index].time_ns)
-        if first == len(gathers) or gathers[first] > event.id:
-            return None
-        return Cause(gathers[first], "the lock can't be renewed without a membership")
-
-    def _find_blocked_member(self, event: Event) -> int:
-        """Return the ID of a lasting block of pmxcfs in the node's stable membership, or -1.
-
-        After a change of the membership, no node completes a write until every pmxcfs has sent its state.
-        """
-        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
-        if installed <= self._find_previous(totem.StateEntered, ("gather", event.node), event):
-            return -1
-        for member in self.timeline[installed].body.members:
-            blocked = self._find_ongoing_block("pmxcfs", member, event)
-            if blocked >= 0 and event.time_ns - self.timeline[blocked].time_ns > HA_DELAY_NS:
-                return blocked
-        return -1
-
     def _why_retransmit_checked(self, event: Event, body: totem.RetransmitChecked) -> Cause | None:
         """Attribute a retransmit to the lost packet. In a recording, only a finding about the same period shows it."""
         seqs = (*body.resent, *body.requested, *(seq for seq, _ in body.missing))
@@ -574,117 +473,6 @@ class CausalRules(CausalIndex):
         """Attribute the adoption of another node's tree to the start of the synchronization."""
         started = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "START_SYNC", event.node), event)
         return Cause(started, "the leader has another tree") if body.rows else None
-
-    def _why_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Cause | None:
-        """Attribute an expired HA agent lock to the failure of its LRM or node.
-
-        The request of another node for the lock is only the trigger.
-        """
-        node = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
-        if node is None or (event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ClockSet)):
-            return None
-        nodeid = self._node_ids.get(node[1], 0)
-        exits = _EXIT_EVENTS if self._is_simulated else ev.ProcessKilled
-        killed = self._resolve_to_reset(self._find_previous(exits, ("corosync", nodeid), event))
-        silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
-        blocked = self._find_ongoing_block("pmxcfs", nodeid, event) if self._is_simulated else -1
-        return Cause(max(killed, silent, blocked), "the lock is no longer renewed")
-
-    def _why_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
-        """Find why the HA master changed the state of a node or guest."""
-        if body.subject == "node" and body.old == "fence":
-            expired = self._find_previous(pmxcfs.LockExpired, f"priv/lock/ha_agent_{body.name}_lock", event)
-            shutdown = self._find_previous(ev.Intervened, ("shutdown", self._node_ids.get(body.name)), event)
-            if shutdown > expired:
-                return Cause(shutdown, "the node has released its HA lock")
-            if expired < 0 and self._is_simulated:  # The node failed before it had a lock.
-                return Cause(self._find_membership(event, lambda change: self._node_ids.get(body.name) in change.left))
-            return Cause(expired, "so it can be taken")
-        if body.subject == "node" and body.new in AVAILABILITY_STATES and self._is_simulated:
-            return self._find_change_of_availability(event, body)
-        if (body.subject, body.new) == ("service", "freeze"):
-            return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
-        return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
-
-    def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
-        if body.old == "fence":
-            return Cause(self._find_previous(ev.HaStateChanged, FENCED_NODE_KEY, event), "so")
-        if body.old == "recovery":
-            return Cause(
-                self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.name, event), "a node was found for it"
-            )
-        if body.new == "error" and self._is_simulated:
-            return Cause(self._find_previous(ev.GuestStopped, body.name, event), "HA can't start it again")
-        if body.new == "fence":
-            return None
-        previous = self._find_previous(ev.HaStateChanged, body.name, event)
-        if body.old == "request_start" and (stop := self._find_previous(ev.GuestStopped, body.name, event)) > previous:
-            return Cause(stop, "the guest should be running")  # A power loss has rolled the master's status back.
-        if body.old in (*_HA_REQUEST_STATES, "freeze"):
-            if previous >= 0 and self.timeline[previous].body.new != body.old:  # The master has read an older status.
-                return Cause(self._find_previous(ev.GuestStopped, body.name, event), "so")
-            return Cause(previous, "so")
-        actions = ["ha_manager", "migrate_guest"] if body.new == "migrate" else ["ha_manager"]
-        command = self._find_latest(ev.Intervened, actions, event, HA_DELAY_NS)
-        if command <= previous and body.new in ("migrate", "relocate") and self._is_simulated:
-            if (stop := self._find_previous(ev.GuestStopped, body.name, event)) > previous:
-                return Cause(stop, "the guest can't start on its node")
-            return Cause(self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, HA_DELAY_NS), "so")
-        return Cause(command, "the HA master reads the request") if command > previous else None
-
-    def _find_change_of_availability(self, event: Event, body: ev.HaStateChanged) -> Cause:
-        """Find the command or the membership that made the HA master see a node online or in maintenance mode."""
-        is_maintenance = "maintenance" in (body.old, body.new)
-        command = self._find_latest(ev.Intervened, ["ha_manager"] if is_maintenance else [], event, HA_DELAY_NS)
-        if body.new == "maintenance":
-            other = self._find_previous(ev.Intervened, ("shutdown", self._node_ids.get(body.name)), event)
-        else:
-            other = self._find_previous(totem.MembershipInstalled, "joined", event)
-        return Cause(max(command, other), "the HA master reads the status of the node")
-
-    def _find_lrm_stop(self, event: Event, guest: str) -> int:
-        """Return the ID of the latest intervention that can make HA freeze a guest, or -1."""
-        started = self._find_previous(ev.GuestStarted, guest, event)
-        keys = [(action, self.timeline[started].node) for action in ("shutdown", "restart_service") if started >= 0]
-        return max(self._find_previous(ev.Intervened, key, event) for key in (*keys, "ha_manager"))
-
-    def _why_guest_started(self, event: Event, body: ev.GuestStarted) -> Cause | None:
-        """Attribute a guest start to the HA master's decision, or to a stop that its node detected.
-
-        If the guest still runs on its old node, the cause is the watchdog that didn't reset that node.
-        """
-        if event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ProblemReported | ev.NodeBooted):
-            return None  # The diagnosis of the logs has already found the cause.
-        old = self._find_previous(ev.GuestStarted, body.guest, event)
-        if body.twice and (expired := self._find_previous(ev.WatchdogExpired, self.timeline[old].node, event)) > old:
-            return Cause(expired, "its old node wasn't reset")
-        before = self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.guest, event)
-        if body.source:
-            request = self._find_previous(ev.HaStateChanged, (body.guest, "migrate"), event)
-            return (
-                Cause(request, "so its node migrates it")
-                if request == self._find_previous(ev.HaStateChanged, body.guest, event)
-                else None
-            )
-        return Cause(before, "so its node starts it")
-
-    def _also_guest_started(self, event: Event, body: ev.GuestStarted) -> Iterator[int]:
-        """Find the broken watchdog and the recovery behind a second instance, or the crash that a start follows."""
-        if body.twice:
-            nodes = ev.WORLD, self.timeline[self._find_previous(ev.GuestStarted, body.guest, event)].node
-            yield max(self._find_previous(ev.Intervened, ("break_watchdog", node), event) for node in nodes)
-            yield self._find_previous(ev.HaStateChanged, (body.guest, "recovery"), event)
-        elif (stop := self._find_previous(ev.GuestStopped, body.guest, event)) >= 0:
-            since = self._find_previous((ev.GuestStarted, ev.ProblemReported), body.guest, event)
-            if stop > since and self.timeline[stop].body.reason == "crashed":
-                yield stop
-
-    def _why_log(self, event: Event, body: totem.Log) -> Cause | None:
-        """Attribute an LRM log line about a guest to the guest's latest state change or stop."""
-        guest = re.search(r"\b(vm|ct):\d+", body.text) if body.subsystem == "pve-ha-lrm" else None
-        return (
-            Cause(self._find_previous((ev.HaStateChanged, ev.GuestStopped), guest[0], event), "so") if guest else None
-        )
 
 
 def is_random_loss(event: Event) -> bool:
