@@ -403,7 +403,11 @@ class CausalRules(CausalIndex):
         if -body.result in (Errno.EACCES, Errno.EPERM):
             quorum = self._find_previous(corosync.QuorumChanged, event.node, event)
             lacks_quorum = quorum >= 0 and not self.timeline[quorum].body.quorate
-            return Cause(quorum, "/etc/pve is read-only without quorum") if lacks_quorum else None
+            if lacks_quorum:
+                return Cause(quorum, "/etc/pve is read-only without quorum")
+            return self._find_disconnection(event)
+        if -body.result == Errno.EBUSY and (disconnection := self._find_disconnection(event)):
+            return disconnection
         started_ns, resume = event.time_ns - body.took_ns, event
         while (resumed := self._find_previous(ev.ProcessResumed, event.node, resume)) >= 0:
             resume = self.timeline[resumed]
@@ -416,6 +420,12 @@ class CausalRules(CausalIndex):
         if installed < 0 and self._is_simulated:  # Clients can send again only when the votes have been counted.
             installed = self._find_latest(corosync.QuorumChanged, [event.node], event, body.took_ns)
         return Cause(installed, "the write had to wait for it")
+
+    def _find_disconnection(self, event: Event) -> Cause | None:
+        """Find the exit of corosync after which a simulated pmxcfs hasn't synchronized yet."""
+        ended = self._find_previous((ev.ProcessKilled, corosync.DaemonExited), ("corosync", event.node), event)
+        joined = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+        return Cause(ended, "pmxcfs isn't connected to corosync") if ended > joined and self._is_simulated else None
 
     def _why_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
         """Attribute a simulated pmxcfs that leaves its group or fails to a lack of quorum, or to a disk fault."""
