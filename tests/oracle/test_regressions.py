@@ -9,15 +9,27 @@ from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_guest_lanes, check_node_lanes
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
-from tests.oracle.runner import find_mismatches
+from tests.oracle.runner import find_mismatches, take_samples
 from tests.oracle.runs import Run, make_busy_run, make_run
 from tests.oracle.sample import Check
 from totemviz.sim.host.threads import HostModel
+from totemviz.trace import events as ev
 
 ARTICLE = HostModel.ARTICLE
 
 KILLED_DURING_REBOOT = make_run(
     36, (8, "Break the watchdog", 2), (14, "Reboot", 1), (27, "Kill corosync", 1), nodes=2, seed=4040
+)
+
+STUCK_AFTER_REGAINING_LOCK = make_run(
+    112,
+    (33, "Make the NIC", 5, "24s"),
+    (35, "Drop the next message", 4),
+    (36, "Edit corosync.conf", 2),
+    (36, "Pause pmxcfs", 2),
+    (59, "Repair all links", 5),
+    nodes=5,
+    seed=5107,
 )
 
 CAUSES = {
@@ -127,3 +139,11 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
 def test_views_match_simulated_daemons(name: str) -> None:
     run, check = REGRESSIONS[name]
     assert [str(mismatch) for mismatch in find_mismatches(run, [check])] == []
+
+
+@pytest.mark.slow
+def test_a_warning_is_traced_to_a_paused_member_that_has_since_been_fenced() -> None:
+    *_, sample = take_samples(STUCK_AFTER_REGAINING_LOCK)
+    warning = sample.list_events(ev.WatchdogWarned)[-1]
+    root, _ = sample.history.graph.trace_back(warning.id)[-1]
+    assert (warning.node, root.node, root.body.action) == (5, 2, "pause")

@@ -21,7 +21,10 @@ _EXIT_EVENTS = (ev.ProcessKilled, pmxcfs.PmxcfsExited, corosync.DaemonExited)
 _HA_REQUEST_STATES = ("request_start", "request_start_balance", "request_stop", "migrate", "relocate")
 """The HA states of a guest in which the master waits for a node to carry out its request."""
 
-_HA_ROUTINE = (ev.WatchdogFed, ev.WriteStarted, ev.WriteFinished, ev.HaStateChanged)
+_HA_ROUTINE = (
+    *(ev.WatchdogFed, ev.WriteStarted, ev.WriteFinished),
+    *(ev.HaStateChanged, ev.LrmStateChanged, ev.GuestConfigPlaced),
+)
 """The kinds of event that an HA daemon reports last before a call to pmxcfs that doesn't return."""
 
 HA_DELAY_NS = 30 * SECOND
@@ -96,7 +99,13 @@ class HaCausalRules(CausalRules):
 
     def _find_obstacle_to_writes(self, event: Event, window_ns: int) -> Cause | None:
         """Find a member that holds up a synchronization, or else the node's first GATHER in the last `window_ns`."""
-        if (blocked := self._find_blocked_member(event)) >= 0:
+        blocked = self._find_blocked_member(event.node, event)
+        halfway = self.timeline[max(0, self.timeline.position_at(event.time_ns - window_ns // 2))]
+        modes = (("dcdb", mode, event.node) for mode in ("START_SYNC", "SYNCED"))
+        started, synced = (self._find_previous(pmxcfs.DfsmModeChanged, key, halfway) for key in modes)
+        if blocked < 0 and started > synced:  # The blocked member might have been fenced in the meantime.
+            blocked = self._find_blocked_member(event.node, halfway)
+        if blocked >= 0:
             return Cause(blocked, "the other nodes wait for it, and can't renew their HA locks")
         gathers = self._event_ids.get((totem.StateEntered, ("gather", event.node)), [])
         first = bisect_left(gathers, event.time_ns - window_ns, key=lambda index: self.timeline[index].time_ns)
@@ -104,13 +113,13 @@ class HaCausalRules(CausalRules):
             return None
         return Cause(gathers[first], "the lock can't be renewed without a membership")
 
-    def _find_blocked_member(self, event: Event) -> int:
-        """Return the ID of a lasting block of pmxcfs in the node's stable membership, or -1.
+    def _find_blocked_member(self, node: int, event: Event) -> int:
+        """Return the ID of a lasting block of pmxcfs in a node's stable membership before `event`, or -1.
 
         After a change of the membership, no node completes a write until every pmxcfs has sent its state.
         """
-        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
-        if installed <= self._find_previous(totem.StateEntered, ("gather", event.node), event):
+        installed = self._find_previous(totem.MembershipInstalled, node, event)
+        if installed <= self._find_previous(totem.StateEntered, ("gather", node), event):
             return -1
         for member in self.timeline[installed].body.members:
             blocked = self._find_ongoing_block("pmxcfs", member, event)
