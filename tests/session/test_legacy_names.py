@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from totemviz.corosync.effects import VotesChanged
 from totemviz.lessons.schema import parse_lesson
 from totemviz.session.autosave import list_autosaves
 from totemviz.session.serialize import (
@@ -45,8 +46,10 @@ def test_a_saved_session_is_replayed_by_time():
         assert [event.time_ns for event in applied] == [
             item.at for item in saved.interventions or scenario.interventions
         ]
-        # The two versions agree until the first knet link goes down.
-        assert [event.id for event in applied][:20] == expected[branch.name]["interventions"][:20]
+        # The two versions agree until the first knet link goes down, except that the old one didn't report votes.
+        bodies = [event.body for event in branch.timeline if not isinstance(event.body, VotesChanged)]
+        event_ids = [index for index, body in enumerate(bodies) if isinstance(body, Intervened)]
+        assert event_ids[:20] == expected[branch.name]["interventions"][:20]
     main, child = session.branches
     assert main.timeline[main.cursor.position + 1].body.action == "partition"
     assert child.cursor.at_end

@@ -31,6 +31,7 @@ MAX_REPORTED_DECODE_ERRORS = 100
 _RECENT_PAYLOAD_COUNT = 64
 _MAX_MENTIONED_NODES = 10_000  # Corrupt member lists can name any number of nodes.
 _EMPTY_RTR_LIST = bytes(4)
+_TOTEM_TYPE_COUNT = len(wire.TYPE_NAMES)
 _TOTEM_MAGIC_PREFIXES = (b"\x70\xc0\x03", b"\xc0\x70\x03")
 _LEGACY_ENDIAN_MARKS = (b"\x22\xff", b"\xff\x22")
 _LEGACY_CRYPTO_HEADERS = (b"\xfe\xfe\0\0", b"\xff\xff\0\0")
@@ -397,4 +398,4 @@ def _is_bare_totem_message(data: bytes) -> bool:
     The magic number alone isn't enough, because 1 in 32,768 encrypted datagrams starts with it.
     """
     has_header = data[:3] in _TOTEM_MAGIC_PREFIXES and len(data) > 4
-    return has_header and data[3] < len(wire.TYPE_NAMES) and data[4] <= wire.ORDINARY
+    return has_header and data[3] < _TOTEM_TYPE_COUNT and data[4] <= wire.ORDINARY
