@@ -428,7 +428,7 @@ class CausalRules(CausalIndex):
         return Cause(ended, "pmxcfs isn't connected to corosync") if ended > joined and self._is_simulated else None
 
     def _why_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
-        """Attribute a simulated pmxcfs that leaves its group or fails to a lack of quorum, or to a disk fault."""
+        """Attribute a simulated pmxcfs that leaves its group or fails to a lack of quorum, a disk, or a rejoin."""
         if body.mode not in ("LEAVE", "ERROR") or not self._is_simulated:
             return None
         lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
@@ -444,7 +444,13 @@ class CausalRules(CausalIndex):
         started = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event)
         is_over = fault < self._find_previous(ev.DiskRepaired, event.node, event) < started
         fails_writes = fault >= 0 and self.timeline[fault].body.fault in ("full", "io_error")
-        return Cause(fault, "a write to config.db has failed") if fails_writes and not is_over else None
+        if fails_writes and not is_over:
+            return Cause(fault, "a write to config.db has failed")
+        # Until it has synchronized, pmxcfs can get a message from a member that it doesn't know yet.
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        change = max(self._find_exit_from_group(event), started, installed)
+        joined = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+        return Cause(change, "pmxcfs hasn't synchronized yet") if body.mode == "LEAVE" and change > joined else None
 
     def _find_exit_from_group(self, event: Event) -> int:
         """Return the ID of the event in which a simulated pmxcfs left its CPG group, or -1 if it is a member again."""
