@@ -205,12 +205,16 @@ class HostProcesses:
     def release_thread(self, process: str) -> None:
         """Unblock the thread of the daemon named `process` (`corosync` or `pmxcfs`), after the daemon has exited.
 
-        Nothing happens if the whole host is frozen, or if another daemon still runs on the thread.
+        The thread stays blocked if the whole host is frozen, or if another daemon still runs on it.
         """
         thread = self.threads[process]
         is_frozen = thread.paused and self.now_ns < self._frozen_until_ns
         if thread.blocked and not is_frozen and not any(self.is_alive(name) for name in thread.processes):
             thread.blocked, thread.paused, thread.wait = False, False, None
+        if is_frozen and process == COROSYNC:  # The event about corosync no longer stands for the HA daemons.
+            for other in self.threads.values():
+                if other.paused and other.blocked_event < 0:
+                    other.blocked_event = self._record_pause(other, thread.blocked_event, "the whole host is paused")
 
     def power_off(self) -> None:
         """Unblock all threads, discard their queued input, and increment `reset_count`, after a power loss."""
