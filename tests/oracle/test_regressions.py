@@ -63,6 +63,15 @@ CAUSES = {
         seed=502,
         host_model=ARTICLE,
     ),
+    "pmxcfs gets a message before it has rejoined its group": make_run(
+        107,
+        (11, "Run ha-manager", 1),
+        (38, "Stop corosync", 2),
+        (39, "Slow down the disk", 3),
+        (49, "Start {node}", 2),
+        seed=5126,
+        host_model=ARTICLE,
+    ),
     "pmxcfs leaves its group and loses changes": make_busy_run(2106),
     "a write fails because only corosync has died": make_busy_run(5036)._replace(duration_s=14),
     "a token waits for a short fsync just before a failure": make_busy_run(2224)._replace(duration_s=6),
@@ -118,6 +127,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         check_node_lanes,
     ),
     "a guest is frozen with its node": (make_run(12, (6, "Freeze all", 2, "3s")), check_guest_lanes),
+    "the daemons of a frozen node are killed": (
+        make_run(14, (12, "Freeze all", 1), (13, "Kill corosync", 1), nodes=2),
+        check_guest_lanes,
+    ),
     "an LRM exits after it has lost its lock": (
         make_run(
             60,

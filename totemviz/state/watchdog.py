@@ -145,7 +145,8 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     is_prevented = cause in _LASTING_CAUSES and _is_update_missed(reset_ns, now_ns)
     is_urgent = report.reset_ns - now_ns < URGENT_NS
     has_begun = reset_ns <= node.announced_reset_ns
-    if has_begun and cause is FenceCause.UNKNOWN and not (is_inferred or node.disk_fault):
+    is_ready = node.quorate and node.dcdb_mode == "SYNCED" and not (is_inferred or node.disk_fault)
+    if has_begun and cause is FenceCause.UNKNOWN and is_ready:
         cause = FenceCause.NEXT_ROUND
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, cause, is_inferred)

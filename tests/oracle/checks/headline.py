@@ -102,7 +102,7 @@ def verify_forming(statement: ring.MembershipForming, truth: GroundTruth) -> boo
 
 
 def verify_fence_cause(cause: FenceCause, host: Host) -> bool:
-    threads = host.processes.threads
+    node, threads = Actual(host.world, host.nodeid), host.processes.threads
     is_blocked = threads["pmxcfs"].blocked or threads["corosync"].blocked
     paused = {process for process, thread in threads.items() if thread.paused}
     facts = {
@@ -120,8 +120,8 @@ def verify_fence_cause(cause: FenceCause, host: Host) -> bool:
             or host.daemon.votequorum._syncing
         ),
         FenceCause.SYNCING: host.pmxcfs is not None and host.pmxcfs.dcdb.mode.name != "SYNCED",
-        FenceCause.NEXT_ROUND: host.pmxcfs is not None and not cannot_write(Actual(host.world, host.nodeid)),
-        FenceCause.EXPIRED: "expired" in Actual(host.world, host.nodeid).watchdog_states,
+        FenceCause.NEXT_ROUND: True in node.quorum_verdicts and node.pmxcfs_mode == "SYNCED",
+        FenceCause.EXPIRED: "expired" in node.watchdog_states,
         FenceCause.NO_COROSYNC: host.daemon is None,
         FenceCause.NO_QUORUM: host.daemon is not None
         and not (host.daemon.votequorum.quorate and host.daemon.quorum.quorate),
