@@ -36,7 +36,7 @@ DAEMONS = ("pmxcfs", "corosync")
 _BOOTS = (ev.Intervened, ev.NodeFenced, ev.NodeAdded)  # Any other cause of a boot is the last step of a shutdown.
 
 MAX_EXPLAINED_GATHERS = 50
-"""Nodes that can't all reach each other can restart the gather state thousands of times, always for the same reason."""
+"""After this many restarts of the gather state, further ones are attributed to the first. There can be thousands."""
 
 PLANNED_STOP_FINDING = "node_left_in_order"
 _RETRANSMIT_FINDINGS = ("packet_loss", "message_never_arrived")
@@ -288,7 +288,7 @@ class CausalRules(CausalIndex):
         return max((membership, *changes), key=lambda cause: cause.event_id)
 
     def _find_cut_at_startup(self, event: Event, body: corosync.QuorumChanged) -> int:
-        """Return the ID of the cut that keeps a node alone that hasn't had quorum since it started, or -1."""
+        """Return the ID of a cut link that has kept a node from gaining quorum since it started, or -1."""
         started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
         if self._find_previous(corosync.QuorumChanged, event.node, event) > started or body.votes == ev.UNKNOWN:
             return -1
@@ -324,7 +324,7 @@ class CausalRules(CausalIndex):
         return Cause(fault, "the disk still doesn't respond")
 
     def _why_cpg_confchg(self, event: Event, body: corosync.CpgConfchg) -> Cause | None:
-        """Attribute a new group to the new membership, or to what made a pmxcfs join, instead of to the token."""
+        """Attribute a CPG group change to the new membership, or to the reason why a pmxcfs joined the group."""
         if any(member.reason in MEMBERSHIP_REASONS for member in (*body.left, *body.joined)):
             return Cause(self._find_previous(totem.MembershipInstalled, event.node, event), "in this membership")
         joined = [member.nodeid for member in body.joined]
@@ -342,7 +342,7 @@ class CausalRules(CausalIndex):
         return Cause(fault, "the process has been waiting for the disk")
 
     def _find_slowdown(self, event: Event, body: ev.ProcessBlocked) -> int:
-        """Return the ID of the load or replacement of a disk that blocks a process for long without a fault, or -1."""
+        """Return the ID of the disk load or disk replacement that causes a long block without a fault, or -1."""
         change = self._find_previous(ev.DiskLoadStarted, event.node, event)
         if change < 0 or event.time_ns - self.timeline[change].time_ns > self.timeline[change].body.duration_ns:
             change = self._find_previous(ev.DiskChanged, ("replaced", event.node), event)

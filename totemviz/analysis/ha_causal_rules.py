@@ -28,7 +28,7 @@ _HA_ROUTINE = (
 """The kinds of event that an HA daemon reports last before a call to pmxcfs that doesn't return."""
 
 HA_DELAY_NS = 30 * SECOND
-"""The longest time that the HA daemons need to notice a change. Each of them looks once in 10 seconds."""
+"""The longest time that the HA daemons need to notice a change. Each of them checks every 10 seconds."""
 
 
 class HaCausalRules(CausalRules):

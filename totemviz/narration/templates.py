@@ -21,8 +21,8 @@ In addition to Jinja2's built-in filters, templates can use these:
     ranges                    sequence numbers           39–44 and 47
     aru                       a token's aru              39
     errno                     system call result         Permission denied (EACCES)
-    gather_reason             corosync's log text        no token came for 3.65 s, the token timeout
-    disk_fault                name of a disk fault       does not answer any more
+    gather_reason             corosync's log text        the token timed out after 3.65 s
+    disk_fault                name of a disk fault       hangs
     time_left(now_ns)         forecasts                  40 to 47 s
     unless                    forecasts                  unless C regains quorum
     condition                 a forecast's condition     unless the membership changes
@@ -95,7 +95,7 @@ def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:
 def _format_gather_reason(variables: Mapping[str, Any], log_text: str) -> str:
     """Explain why a node entered the gather state, including the length of the timeout that expired, if it is known."""
     cluster, token_ms, consensus_ms = variables["cluster"], 0, 0
-    if variables["is_current"] and not cluster.are_timeouts_assumed:
+    if variables["is_current"]:
         nodeid = cluster.last_event.node
         token_ms, consensus_ms = cluster.get_timeout_ms(nodeid, "token"), cluster.get_timeout_ms(nodeid, "consensus")
     if log_text == GatherReason.TOKEN_LOST_OPERATIONAL.text and token_ms:

@@ -207,7 +207,7 @@ class GuestManager:
             return target_host.powered and target_host.reset_count == target_boot
 
         def finish_migration(result: int, event: EventId) -> None:
-            if result >= 0 and not is_target_up():  # It has failed with the guest while the rename was waiting.
+            if result >= 0 and not is_target_up():  # The target failed during the rename, so the guest is down.
                 event = self.mark_stopped(guest, node, "moved", self.record_placement(guest, target, event))
             elif result >= 0:
                 event = self.record_placement(guest, target, event)

@@ -175,7 +175,7 @@ class FactLog:
         if isinstance(body, _FSYNC_EVENTS):  # These only say what the next block waits for.
             return
         reader = _READERS_BY_EVENT.get(type(body)) if state.is_simulated else None
-        if reader is not None and not _keeps_sets(body):
+        if reader is not None and not _is_installing(body):
             self._readers[reader] = self.due_ns = time_ns
         if state.is_simulated and event.node in state.nodes:
             if is_node_affected:
@@ -313,8 +313,8 @@ class FactLog:
         self.changes.append(change)
 
 
-def _keeps_sets(body: ev.Body) -> bool:
-    """Return whether a node only proceeds to install the membership that it has already proposed."""
+def _is_installing(body: ev.Body) -> bool:
+    """Return whether a node enters COMMIT or RECOVERY, which doesn't change the membership that it has proposed."""
     return isinstance(body, totem.StateEntered) and body.state in ("COMMIT", "RECOVERY")
 
 

@@ -341,7 +341,7 @@ class NodeSnapshot(msgspec.Struct):
         wait = ProcessWait(event.time_ns, bool(body.disk), body.processes, body.reason, file, body.is_frozen)
         if "corosync" in body.processes and "corosync" not in self.waits:
             self.queued_packets = 0  # The end of a very short wait has no event.
-        # A process that is already paused has been so since the earlier event.
+        # A process that is already paused keeps the start time of the earlier pause.
         pauses = {process: old for process, old in self.waits.items() if not (old.is_for_disk or wait.is_for_disk)}
         self.waits = self.waits | dict.fromkeys(body.processes, wait) | pauses
         if not _HA_DAEMONS.intersection(body.processes):  # A blocked corosync matters most, because it stops the token.

@@ -29,7 +29,7 @@ PREVIEW_PREFIX = "preview-"
 """The prefix of the file names of the lesson previews. `site/page.js` uses the same prefix."""
 
 VIEW_SIZES = {"wide": (100, 32), "narrow": (54, 22)}
-"""The columns and the most rows of a view, as on a typical laptop and a typical phone."""
+"""The width and the maximum height of a view in cells, on a typical laptop and a typical phone."""
 
 LINK_PREVIEW_SIZE = (99, 26)
 """The columns and rows that have the aspect ratio of a link preview, which is 1200 × 630 pixels."""

@@ -139,7 +139,10 @@ class BrowserDriver(Driver):
         self.app.post_message(CommandRequested(command_id))
 
     def fill_field(self, field_id: str, text: str) -> None:
-        """Set the text of an `Input` on the current screen, if it exists, and focus it. "" is the one without an ID."""
+        """Set the text of an `Input` on the current screen, if it exists, and focus it.
+
+        An empty `field_id` selects the field that has no ID.
+        """
         for field in self.app.screen.query(Input):
             if (field.id or "") == field_id:
                 field.value = text

@@ -226,7 +226,7 @@ class StepChain:
         return step
 
     def count(self, kind: str, event: ev.Event, causes: list[IncidentStep] | None = None) -> None:
-        """Do what `add` does for an event that affects no particular node, but faster if the event is a repetition.
+        """Add an event that affects no particular node. This is faster than `add` if the event is a repetition.
 
         A lossy network causes hundreds of such events per second. `kind` must be one whose repetitions are counted.
         """

@@ -155,7 +155,7 @@ class StepBuilder:
                 _add_guest(self._add("guest_restarted", event), event.body.guest)
 
     def _add_quorum_loss(self, node: int, event: ev.Event, *, had_quorum: bool) -> None:
-        """Add a lack of quorum. If it was normal until a fault came, it is a problem only once the startup is over."""
+        """Add a step for a node without quorum. If a fault interrupts its startup, date it to the startup's end."""
         is_interrupted = any(
             step.type.role is StepRole.ACTION and step.event_id > event.id for step in self._chain.steps
         )

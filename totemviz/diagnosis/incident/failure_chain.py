@@ -60,7 +60,7 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
         if finding.kind == worst.kind
         or finding.time_ns >= worst.began_ns
         or finding in steps
-        or diagnosis.history.find_reunion(finding.time_ns, worst.began_ns) is None
+        or diagnosis.history.find_full_ring(finding.time_ns, worst.began_ns) is None
     ]
     faults = [step for step in steps if step.type.category is FindingCategory.CAUSE]
     root = next((step for step in (*faults, *steps) if step in (*faults, *related)), None)

@@ -64,12 +64,12 @@ class FindingGraph:
         return others[0] if others and is_covered else None
 
     def _are_separate(self, finding: Finding, sign: _Sign) -> bool:
-        """Return whether a rejoin separates a removal from a sign of another finding, so that they are unrelated."""
+        """Return whether `finding` is a removal that is unrelated to `sign`, because the nodes rejoined in between."""
         return (
             finding.kind == "node_vanished"
             # The first line of other kinds can be much older than their event.
             and sign.finding.kind in ("split", "fenced_by_watchdog", "node_left_in_order")
-            and self._history.find_reunion(finding.time_ns, sign.time_ns) is not None
+            and self._history.find_full_ring(finding.time_ns, sign.time_ns) is not None
         )
 
     def find_causes(self, effect: Finding) -> list[Finding]:

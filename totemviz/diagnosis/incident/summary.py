@@ -191,19 +191,19 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, first:
         finding
         for finding in diagnosis.events
         if finding.type.category is FindingCategory.FAILURE
-        or (finding.kind == "node_left_in_order" and not history.find_reunion(finding.time_ns, first.began_ns))
+        or (finding.kind == "node_left_in_order" and not history.find_full_ring(finding.time_ns, first.began_ns))
         if NO_TIME < finding.time_ns < first.began_ns - SETTLING_S * SECOND
         and is_same_incident(finding, first)
         and diagnosis.graph.find_superseding(finding) is None
         if finding.nodes and finding not in described
         if named.isdisjoint(history.resolve_names(finding.nodes))
-        or history.find_reunion(finding.time_ns, first.began_ns)
+        or history.find_full_ring(finding.time_ns, first.began_ns)
     ]
     if not earlier:
         return ""
     worst = min(earlier, key=lambda finding: (finding.type.rank, finding.time_ns))
     same = [finding for finding in earlier if finding.kind == worst.kind]
-    full_ring = history.find_reunion(worst.time_ns, first.began_ns)
+    full_ring = history.find_full_ring(worst.time_ns, first.began_ns)
     when = _format_time(worst, spans_multiple_days(diagnosis.events))
     text = finish_sentence(history, f"Earlier, {when}{describe_briefly(diagnosis, same)}")
     return f"{text} {_describe_full_membership(full_ring)}" if full_ring else text

@@ -34,7 +34,7 @@ MIN_TOKEN_TIMEOUT_NS = SECOND
 """The shortest usual token timeout. A reload during a capture can lower the timeout below that in corosync.conf."""
 TIMING_TOLERANCE_NS = 10 * MS
 MIN_RECURRING_HOLDS = 3
-"""This many equal waits at the representative are the hold of an idle ring with a longer token timeout."""
+"""The number of equal waits at the representative that indicate an idle ring with a longer token timeout."""
 MAX_PONG_DELAY_NS = 250 * MS
 """Longest time that a running node takes to answer a ping."""
 CAPTURE_GAP_NS, MAX_PACKETS_WHILE_HUNG = 2 * SECOND, 3
@@ -289,7 +289,7 @@ class TokenDelayDetector:
             self._end_rings(time_ns, route.source, message)
 
     def _end_rings(self, time_ns: int, source: int, join: wire.Join) -> None:
-        """Record the last wait of each ring that a join message from the node with the ID `source` ends."""
+        """Record the last wait of each ring that ends with `join`, which the node with the ID `source` sent."""
         # If all nodes fail at once, none gives up on the ring. The next message then comes from a new process.
         dead_ns = time_ns - 2 * self._token_ns if join.proc == (source,) and not join.is_leave else 0
         for ring, last in [*self._last_hops.items()]:

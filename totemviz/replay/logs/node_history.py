@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import msgspec
 
-from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import (
     BOOT_MARKER,
@@ -38,8 +37,6 @@ OutputT = TypeVar("OutputT", bound="CommandOutput")
 
 IMMINENT_RESET_TEMPLATES = (*catalog.WATCHDOG_EXPIRED, *catalog.WATCHDOG_CLIENT_DIED, *catalog.WATCHDOG_FIRES)
 """The messages that are always followed by a watchdog reset."""
-WATCHDOG_TIMEOUT_MS = 1000 * CLIENT_TIMEOUT_S
-"""How long watchdog-mux waits for a keepalive from the HA services."""
 
 CLEAN_STOP_TEMPLATES = frozenset(
     (
@@ -307,7 +304,7 @@ class LogHistory(msgspec.Struct, dict=True):
             has_userspace_lines = has_userspace_lines or entry.process not in ("kernel", "")
             last = entry if entry.template != BOOT_MARKER else None
 
-    def find_reunion(self, one_ns: int, other_ns: int) -> RingChange | None:
+    def find_full_ring(self, one_ns: int, other_ns: int) -> RingChange | None:
         """Return a new membership of all nodes that formed between two local times, given in any order.
 
         The last two seconds don't count, because the nodes log the same membership at slightly different times.
@@ -330,7 +327,7 @@ class LogHistory(msgspec.Struct, dict=True):
                 yield from (ring for ring in rings if ring.joined or ring.ring_id is not None)
 
     def measure_time_since_departure_s(self, ring: RingChange, limit_s: float) -> float:
-        """Return how long before a membership change its log last shows that a node left, but at most `limit_s`."""
+        """Return the seconds between a membership change and the previous departure in its log, at most `limit_s`."""
         host = self.find_host(ring.host)
         earlier = host.rings.find_within(ring.time_ns - 1, limit_s, 0) if host is not None else ()
         return min(((ring.time_ns - other.time_ns) / SECOND for other in earlier if other.gone), default=limit_s)

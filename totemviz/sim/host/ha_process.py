@@ -56,8 +56,8 @@ class HaProcess:
         self.pid: int = processes.next_pid()
         self.name = processes.info.name
         self.manager: HaDaemon | None = None
-        self.warning_events: dict[int, EventId] = {}
         """The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers."""
+        self.warning_events: dict[int, EventId] = {}
         self.alive = self.in_call = self.is_watched = self.holds_lock = False
         self.fed_at_ns = self.fed_at_s = 0
         """When the process last fed the watchdog, in virtual time and by the host's wall clock."""

@@ -47,7 +47,7 @@ IPC_NS = 10_000
 """The latency between two processes on one host, which is two context switches."""
 
 ROUTINE_WAIT_NS = 50 * MS
-"""Healthy disks cause shorter waits all the time."""
+"""The shortest wait that can explain a token timeout. Healthy disks cause shorter waits all the time."""
 
 _FOLLOW_UP_EFFECTS = frozenset({totem.SendPacket, totem.SetTimer, pmxcfs.CpgCall, pmxcfs.DiskIo})
 """Effects whose cause is the handler's latest observation, instead of the input that it handles."""

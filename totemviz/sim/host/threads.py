@@ -83,7 +83,7 @@ class UninterruptibleSleep(msgspec.Struct, eq=False):
         process: The name of the process.
         pending: The functions that deliver the signals that arrived in the meantime. They are called when the sleep
             ends.
-        record: Records that the process is blocked and returns the event ID. It is None if the sleep is too short.
+        record: A function that records the block and returns the event ID, or None if the sleep is too short to report.
     """
 
     process: str

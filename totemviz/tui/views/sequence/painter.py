@@ -177,7 +177,7 @@ class SequencePainter:
     def _draw_arrowhead(self, row: Row, nodeid: int, y: int, color: Paint, direction: int) -> range:
         """Draw the tip of an arrow: solid if the packet has arrived, hollow if it hasn't, or a cross if it was lost.
 
-        Return the columns of the cross, which are none for the other tips.
+        Return the columns of the cross, or an empty range for the other tips.
         """
         outcome, x = row.outcomes.get(nodeid), self._columns[nodeid] - direction
         if outcome is not None and not has_arrived(outcome):

@@ -344,7 +344,7 @@ def _label_token(token: wire.Token, previous: wire.Token) -> list[tuple[str, Emp
 
 
 def _name_processes(processes: tuple[str, ...]) -> str:
-    """Name what is blocked, because the token passes a node on which only pmxcfs is."""
+    """Name the blocked processes. It matters which they are, because a blocked pmxcfs doesn't stop the token."""
     return " and ".join(processes) if len(processes) <= 2 else f"{len(processes)} processes"
 
 

@@ -165,7 +165,7 @@ _WAIT_COLORS = {_Wait.NORMAL: (Tone.SUCCESS, 0.3), _Wait.LATE: (Tone.TOKEN, 0.75
 class TokenPlot:
     """A bar chart of the longest time that any running node has waited for the token, with the timeout as a line.
 
-    The scale depends only on the timeout, so it doesn't change when that first expires. If the timeout changes, each
+    The scale depends only on the timeout, so it doesn't change when a timeout occurs. If the timeout changes, each
     period gets its own line. A plot with only one row looks like a lane instead, with a thin line while the token
     circulates normally. Call `draw`, then draw anything that goes on top of the plot, and call `draw_labels` last.
 
