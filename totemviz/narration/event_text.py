@@ -300,7 +300,8 @@ def _describe_quorum_changed(body: corosync.QuorumChanged, node: str, state: Clu
     if state.qdevice is not None and not body.quorate:
         lost = formatting.list_node_labels(state, [nodeid for nodeid in state.nodes if nodeid not in body.members])
         lacks_vote = body.votes <= count_votes(state, body.members)
-        counted += f" without {formatting.join_with_and([*lost, *['the QDevice'] * lacks_vote])}"
+        if lost or lacks_vote:
+            counted += f" without {formatting.join_with_and([*lost, *['the QDevice'] * lacks_vote])}"
     effect = ", so its /etc/pve is read-only" if state.has_pmxcfs else ""
     return f"{node} {'has quorum' if body.quorate else f'has no quorum{effect}'}{counted}"
 

@@ -272,7 +272,7 @@ def decode(data: bytes, sender: str = "?") -> TotemMessage:
     if data[2] != VERSION:
         raise WireError(f"Message received from {sender} has unsupported version {data[2]}... Ignoring")
     kind = data[3]
-    if kind >= len(_DECODERS):
+    if kind >= _TYPE_COUNT:
         raise WireError(f"Message received from {sender} has wrong type...  ignoring {kind}.")
     try:
         return _DECODERS[kind](data)
@@ -341,3 +341,4 @@ _DECODERS: tuple[Callable[[bytes], TotemMessage], ...] = (
     *(decode_token, _decode_mcast, _decode_merge),
     *(_decode_join, _decode_commit, _decode_hold),
 )
+_TYPE_COUNT = len(_DECODERS)

@@ -68,7 +68,7 @@ def test_a_shared_row_does_not_arm_the_watchdog_of_a_new_node():
 
 def test_a_guest_is_paused_while_its_node_is_frozen():
     history = simulate(10, do.PauseProcess(at=START, node=1, process="host", duration=seconds(2)), ha=HA)
-    assert list_labels(history, "vm:110", Component.GUEST)[-3:] == ["on A", "paused", "on A"]
+    assert list_labels(history, "vm:110", Component.GUEST)[-3:] == ["on A", "frozen", "on A"]
 
 
 def test_a_fault_during_the_startup_comes_before_the_lack_of_quorum():

@@ -21,9 +21,8 @@ from totemviz.narration.glossary import GLOSSARY
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.drawing.palette import Blend, create_palette
-from totemviz.tui.drawing.theme import DARK
-from totemviz.tui.views.timeline.scene_renderer import draw_timeline, render_timeline
+from totemviz.tui.drawing.palette import Blend
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.tui.views.timeline.time_axis import TimeAxis, fit_axis_to_incident
 from totemviz.tui.views.timeline.viewport import Viewport
 from totemviz.units import SECOND
@@ -167,12 +166,6 @@ def test_scrolling_reveals_the_lanes_that_dont_fit():
     last = draw_timeline(replace(scene, scroll=first.scroll_range[-1] - 1), 80, 5)
     assert "membership" not in get_text(first.canvas)
     assert "membership" in get_text(last.canvas)
-
-
-def test_a_timeline_can_be_rendered_without_an_app():
-    lines = render_timeline([run_demo(3).timeline], 100, None, create_palette(DARK))
-    assert {sum(segment.cell_length for segment in line) for line in lines} == {100}
-    assert "C removed at +6.5 s" in "".join(segment.text for segment in lines[0])
 
 
 def test_columns_and_times_are_inverse_across_compressed_waits():

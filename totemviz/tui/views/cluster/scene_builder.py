@@ -294,7 +294,7 @@ def _label_verdict(state: ClusterState, write: WriteProgress) -> Label:
         return create_label("write_lost", Tone.PROBLEM, "✕ The write is lost on every node.", "✕ lost")
     if not change.durable and all(state.nodes[nodeid].is_powered_off for nodeid in change.applied):
         return create_label(
-            "write_in_memory", Tone.PROBLEM, "It was only in RAM when the power failed.", "was only in RAM"
+            "write_in_memory", Tone.PROBLEM, "It was only in RAM when the nodes went down.", "was only in RAM"
         )
     if not change.durable:
         return create_label("write_in_memory", Tone.DATA, "Not safe yet: it is only in RAM.", "only in RAM")

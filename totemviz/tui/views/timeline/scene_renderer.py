@@ -2,25 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from itertools import dropwhile, takewhile
 from operator import attrgetter
 from typing import NamedTuple
 
 from rich.cells import cell_len
-from rich.segment import Segment
 
-from totemviz.analysis.history import History
-from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.canvas import Canvas
-from totemviz.tui.drawing.palette import Palette
 from totemviz.tui.views.timeline.detail_level import DetailLevel, choose_detail
 from totemviz.tui.views.timeline.log_and_explanation_text import draw_text_lines, list_log_lines, wrap_text_lines
 from totemviz.tui.views.timeline.panel_renderer import PanelRenderer
 from totemviz.tui.views.timeline.panels import divide_into_panels
 from totemviz.tui.views.timeline.ruler import draw_ruler
 from totemviz.tui.views.timeline.run_canvas import RunCanvas
-from totemviz.tui.views.timeline.scene import DisplayedRun, TimedTextLine, TimelineScene
+from totemviz.tui.views.timeline.scene import TimedTextLine, TimelineScene
 from totemviz.tui.views.timeline.time_axis import TimeAxis, fit_axis_to_incident
 
 NAME_WIDTH = 11
@@ -170,24 +165,3 @@ def _select_text_lines(lines: list[TimedTextLine], first: int, count: int) -> li
         if rest := [*dropwhile(attrgetter("is_continuation"), window[len(heading) :])]:
             return heading + rest
     return window
-
-
-def render_timeline(
-    timelines: Sequence[Timeline], width: int, height: int | None, palette: Palette
-) -> list[list[Segment]]:
-    """Draw the Timeline view of the first incident of each run, and return each row as Rich segments.
-
-    Args:
-        timelines: The events of one or more runs, which are drawn from top to bottom with their starts aligned.
-        width: The number of columns.
-        height: The number of rows, or None for as many as the content needs.
-        palette: The colors.
-    """
-    histories = [History(timeline) for timeline in timelines]
-    for history in histories:
-        history.update()
-    incidents = [history.find_incident(0) for history in histories]
-    ends_ns = [incident[-1].last_ns for incident in incidents if incident] or [histories[0].end_ns]
-    scene = TimelineScene(tuple(map(DisplayedRun, histories)), max(ends_ns))
-    canvas = draw_timeline(scene, width, height, flat=palette.flat).canvas
-    return [canvas.render_row(y, palette) for y in range(canvas.height)]
