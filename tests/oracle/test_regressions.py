@@ -131,6 +131,18 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_run(14, (12, "Freeze all", 1), (13, "Kill corosync", 1), nodes=2),
         check_guest_lanes,
     ),
+    "a change that pmxcfs couldn't commit isn't flushed": (
+        make_run(
+            36,
+            (11, "Make the NIC", 2),
+            (12, "Run ha-manager", 4),
+            (13, "Hang the disk", 3),
+            (14, "Fill the disk", 1),
+            nodes=5,
+            seed=5340,
+        ),
+        check_labels_are_true,
+    ),
     "an LRM exits after it has lost its lock": (
         make_run(
             60,

@@ -156,7 +156,8 @@ def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinishe
 
 
 def _mark_durable(state: ClusterData, event: ev.Event, node: NodeSnapshot) -> None:
-    node.durable_version, node.cached_changes, node.has_unsynced_wal = node.version, 0, False
+    node.durable_version = node.committed_version if node.dcdb_mode == "ERROR" else node.version
+    node.cached_changes, node.has_unsynced_wal = 0, False
     state.write_tracker.record_synced(event)
 
 
@@ -428,6 +429,14 @@ def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeAp
             node.lock_timers_ns = node.lock_timers_ns | {name: event.time_ns + node.clock_ahead_ns}
 
 
+def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
+    """Record the mode of pmxcfs on the event's node. If it has failed, an uncommitted change stays only in memory."""
+    node = state.get_or_add_node(event)
+    node.on_dfsm_mode_changed(event, body)
+    if (body.machine, body.mode) == ("dcdb", "ERROR"):
+        state.write_tracker.record_commit_failed(event, node.committed_version)
+
+
 def on_lock_expired(state: ClusterData, event: ev.Event, body: pmxcfs.LockExpired) -> None:
     """If the expired lock is a node's HA lock, mark it as expired. Ignore other locks."""
     for node in state.nodes.values():
@@ -444,7 +453,7 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
     After a replacement, also update which writes and guest configurations were lost.
     """
     node = state.get_or_add_node(event)
-    node.version = body.version
+    node.version = node.committed_version = body.version
     if isinstance(body, pmxcfs.ChangeCommitted) and body.version != node.durable_version:
         node.cached_changes += 1
         state.write_tracker.record_committed(event, body)

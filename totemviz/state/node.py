@@ -108,6 +108,7 @@ class NodeSnapshot(msgspec.Struct):
         qdevice_vote: The QDevice's latest answer: `granted`, `withheld`, `silent`, or `asked` (no answer for this ring
             yet).
         version: The version of /etc/pve in memory.
+        committed_version: The version of /etc/pve that pmxcfs has written to config.db, if only in the page cache.
         durable_version: The version of /etc/pve that is safely on disk.
     """
 
@@ -202,6 +203,7 @@ class NodeSnapshot(msgspec.Struct):
     qdevice_votes: int = 0
     """The number of votes that the node currently gets from the QDevice."""
     version: int = ev.UNKNOWN
+    committed_version: int = ev.UNKNOWN
     durable_version: int = ev.UNKNOWN
     cached_changes: int = 0
     """Number of changes to config.db that are only in the page cache."""

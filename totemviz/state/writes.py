@@ -309,6 +309,12 @@ class WriteTracker:
             if self.writes[number].changes[index].version == body.version:
                 self._record_stage(event, WriteStage.CACHED, [(number, index)])
 
+    def record_commit_failed(self, event: ev.Event, committed_version: int) -> None:
+        """Record that no flush can make the operations after `committed_version` durable on the event's node."""
+        unsynced = self._refs.get(("unsynced", event.node), ())
+        committed = (ref for ref in unsynced if self.writes[ref[0]].changes[ref[1]].version <= committed_version)
+        self._set_refs(tuple(committed), "unsynced", event.node)
+
     def record_sync_started(self, event: ev.Event) -> None:
         """Record that an fsync has begun on the event's node, by setting `last_step` to the stage `SYNCING`.
 

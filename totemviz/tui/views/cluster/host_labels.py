@@ -379,6 +379,8 @@ class HostLabels:
         if change is not None and self._nodeid in change.durable:
             wordings = [f"✓ {change.seq} is durable", f"✓ {change.seq} durable", "✓ durable", "✓"]
             return create_label("durable", Tone.SUCCESS, *wordings, value=change.version)
+        if change is not None and node.dcdb_mode == "ERROR" and change.version > node.committed_version:
+            return create_label("not_durable", Tone.PROBLEM, "✕ not written", "✕", value=change.version)
         if change is not None and self._stage is not WriteStage.APPLIED and not node.only_wal_header_written:
             wordings = [f"○ {change.seq} only in page cache", "○ in page cache", "○ in cache", "○ RAM"]
             return create_label("not_durable", Tone.DIM, *wordings, value=change.version)
