@@ -25,7 +25,8 @@ STOPPED_STATES = ("stopped", "request_stop")
 STATES_THAT_KEEP_STOPPED = ("fence", "recovery", "freeze", "ignored")
 """HA states that don't start a guest that was stopped on purpose."""
 
-_HA_DAEMONS = frozenset({"pve-ha-crm", "pve-ha-lrm", "watchdog-mux"})
+HA_DAEMONS = frozenset({"pve-ha-crm", "pve-ha-lrm", "watchdog-mux"})
+"""The processes that keep the watchdog of a node from expiring."""
 
 _DISK_FAULT_RANKS = {"slow": 0, "lies": 1, "full": 2, "io_error": 3, "stuck": 4}
 """How severe each disk fault is. A disk keeps all its faults until it is repaired, and the worst one is shown."""
@@ -346,7 +347,7 @@ class NodeSnapshot(msgspec.Struct):
         # A process that is already paused keeps the start time of the earlier pause.
         pauses = {process: old for process, old in self.waits.items() if not (old.is_for_disk or wait.is_for_disk)}
         self.waits = self.waits | dict.fromkeys(body.processes, wait) | pauses
-        if not _HA_DAEMONS.intersection(body.processes):  # A blocked corosync matters most, because it stops the token.
+        if not HA_DAEMONS.intersection(body.processes):  # A blocked corosync matters most, because it stops the token.
             self._set_current_wait(self.waits.get("corosync", wait))
 
     def _set_current_wait(self, wait: ProcessWait) -> None:

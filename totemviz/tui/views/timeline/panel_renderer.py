@@ -11,6 +11,7 @@ from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
+from totemviz.state.node import HA_DAEMONS
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_label
@@ -278,7 +279,7 @@ class PanelRenderer:
 
     def _find_row(self, step: IncidentStep, column: int) -> int | None:
         """Return the canvas row of the lane or plot in which a step is marked, or None if it isn't shown."""
-        place = step.type.place
+        place = Component.WATCHDOG if step.process in HA_DAEMONS else step.type.place
         if place in self._plot_rows:
             return self._plot_rows[place]
         if place in ("token", "tokens_resent") and self._token_plot is not None:
