@@ -279,9 +279,10 @@ class CausalRules(CausalIndex):
         reported = self._find_previous(corosync.QuorumChanged, event.node, event)
         if reported > membership.event_id:
             reloaded = self._find_previous(corosync.ConfigReloaded, event.node, event)
+            added = self._find_previous(ev.Intervened, "add_node", event)
             commands = (self._find_previous(ev.Intervened, ("expected_votes", node), event) for node in body.members)
             others = [
-                Cause(reloaded, "with these votes"),
+                Cause(max(reloaded, added), "with these votes"),
                 Cause(max(commands, default=-1), "with these expected votes"),
             ]
             changes += [cause for cause in (Cause(voted, "without its vote"), *others) if cause.event_id > reported]

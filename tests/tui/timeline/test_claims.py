@@ -16,6 +16,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
+from totemviz.tui.views.timeline.lane_rows import LaneRows
 from totemviz.tui.views.timeline.scene import EventExplanation
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
@@ -82,3 +83,23 @@ def test_pmxcfs_is_blocked_if_it_starts_on_a_blocked_thread():
     faults = do.StallDisk(at=seconds(5.5), node=1, duration=seconds(20)), do.CutPower(at=seconds(6), node=3)
     history = simulate(18, restart, *faults, host_model=HostModel.ARTICLE)
     assert list_labels(history, 1, Component.PMXCFS)[-2:] == ["stopped", "blocked"]
+
+
+def test_a_node_that_is_added_while_another_is_off_causes_the_loss_of_quorum():
+    history = simulate(18, do.CutPower(at=START, node=3), do.AddNode(at=seconds(15)))
+    assert "cluster node added > A B no quorum" in list_arrows(history)
+
+
+def test_a_node_is_not_healthy_before_it_is_added():
+    history = simulate(25, do.CutPower(at=START, node=3), do.AddNode(at=seconds(15)))
+    rows = LaneRows(history.data, [seconds(second) for second in range(26)], 8, set())
+    summary = rows.list_node_rows(show_context=False, show_healthy=True, is_shown=lambda _: True)[-1]
+    assert summary.owners == "D"
+    assert [span.start for span in summary.spans if "healthy" in span.state.labels] == [15]
+
+
+def test_a_paused_ha_daemon_is_not_marked_on_the_lane_of_corosync():
+    history = simulate(10, do.PauseProcess(at=START, node=2, process="pve-ha-lrm", duration=seconds(20)), ha=HA)
+    lines = get_text(draw_timeline(show(history), 120, 35).canvas).splitlines()
+    marked = [name for name in ("corosync", "watchdog") for line in lines if name in line[:16] and "1" in line]
+    assert marked == ["watchdog"]

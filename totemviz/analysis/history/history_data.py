@@ -39,6 +39,7 @@ class HistoryData:
     Attributes:
         start: The body of the run's first event, which has the settings.
         names: The label of each node by its ID.
+        added_ns: The time at which each node was added, by its ID. It omits the nodes that the run started with.
         facts: The changes of the slow facts, such as a disk that hangs.
         lanes: The same changes in words, for each component.
         chain: The steps of all incidents.
@@ -57,6 +58,7 @@ class HistoryData:
             TimelineSource.SIMULATION if self.is_simulation else TimelineSource(detect_recording_source(graph.timeline))
         )
         self.names = {node.nodeid: node.letter or node.name for node in self.start.nodes}
+        self.added_ns: dict[int, int] = {}
         self.facts = FactLog()
         self.lanes: defaultdict[FactKey, Lane] = defaultdict(Lane)
         self.chain = StepChain(graph)

@@ -80,6 +80,8 @@ class History(IncrementalIndex):
     def _add_slow_event(self, event: Event, body: object) -> None:
         if isinstance(body, NodeAdded):
             self.data.names[body.info.nodeid] = body.info.letter or body.info.name
+            if not event.inferred:  # A capture shows only when a node was first seen.
+                self.data.added_ns[body.info.nodeid] = event.time_ns
         self.data.facts.add(event)
         self._add_new_changes()
 

@@ -235,7 +235,7 @@ class LaneRows:
 
     def _create_summary_row(self, nodes: list[int], state: LaneState) -> LaneRow:
         lane = Lane()
-        lane.append(0, state)
+        lane.append(max(self._data.added_ns.get(node, 0) for node in nodes), state)
         spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
         return LaneRow([], spans, owners=self._format_owners(nodes, self._owner_width + 8))
 
