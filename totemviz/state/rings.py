@@ -8,7 +8,7 @@ import msgspec
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.stall_detection import find_process_stall, is_token_on_slow_link, measure_token_wait_ns
+from totemviz.state.stall_detection import STALL_NS, find_process_stall, is_token_on_slow_link, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
 
@@ -114,6 +114,9 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
     tokens = [(node.last_token_ns, node.last_token) for node in nodes if node.last_token is not None]
     if position is None or position.node not in nodeids or position.status == "none" or not tokens:
         return RingGroup(nodeids, status, group.witness, stalled_ns=stalled_ns)
-    _, token = max(tokens, key=lambda seen: (seen[0], seen[1].token_seq))
+    seen_ns, token = max(tokens, key=lambda seen: (seen[0], seen[1].token_seq))
+    is_moving = position.status in ("at", "flying") and now_ns - seen_ns < STALL_NS
+    if state.is_simulated and is_moving:  # The token is back, although it hasn't reached every member yet.
+        stalled_ns = 0
     is_on_slow_link = is_token_on_slow_link(state, position, now_ns)
     return RingGroup(nodeids, status, group.witness, position, token, stalled_ns, is_on_slow_link)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.tui.cluster.situations import QDEVICE, at, seek, simulate
+from tests.tui.cluster.situations import QDEVICE, at, seek, simulate, start_write
 from tests.tui.cluster.test_consistency import read_narration
 from tests.tui.cluster.test_wording import get_context
 from totemviz.corosync.effects import QuorumChanged
@@ -15,6 +15,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import generate_proxmox_conf
 from totemviz.state.cluster import ClusterState
 from totemviz.state.watchdog import read_watchdog
+from totemviz.totem.effects import MessagesMulticast, TokenPassed
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.revealable_layers import VALUE_ONLY
@@ -331,3 +332,25 @@ def test_command_that_creates_disks_does_not_wait_for_pmxcfs() -> None:
 def test_advice_for_a_node_that_has_power_is_to_start_corosync() -> None:
     session = simulate(14, *(do.KillProcess(at=at(5), node=node, process="corosync") for node in (2, 3)))
     assert "start corosync on B or C" in read_narration(session)
+
+
+def test_message_of_a_failed_write_is_pending_until_it_is_applied() -> None:
+    session = seek(start_write(), MessagesMulticast, lambda body: body.count)
+    session.intervene(do.CutPower(node=1))
+    assert get_scene(session).nodes[2].checklist.has_failed
+    assert "B – nothing applied" not in draw(session)
+    session.advance(MS)
+    assert any(get_scene(session).nodes[2].checklist.applied)
+
+
+def test_ring_moves_as_soon_as_a_resent_token_arrives() -> None:
+    session = seek(simulate(3, do.DropToken(at=at(3), count=2)), ev.DatagramDropped, times=2)
+    assert "token stopped" in draw(session)
+    assert "token stopped" not in draw(seek(session, TokenPassed))
+
+
+@pytest.mark.slow
+def test_narrow_rows_say_on_which_side_the_network_is_cut() -> None:
+    picture = draw(simulate(4, do.CutLinks(at=at(3), nodes=(7,)), nodes=7), 80, 20)
+    assert "cut below" in picture
+    assert "cut above" in picture

@@ -73,7 +73,7 @@ def _label_network(scene: ClusterScene, node: NodeScene) -> Label:
     if node.link or not any(node.nodeid in split for split in scene.splits):
         return node.link
     side = "below" if any(node.nodeid == left for left, _ in scene.splits) else "above"
-    return create_label("split", Tone.PROBLEM, f"✕ cut {side}", "✕ cut")
+    return create_label("split", Tone.PROBLEM, f"✕ cut {side}", f"cut {side}")
 
 
 _NETWORK = Column("network", 10, 10, _label_network)

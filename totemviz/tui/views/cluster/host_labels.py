@@ -422,6 +422,7 @@ class HostLabels:
         displayed.
         """
         changes = self._write.changes[-MAX_CHECKLIST_MESSAGES:] if self._write else []
+        accepted = [change for change in changes if change.seq >= 0 and (change.result or 0) >= 0]
         return WriteChecklist(
             tuple(change.seq for change in changes),
             tuple(self._nodeid in change.delivered for change in changes),
@@ -429,4 +430,5 @@ class HostLabels:
             tuple(self._nodeid in change.durable for change in changes),
             any(change.is_lost_on(self._nodeid) for change in changes),
             self._write is not None and self._write.failed,
+            any(self._nodeid in change.delivered or self._now_ns - change.ordered_ns < STALL_NS for change in accepted),
         )

@@ -96,6 +96,7 @@ class WriteChecklist(NamedTuple):
         durable: Whether the change is safely on the node's disk.
         is_lost: Whether the node has lost the write.
         has_failed: Whether the write has failed. Its first messages can still have had an effect.
+        is_pending: Whether the node might still apply a message that has been sent.
     """
 
     seqs: tuple[int, ...] = ()
@@ -104,6 +105,7 @@ class WriteChecklist(NamedTuple):
     durable: tuple[bool, ...] = ()
     is_lost: bool = False
     has_failed: bool = False
+    is_pending: bool = False
 
     @property
     def columns(self) -> tuple[tuple[bool, ...], ...]:

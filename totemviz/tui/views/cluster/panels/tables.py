@@ -97,7 +97,7 @@ def _draw_checklist_line(canvas: Canvas, checklist: WriteChecklist, x: int, y: i
     if checklist.is_lost:
         canvas.put(x, y, "✕ lost on this node", Tone.PROBLEM, bold=True)
         return
-    if checklist.has_failed and not any(checklist.applied):
+    if checklist.has_failed and not any(checklist.applied) and not checklist.is_pending:
         canvas.put(x, y, "– nothing applied", Tone.DIM)
         return
     names = {index: f" {seq}" if seq >= 0 else " …" for index, seq in enumerate(checklist.seqs)}
