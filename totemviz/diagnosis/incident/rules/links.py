@@ -71,8 +71,8 @@ class LinkHistory:
             (node, ring) for ring in host.rings for node in find_unclean_leavers(history, host, ring)
         )
 
-    def is_clean_shutdown(self, peer: str, entry: LogEntry) -> bool:
-        """Return whether a clean shutdown of this node or of a peer explains a log entry about a link that is down.
+    def is_explained_by_stop(self, peer: str, entry: LogEntry) -> bool:
+        """Return whether a clean shutdown of either end, or the peer's fencing, explains that a link is down.
 
         `peer` is the ID of the node at the other end of the link.
         """
@@ -84,7 +84,9 @@ class LinkHistory:
             for other in self._others
         )
         has_left = has_left or (entry.time_ns == NO_TIME and bool(self._clean_leaves[peer]))
-        return has_left or stopped or self._host.is_stopping(entry.time_ns)
+        expiries = (other.select(*catalog.WATCHDOG_EXPIRED) for other in self._others if other.local_id == peer)
+        is_fenced = any(lines.has_any_within(entry.time_ns, 2 * SETTLING_S, 0) for lines in expiries)
+        return has_left or stopped or is_fenced or self._host.is_stopping(entry.time_ns)
 
     def is_membership_lost(self, peer: str, entry: LogEntry) -> bool:
         """Return whether the node with the ID `peer` dropped out of the membership at about the time of a log entry.
@@ -156,7 +158,7 @@ def _select_affected_nodes(history: LogHistory, host: HostLog, peers: Iterable[s
 def find_unreachable_peer_entries(host: HostLog, links: LinkHistory) -> list[LogEntry]:
     """Return the entries in which a node reports that it can't reach a peer on any link.
 
-    Entries are left out if a start, a clean shutdown, or a pause of corosync explains them.
+    Entries are left out if a start, a clean shutdown, a fencing, or a pause of corosync explains them.
 
     Args:
         host: The log of the node.
@@ -165,7 +167,7 @@ def find_unreachable_peer_entries(host: HostLog, links: LinkHistory) -> list[Log
     return [
         entry
         for entry in host.iter_entries(*catalog.NO_ACTIVE_LINKS, *catalog.NOT_REACHABLE_YET)
-        if not links.is_clean_shutdown(entry.values[0], entry)
+        if not links.is_explained_by_stop(entry.values[0], entry)
         and not links.is_startup_noise(entry.values[0], entry)
         and not host.select(*catalog.NOT_SCHEDULED).find_within(entry.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
     ]
@@ -239,7 +241,7 @@ def _find_single_link_failures(
     unreachable = _index_by_peer((entry.values[0], entry) for entry in host.iter_entries(*catalog.NO_ACTIVE_LINKS))
     by_link: dict[str, dict[str, list[LogEntry]]] = defaultdict(dict)
     for (peer, link), downs in links.downs.items():
-        failures = [entry for entry in downs if not links.is_clean_shutdown(peer, entry)]
+        failures = [entry for entry in downs if not links.is_explained_by_stop(peer, entry)]
         if len(failures) == 1:
             total_losses = unreachable[peer]
             failures = [
