@@ -5,15 +5,18 @@ from textwrap import dedent
 
 import pytest
 
-from tests.diagnosis.incident.test_timeline_events import open_files, open_log
+from tests.commands import run_totemviz
+from tests.diagnosis.incident.test_timeline_events import CASES, open_files, open_log
 from tests.replay.read_back import export_capture, read_back
 from tests.replay.test_read_back import ISOLATION, fold
 from tests.sim.runs import seconds
+from tests.tui.timeline.situations import read_files
 from totemviz.export.logfiles import write_logs
 from totemviz.export.pcapng import encode_packet_block, write_capture
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.headline import render_headline
 from totemviz.replay.capture.pcap import Capture
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.session.input_loading import InputOpener, Inputs
 from totemviz.session.session import Session
 from totemviz.sim import interventions as act
@@ -284,3 +287,44 @@ def test_report_names_each_failed_daemon(tmp_path: Path) -> None:
         headline = opener.open_inputs([str(path)]).build_report().headline
     assert "pve-ha-lrm on pve1 has failed" in headline
     assert "pve-ha-crm on pve1 has failed" in headline
+
+
+def explain(*paths: Path) -> str:
+    return " ".join(run_totemviz("explain", *paths).stdout.split())
+
+
+def test_status_file_error_says_nothing_about_the_ha_lock(tmp_path: Path) -> None:
+    error = "unable to open file '/etc/pve/nodes/pve4/lrm_status.tmp.5' - No such file or directory"
+    open_log(tmp_path, f"10:00:00+00:00 pve4 pve-ha-lrm[5]: unable to write lrm status file - {error}")
+    report = explain(tmp_path / "journal.txt")
+    assert "HA daemons on pve4 couldn't write" in report
+    assert "renew their lock" not in report
+
+
+def test_list_of_boots_says_nothing_about_quorum() -> None:
+    report = explain(CASES / "post-seven-nodes-at-once" / "journal.txt")
+    assert "went down at about the same time" in report
+    assert "logged a loss of quorum" not in report
+
+
+def test_two_hosts_that_name_only_each_other_are_two_nodes() -> None:
+    diagnosis = open_files(CASES / "log-second-link-flaps" / "journal.txt").diagnosis
+    assert assign_node_ids(diagnosis.history) == {"pve3": 1, "pve4": 2}
+
+
+@pytest.mark.slow
+def test_links_to_a_fenced_node_are_not_a_network_fault(tmp_path: Path) -> None:
+    faults = act.CutPower(at=seconds(10), node=1), act.CutPower(at=seconds(40), node=2)
+    world = simulate(4, 115, *faults, has_ha=True)
+    report = explain(*write_logs(world.timeline, tmp_path, world.epoch_s))
+    assert "pve3 and pve4 were fenced" in report
+    assert "links to pve3" not in report
+    assert "links to pve4" not in report
+
+
+@pytest.mark.slow
+def test_timer_that_fires_after_a_long_pause_is_not_a_wait_for_the_token(tmp_path: Path) -> None:
+    world = simulate(3, 35, act.PauseProcess(at=seconds(10), node=2, duration=seconds(20)))
+    history = read_files(write_logs(world.timeline, tmp_path, world.epoch_s))
+    assert history.data.token_waits.get_peak(0, 20 * SECOND) > 6 * SECOND
+    assert history.data.token_waits.get_peak(20 * SECOND, history.end_ns) == 0

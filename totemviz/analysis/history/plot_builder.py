@@ -31,6 +31,7 @@ class PlotBuilder:
         self._submitted: dict[int, int] = {}
         self._queued: dict[int, int] = {}
         self._stalled: set[int] = set()
+        self._long_pause_ends_ns: dict[int, int] = {}
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
         self.handlers: Handlers = {
@@ -44,6 +45,7 @@ class PlotBuilder:
             ev.TimeoutsChanged: self._on_timeouts_changed,
             ev.CaptureGap: self._on_capture_gap,
             ev.ProcessStarted: self._on_process_started,
+            ev.ProcessResumed: self._on_process_resumed,
             ev.ProcessKilled: self._on_process_ended,
             DaemonExited: self._on_process_ended,
             ev.FsyncStarted: lambda event, body: data.fsync_waits.restart(event.node, event.time_ns),
@@ -129,6 +131,8 @@ class PlotBuilder:
         data.chain.add("token_timeout", event)
         if data.source is TimelineSource.LOG:  # This is the only wait for the token that a log proves.
             since_ns = event.time_ns - data.get_timeout_ns("token", event.time_ns)
+            if event.node in self._long_pause_ends_ns and self._long_pause_ends_ns[event.node] > since_ns:
+                return  # The timer expired during the pause and fired late, so it doesn't date a wait.
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
 
@@ -149,6 +153,11 @@ class PlotBuilder:
         # A capture doesn't show when the previous process exited and stopped waiting.
         if body.process == Component.COROSYNC and self._data.source is TimelineSource.CAPTURE:
             self._data.token_waits.open_waits.pop(event.node, None)
+
+    def _on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed) -> None:
+        data = self._data
+        if data.source is TimelineSource.LOG and body.blocked_ns > data.get_timeout_ns("token", event.time_ns):
+            self._long_pause_ends_ns[event.node] = event.time_ns
 
     def _on_capture_gap(self, event: ev.Event, body: ev.CaptureGap) -> None:
         self._data.token_waits.open_waits.clear()

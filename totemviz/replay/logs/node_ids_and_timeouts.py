@@ -60,6 +60,9 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
                 assign(name, node)
     for name, node in _iter_coinciding_failures(history):
         assign(name, node)
+    if len(history.hosts) == len(ids) == 2 and sorted(candidates.values()) == sorted([node] for node in ids):
+        for name, (node,) in candidates.items():  # Each of two hosts names only one peer, which is the other host.
+            assign(name, node)
     statuses = history.get_outputs(QuorumStatus)
     if list(hosts) == [""] and len(statuses) == 1 and statuses[0].local_id.isdecimal():
         numbers.setdefault("", int(statuses[0].local_id))  # A log without a host name comes with that host's status.
