@@ -322,7 +322,6 @@ def test_links_to_a_fenced_node_are_not_a_network_fault(tmp_path: Path) -> None:
     assert "links to pve4" not in report
 
 
-@pytest.mark.slow
 def test_timer_that_fires_after_a_long_pause_is_not_a_wait_for_the_token(tmp_path: Path) -> None:
     world = simulate(3, 35, act.PauseProcess(at=seconds(10), node=2, duration=seconds(20)))
     history = read_files(write_logs(world.timeline, tmp_path, world.epoch_s))
