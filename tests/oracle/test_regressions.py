@@ -74,6 +74,7 @@ CAUSES = {
     ),
     "pmxcfs leaves its group and loses changes": make_busy_run(2106),
     "a write fails because only corosync has died": make_busy_run(5036)._replace(duration_s=14),
+    "a write fails because the disk has errors": make_busy_run(5318)._replace(duration_s=5),
     "a token waits for a short fsync just before a failure": make_busy_run(2224)._replace(duration_s=6),
 }
 

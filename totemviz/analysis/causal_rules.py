@@ -399,6 +399,8 @@ class CausalRules(CausalIndex):
             ended = self._find_previous((ev.ProcessKilled, pmxcfs.PmxcfsExited), ("pmxcfs", event.node), event)
             stop = self._find_previous(ev.Intervened, ("stop_services", event.node), event)  # It unmounts first.
             return Cause(max(ended, stop), "pmxcfs isn't running")
+        if -body.result == Errno.EIO and (fault := self._find_database_fault(event)):
+            return fault
         if -body.result == Errno.EBUSY and (left := self._find_exit_from_group(event)) >= 0:
             return Cause(left, "pmxcfs can't send changes")
         if -body.result in (Errno.EACCES, Errno.EPERM):
@@ -440,18 +442,23 @@ class CausalRules(CausalIndex):
             and (is_latest or event.time_ns - self.timeline[lost].time_ns <= BRIEF_NS)
         ):
             return Cause(lost, "a change was still in transit")
-        # pmxcfs remembers a failed write until it exits, even if the disk is repaired.
-        fault = self._find_previous(ev.DiskFaulted, event.node, event)
-        started = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event)
-        is_over = fault < self._find_previous(ev.DiskRepaired, event.node, event) < started
-        fails_writes = fault >= 0 and self.timeline[fault].body.fault in ("full", "io_error")
-        if fails_writes and not is_over:
-            return Cause(fault, "a write to config.db has failed")
+        if fault := self._find_database_fault(event):
+            return fault
         # Until it has synchronized, pmxcfs can get a message from a member that it doesn't know yet.
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        started = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event)
         change = max(self._find_exit_from_group(event), started, installed)
         joined = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
         return Cause(change, "pmxcfs hasn't synchronized yet") if body.mode == "LEAVE" and change > joined else None
+
+    def _find_database_fault(self, event: Event) -> Cause | None:
+        """Find the disk fault that makes pmxcfs fail. It remembers a failed write even if the disk is repaired."""
+        faults = self._event_ids.get((ev.DiskFaulted, event.node), [])
+        earlier = reversed(faults[: bisect_left(faults, event.id)])
+        fault = next((index for index in earlier if self.timeline[index].body.fault in ("full", "io_error")), -1)
+        started = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event)
+        is_over = fault < self._find_previous(ev.DiskRepaired, event.node, event) < started
+        return Cause(fault, "a write to config.db has failed") if fault >= 0 and not is_over else None
 
     def _find_exit_from_group(self, event: Event) -> int:
         """Return the ID of the event in which a simulated pmxcfs left its CPG group, or -1 if it is a member again."""
