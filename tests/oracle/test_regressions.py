@@ -12,8 +12,10 @@ from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
 from tests.oracle.runner import find_mismatches, take_samples
 from tests.oracle.runs import Run, make_busy_run, make_run
 from tests.oracle.sample import Check
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.host.threads import HostModel
 from totemviz.trace import events as ev
+from totemviz.units import SECOND
 
 ARTICLE = HostModel.ARTICLE
 
@@ -173,3 +175,12 @@ def test_a_warning_is_traced_to_a_paused_member_that_has_since_been_fenced() -> 
     warning = sample.list_events(ev.WatchdogWarned)[-1]
     root, _ = sample.history.graph.trace_back(warning.id)[-1]
     assert (warning.node, root.node, root.body.action) == (5, 2, "pause")
+
+
+@pytest.mark.slow
+def test_a_refused_write_is_traced_to_a_loss_of_quorum_that_has_just_ended() -> None:
+    *_, sample = take_samples(make_busy_run(5344)._replace(duration_s=7, step_share=0))
+    writes = sample.list_events(ev.WriteFinished)
+    refused = [event for event in writes if event.node == 1 and event.body.result == -Errno.EACCES]
+    relations = {sample.history.graph.find_causes(event)[0].relation for event in refused if event.time_ns > 2 * SECOND}
+    assert relations == {"/etc/pve is read-only without quorum"}

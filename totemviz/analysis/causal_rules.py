@@ -404,10 +404,10 @@ class CausalRules(CausalIndex):
         if -body.result == Errno.EBUSY and (left := self._find_exit_from_group(event)) >= 0:
             return Cause(left, "pmxcfs can't send changes")
         if -body.result in (Errno.EACCES, Errno.EPERM):
-            quorum = self._find_previous(corosync.QuorumChanged, event.node, event)
-            lacks_quorum = quorum >= 0 and not self.timeline[quorum].body.quorate
-            if lacks_quorum:
-                return Cause(quorum, "/etc/pve is read-only without quorum")
+            lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+            lacks_quorum = 0 <= lost == self._find_previous(corosync.QuorumChanged, event.node, event)
+            if lacks_quorum or 0 <= self._find_last_sync(event) < lost:  # pmxcfs can learn late that quorum is back.
+                return Cause(lost, "/etc/pve is read-only without quorum")
             return self._find_disconnection(event)
         if -body.result == Errno.EBUSY and (disconnection := self._find_disconnection(event)):
             return disconnection
@@ -424,10 +424,14 @@ class CausalRules(CausalIndex):
             installed = self._find_latest(corosync.QuorumChanged, [event.node], event, body.took_ns)
         return Cause(installed, "the write had to wait for it")
 
+    def _find_last_sync(self, event: Event) -> int:
+        """Return the ID of the latest event in which pmxcfs on the event's node became synchronized, or -1."""
+        return self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+
     def _find_disconnection(self, event: Event) -> Cause | None:
         """Find the exit of corosync after which a simulated pmxcfs hasn't synchronized yet."""
         ended = self._find_previous((ev.ProcessKilled, corosync.DaemonExited), ("corosync", event.node), event)
-        joined = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+        joined = self._find_last_sync(event)
         return Cause(ended, "pmxcfs isn't connected to corosync") if ended > joined and self._is_simulated else None
 
     def _why_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
@@ -448,7 +452,7 @@ class CausalRules(CausalIndex):
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         started = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event)
         change = max(self._find_exit_from_group(event), started, installed)
-        joined = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+        joined = self._find_last_sync(event)
         return Cause(change, "pmxcfs hasn't synchronized yet") if body.mode == "LEAVE" and change > joined else None
 
     def _find_database_fault(self, event: Event) -> Cause | None:
@@ -464,7 +468,7 @@ class CausalRules(CausalIndex):
         """Return the ID of the event in which a simulated pmxcfs left its CPG group, or -1 if it is a member again."""
         keys = [("dcdb", mode, event.node) for mode in ("LEAVE", "ERROR")]
         left = self._find_latest(pmxcfs.DfsmModeChanged, keys, event, event.time_ns)
-        joined = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+        joined = self._find_last_sync(event)
         return left if left > joined and self._is_simulated else -1
 
     def _why_retransmit_checked(self, event: Event, body: totem.RetransmitChecked) -> Cause | None:
