@@ -146,6 +146,19 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         ),
         check_labels_are_true,
     ),
+    "the QDevice is asked after the token was held": (
+        make_run(
+            96,
+            (30, "Run ha-manager", 1),
+            (30, "Make the NIC", 2, "84s"),
+            (50, "Set packet loss", 1),
+            (50, "Override a timeout", 1),
+            nodes=2,
+            has_qdevice=True,
+            seed=5454,
+        ),
+        check_explain_why,
+    ),
     "an LRM exits after it has lost its lock": (
         make_run(
             60,

@@ -306,6 +306,8 @@ class CausalRules(CausalIndex):
             self._find_previous(totem.MembershipInstalled, (event.node, body.ring_id), event), "in this membership"
         )
 
+    _why_device_asked = _why_sync_completed
+
     def _why_datagram_dropped(self, event: Event, body: ev.DatagramDropped) -> Cause | None:
         """Attribute a random packet loss to the change that made the link lossy."""
         if body.reason != ev.RANDOM_LOSS_REASON:
