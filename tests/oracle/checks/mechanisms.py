@@ -39,7 +39,8 @@ def check_commit_table(sample: Sample) -> Iterator[str]:
     table = read_commit_table(sample.state, sample.state.nodes)
     for row in table.rows if table else ():
         node = sample.actual[row.nodeid]
-        is_forming = (node.is_in(COMMIT) or node.is_in(RECOVERY)) and node.ring.ring_id == table.ring_id
+        # A node overwrites its old ring ID when it becomes operational, while others can still be in recovery.
+        is_forming = node.ring and node.ring.state in (COMMIT, RECOVERY) and node.ring.ring_id == table.ring_id
         if is_forming and row.old_ring_id and row[1:3] != (node.ring.old_ring_id, node.ring.old_ring_aru):
             yield f"the commit token is shown with {row}"
 
