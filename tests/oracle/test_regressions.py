@@ -19,8 +19,11 @@ from totemviz.units import SECOND
 
 ARTICLE = HostModel.ARTICLE
 
+WITH_POLICY = "reboot=true policy=conditional"
+"""The parameters of a reboot that first writes to datacenter.cfg."""
+
 KILLED_DURING_REBOOT = make_run(
-    36, (8, "Break the watchdog", 2), (14, "Reboot", 1), (27, "Kill corosync", 1), nodes=2, seed=4040
+    36, (8, "Break the watchdog", 2), (14, "Reboot", 1, WITH_POLICY), (27, "Kill corosync", 1), nodes=2, seed=4040
 )
 
 STUCK_AFTER_REGAINING_LOCK = make_run(
@@ -59,7 +62,7 @@ CAUSES = {
         (19, "Set packet loss", 1),
         (23, "Make the NIC", 2),
         (26, "Stop corosync", 1),
-        (31, "Reboot", 1),
+        (31, "Reboot", 1, WITH_POLICY),
         (53, "Start {node}", 1),
         nodes=2,
         seed=502,
@@ -162,7 +165,7 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "an LRM exits after it has lost its lock": (
         make_run(
             60,
-            (38, "Reboot", 1),
+            (38, "Reboot", 1, WITH_POLICY),
             (38, "Fill the disk", 2),
             (46, "Isolate", 3),
             (50, "Kill corosync", 2),

@@ -212,3 +212,9 @@ async def test_share_dialog_shows_the_whole_string_or_says_how_to_get_it(monkeyp
         await user.command("share")
         assert "--share" in user.text
         assert "session.toml" in user.text
+
+
+def test_reboot_writes_no_shutdown_policy_unless_the_user_names_one() -> None:
+    default = next(fault.default for fault in ALL_FAULTS if fault.label.startswith("Reboot"))
+    assert build("Reboot", default) == do.ShutDownNode(node=3, reboot=True)
+    assert build("Reboot", f"{default} policy=migrate").policy == "migrate"
