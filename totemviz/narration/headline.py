@@ -6,6 +6,7 @@ What the current step did comes first, then problems, and then routine activity.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import pairwise
 from typing import NamedTuple
 
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
@@ -217,9 +218,10 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
     if state.is_from_logs and is_brief:
         return []
     down = {nodeid for nodeid, node in state.nodes.items() if node.state == "DOWN"}
-    is_moving = state.token.status in ("at", "held", "flying") and not any(
-        down.intersection(node.members) for node in state.nodes.values()
-    )
+    rings = {tuple(sorted(node.members)) for node in state.nodes.values()}
+    hops = {hop for members in rings for hop in pairwise(members + members[:1])}
+    is_broken = any(hop[0] in down or (hop in state.links and state.links[hop].cut) for hop in hops)
+    is_moving = state.token.status in ("at", "held", "flying") and not is_broken
     if is_moving and (is_brief or not topics.single_steps):
         return [ring.TokenCirculating()]
     if not topics.stages:

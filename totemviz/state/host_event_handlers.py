@@ -288,7 +288,7 @@ def on_watchdog_warned(state: ClusterData, event: ev.Event, body: ev.WatchdogWar
 def on_watchdog_expired(state: ClusterData, event: ev.Event, body: ev.WatchdogExpired) -> None:
     """Record that the reset is certain, unless the watchdog is broken."""
     node = state.get_or_add_node(event)
-    has_jumped = node.clock_jumped_ns >= max(0, event.time_ns - CLIENT_TIMEOUT_S * SECOND)
+    has_jumped = node.has_clock_jumped(event.time_ns)
     node.expiry_reason = "crash" if not body.silent_s else "clock" if has_jumped else "timeout"
     if state.is_simulated and not node.is_watchdog_broken:  # Steps end here, just before `WatchdogChanged`.
         node.watchdog = ev.WatchdogChanged("expired", event.time_ns + RESET_AFTER_EXPIRY_S * SECOND)

@@ -10,6 +10,7 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.corosync import effects as corosync
+from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
@@ -378,6 +379,10 @@ class NodeSnapshot(msgspec.Struct):
         self.clock_catches_up_ns = max(self.clock_catches_up_ns, event.time_ns) - step_ns
         self.clock_jumped_ns = event.time_ns if step_ns > 0 else self.clock_jumped_ns
         self.clock_ahead_ns = body.ahead_ns
+
+    def has_clock_jumped(self, now_ns: int) -> bool:
+        """Return whether the clock was set forward within the watchdog's timeout before the virtual time `now_ns`."""
+        return self.clock_jumped_ns >= max(0, now_ns - CLIENT_TIMEOUT_S * SECOND)
 
     # Disk
 

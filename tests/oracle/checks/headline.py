@@ -235,8 +235,8 @@ def verify_offline(statement: nodes.NodesOffline, truth: GroundTruth) -> bool:
     return all(truth[node] is None for node in statement.nodes)
 
 
-def verify_disk_problem(statement: nodes.LatentDiskProblem, truth: GroundTruth) -> bool:
-    disk, now_ns = truth.host(statement.node).disk, truth.world.now_ns
+def verify_disk_problem(statement: nodes.LatentDiskProblem, truth: GroundTruth, nodeid: int) -> bool:
+    disk, now_ns = truth.host(nodeid).disk, truth.world.now_ns
     if statement.problem == "hangs":
         return disk.device.is_unresponsive(now_ns)
     if statement.left_ns:
@@ -369,7 +369,9 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     nodes.NodesToStart: lambda statement, truth: all(truth[node] is None for node in statement.nodes if node),
     nodes.QuorumLossPredicted: verify_quorum_loss,
     nodes.WritesLost: verify_writes_lost,
-    nodes.LatentDiskProblem: verify_disk_problem,
+    nodes.LatentDiskProblem: lambda statement, truth: all(
+        verify_disk_problem(statement, truth, nodeid) for nodeid in statement.nodes
+    ),
     nodes.KnetLinkDown: lambda statement, truth: (
         (truth.world.network.links[statement.node, statement.host].knet_down_event >= 0)
         == (statement.fallback_link < 0)

@@ -10,6 +10,7 @@ from tests.tui.cluster.situations import QDEVICE, at, seek, simulate, start_writ
 from tests.tui.cluster.test_consistency import read_narration
 from tests.tui.cluster.test_wording import get_context
 from totemviz.corosync.effects import QuorumChanged
+from totemviz.debugger.cursor import StepUnit
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import generate_proxmox_conf
@@ -269,7 +270,7 @@ def test_overdue_watchdog_counts_down_as_soon_as_quorum_is_lost() -> None:
 @pytest.mark.slow
 def test_frozen_node_shows_its_point_of_no_return_and_its_frozen_guests() -> None:
     session = simulate(8, do.PauseProcess(at=at(6), node=3, process="host", duration=at(90)), ha=True)
-    assert "If C stays frozen for more than about 10 s" in read_narration(session)
+    assert "If C stays frozen for more than about 10 s, nothing can prevent the reset." in read_narration(session)
     assert "VM 130 frozen" in draw(session)
     assert "frozen" not in draw(simulate(8, do.PauseProcess(at=at(6), node=3, duration=at(90)), ha=True))
 
@@ -354,3 +355,34 @@ def test_narrow_rows_say_on_which_side_the_network_is_cut() -> None:
     picture = draw(simulate(4, do.CutLinks(at=at(3), nodes=(7,)), nodes=7), 80, 20)
     assert "cut below" in picture
     assert "cut above" in picture
+
+
+def test_headline_names_every_disk_that_hangs() -> None:
+    session = simulate(3.1, *(do.InjectDiskFault(at=at(3), node=node, fault="stuck") for node in (1, 3)))
+    assert "The disks on A and C hang, but no cluster service is waiting for them yet." in read_narration(session)
+
+
+def test_io_errors_are_said_to_affect_only_their_own_node() -> None:
+    session = simulate(3.1, do.InjectDiskFault(at=at(3), node=3, fault="io_error"))
+    assert "I/O errors, so C can't store any changes." in read_narration(session)
+
+
+def test_node_that_is_alone_says_why_it_passes_the_token_to_itself() -> None:
+    session = seek(start_write(nodes=1), TokenPassed)
+    assert "A is alone in its ring, so it passes the token to itself." in read_narration(session)
+
+
+@pytest.mark.slow
+def test_countdown_after_a_clock_jump_names_the_clock() -> None:
+    session = simulate(6.6, do.SkewClock(at=at(6.5), node=2, offset=at(300)), ha=True)
+    assert read_watchdog(session.cursor.state.nodes[2], session.cursor_time_ns).state == "counting"
+    assert "The clock on B jumped ahead" in read_narration(session)
+
+
+@pytest.mark.slow
+def test_token_is_not_said_to_circulate_after_the_switch_has_failed() -> None:
+    session = seek(simulate(6, ha=True), TokenPassed, lambda body: body.successor == 2)
+    session.intervene(do.FailSwitch(duration=at(30)))
+    while session.cursor.state.token.status != "lost":
+        assert "keeps circulating" not in read_narration(session)
+        assert session.step_forward(StepUnit.EVENT)

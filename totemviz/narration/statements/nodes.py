@@ -485,16 +485,16 @@ def report_lost_writes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 
 
 class LatentDiskProblem(Statement, frozen=True):
-    """A statement that a node's disk has a problem, but that no process is waiting for the disk yet.
+    """A statement that the disks of some nodes have the same problem, but that no process is waiting for them yet.
 
     Attributes:
-        node: The ID of the node.
+        nodes: The IDs of the nodes.
         problem: The name of a disk fault, or `hangs`, `backup`, or `vm-io`.
         left_ns: The remaining duration of a `backup` or `vm-io` load.
         blocks_token: Whether the run uses the host model in which the token also waits for the disk.
     """
 
-    node: int
+    nodes: tuple[int, ...]
     problem: str
     left_ns: int = 0
     blocks_token: bool = False
@@ -519,22 +519,21 @@ class KnetLinkDown(Statement, frozen=True):
 def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement about the first operational node whose disk hangs, is faulty, or is busy, if there is one.
 
-    Nodes that already have a blocked process are skipped. `now_ns` is the current virtual time.
+    The statement includes all other nodes with the same problem. Nodes that already have a blocked process are skipped.
+    `now_ns` is the current virtual time.
     """
+    by_problem: dict[tuple[str, int], list[int]] = {}
     for nodeid, node in state.nodes.items():
         if node.is_blocked or node.state != "OPERATIONAL":
             continue
-        if node.is_disk_hung(now_ns):
-            yield LatentDiskProblem(
-                nodeid, "hangs", blocks_token=state.run is not None and state.run.host_model == "article"
-            )
-        elif node.disk_fault:
-            yield LatentDiskProblem(nodeid, node.disk_fault)
+        if fault := "hangs" if node.is_disk_hung(now_ns) else node.disk_fault:
+            by_problem.setdefault((fault, 0), []).append(nodeid)
         elif node.loaded_until_ns > now_ns:
-            yield LatentDiskProblem(nodeid, node.loaded_by, node.loaded_until_ns - now_ns)
-        else:
-            continue
-        return
+            by_problem.setdefault((node.loaded_by, node.loaded_until_ns - now_ns), []).append(nodeid)
+    if by_problem:
+        (problem, left_ns), nodeids = next(iter(by_problem.items()))
+        blocks_token = problem == "hangs" and state.run is not None and state.run.host_model == "article"
+        yield LatentDiskProblem(tuple(nodeids), problem, left_ns, blocks_token)
 
 
 def report_link_down(state: ClusterState) -> Iterator[Statement]:
