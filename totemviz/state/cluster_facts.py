@@ -131,9 +131,13 @@ class _Network:
     def _add_report(self, witness: int, peer: int, number: int, *, is_down: bool) -> None:
         self._witnesses.add(witness)
         ends = [self._state.nodes.get(nodeid) for nodeid in (witness, peer)]
-        if is_down and all(node and self._answers_pings(node) for node in ends):
+        if is_down and (all(node and self._answers_pings(node) for node in ends) or self._loses_all(witness, peer)):
             is_only_link = self._reports[witness].get(peer, number) == number
             self._reports[witness][peer] = self._reports[peer][witness] = number if is_only_link else _ALL_LINKS
+
+    def _loses_all(self, nodeid: int, peer: int) -> bool:
+        """Return whether a link loses every packet, so that it stays down whether or not its nodes are running."""
+        return nodeid in self._losses and self._losses[nodeid].get(peer) == 100
 
     def _answers_pings(self, node: NodeSnapshot) -> bool:
         """Return whether knet runs on a node. If it doesn't, its links are down however good the network is."""
