@@ -103,3 +103,50 @@ def test_a_paused_ha_daemon_is_not_marked_on_the_lane_of_corosync():
     lines = get_text(draw_timeline(show(history), 120, 35).canvas).splitlines()
     marked = [name for name in ("corosync", "watchdog") for line in lines if name in line[:16] and "1" in line]
     assert marked == ["watchdog"]
+
+
+@pytest.mark.parametrize("fault", [do.InjectDiskFault(at=START, node=1, fault="slow"), do.DropToken(at=START)])
+def test_an_explanation_does_not_deny_a_mild_fault(fault):
+    history = simulate(7, fault)
+    scene = replace(show(history), explanation=EventExplanation(history.steps, []))
+    assert "Nothing has gone wrong" not in get_text(draw_timeline(scene, 120, 35).canvas)
+
+
+@pytest.mark.parametrize("process", ["corosync", "pmxcfs", "pve-ha-crm", "pve-ha-lrm"])
+def test_the_card_of_a_restart_names_the_daemon(process):
+    history = simulate(18, do.RestartService(at=seconds(7), node=3, process=process), ha=HA)
+    assert list_arrows(history)[0] == f"C {process} restarted"
+
+
+def test_a_failed_port_is_not_a_failed_switch():
+    history = simulate(6, do.FailSwitch(at=START, node=2, duration=seconds(5)))
+    assert list_arrows(history)[0] == "switch port fails"
+
+
+def test_a_shared_row_says_that_only_some_watchdogs_are_armed():
+    history = simulate(40, do.RestartService(at=seconds(7), node=3, process="pve-ha-lrm", downtime=seconds(30)), ha=HA)
+    lines = get_text(draw_timeline(show(history), 120, 35).canvas).splitlines()
+    assert any("watchdog" in line and "differs by node" in line for line in lines)
+
+
+def test_a_link_that_loses_every_packet_stays_down_while_its_peer_reboots():
+    loss = do.SetPacketLoss(at=START, nodes=(3,), percent=100)
+    history = simulate(25, loss, do.CutPower(at=seconds(14), node=3), do.StartNode(at=seconds(16), node=3))
+    lane = history.data.lanes[FactKey(1, Component.NETWORK)]
+    assert {lane.get_state(seconds(at_s)).labels[-1] for at_s in range(13, 25)} == {"up, except to C"}
+
+
+def test_a_guest_that_has_just_started_twice_has_a_label():
+    history = simulate(175, do.BreakWatchdog(at=START), do.CutLinks(at=seconds(20), nodes=(2,)), ha=HA, seed=1)
+    lines = get_text(draw_timeline(show(history), 120, 35).canvas).splitlines()
+    assert any("VM 120" in line[:16] and "twice" in line for line in lines)
+
+
+def test_a_card_for_restarts_on_several_nodes_names_no_daemon():
+    restarts = do.RestartService(at=START, node=2, process="corosync"), do.RestartService(at=START, node=3)
+    assert list_arrows(simulate(7, *restarts))[0] == "B C service restarted"
+
+
+def test_the_end_of_a_delay_is_not_a_delay_of_zero():
+    history = simulate(6, do.SetLinkDelay(at=START, delay=seconds(0)))
+    assert list_arrows(history) == ["network delay changes"]

@@ -193,6 +193,10 @@ class StepBuilder:
                 and self._data.facts.get_fact(event.node, Component.HOST).status is Status.ONLINE
             ):
                 step.detail = "services started"
+            elif body.action == "fail_switch" and event.node != ev.WORLD:
+                step.detail = "port fails"
+            elif body.action == "restart_service" and len(step.nodes) > 1:
+                step.detail = ""  # Each node might restart another daemon.
         elif body.action not in ROUTINE_ACTIONS:
             self._add("other_action", event, []).detail = body.action.replace("_", " ")
 
@@ -217,7 +221,7 @@ class StepBuilder:
                 step.event_id = event.id
         elif action.kind == "loss" and body.loss_percent:
             action.detail = f"{body.loss_percent:g}% loss"
-        elif action.kind == "delay":
+        elif action.kind == "delay" and body.delay_ns:
             action.detail = f"{format_duration(body.delay_ns)} delay"
 
     def _on_qnetd_changed(self, event: ev.Event, body: ev.QnetdConnectionsChanged) -> None:
@@ -250,7 +254,20 @@ class StepBuilder:
         if not self._data.is_simulation and (event.inferred or absences) and event.id not in self._chain.by_event:
             self._add("booted", event)
 
+    def _name_restarted_service(self, event: ev.Event, process: str) -> None:
+        """Name the daemon in the step of a service restart, if that restart made it exit or start in this event."""
+        if self._chain.get_latest("restart_service") is None:
+            return
+        causes = self._chain.find_causes(event, can_add=False)[:1]
+        if process == "pve-ha-lrm":  # The LRM exits at the end of a later round, so the restart isn't among its causes.
+            latest = self._chain.find_recent(("restart_service", "restart", "booted"), 0, [event.node])
+            causes = [step for step in latest if not step.detail]
+        for action in causes:
+            if action.kind == "restart_service" and action.nodes == [event.node]:
+                action.detail = process if action.detail in ("", process) else "services"
+
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+        self._name_restarted_service(event, body.process)
         # A capture doesn't show an exit. If the node is back before it is removed, the new process is the only sign.
         since_ns = self._member_since_ns.pop(event.node, None) if body.process == Component.COROSYNC else None
         if since_ns is not None and not self._chain.find_recent(_EXIT_KINDS, since_ns, [event.node]):
@@ -264,11 +281,13 @@ class StepBuilder:
             self._add("process_crashed", event).process = body.process
 
     def _on_corosync_exited(self, event: ev.Event, body: DaemonExited) -> None:
+        self._name_restarted_service(event, Component.COROSYNC)
         self._member_since_ns.pop(event.node, None)
         if body.reason not in CLEAN_EXIT_REASONS:
             self._add("corosync_restarted" if body.undated_ns else "corosync_exited", event)
 
     def _on_pmxcfs_exited(self, event: ev.Event, body: pmxcfs.PmxcfsExited) -> None:
+        self._name_restarted_service(event, Component.PMXCFS)
         if body.signal:
             self._add("process_crashed", event).process = Component.PMXCFS
 

@@ -32,6 +32,9 @@ _HEALTHY_LABELS = {
 _COUNTDOWN = (SpecialLaneState.COUNTDOWN,)
 _ROUND_NS = ROUND_S * SECOND
 
+_PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",))
+"""The state of a shared row while only some of its nodes use the component. A gap would mean that none does."""
+
 
 class _Stretch(NamedTuple):
     """The columns in which a lane has one problem, or none if `problem` is empty. `since_ns` is a virtual time."""
@@ -300,7 +303,7 @@ def _merge_rows(row: LaneRow, other: LaneRow) -> None:
         middle = (span.start + span.end - 1) // 2
         state = next(theirs.state for theirs in other.spans if theirs.end > middle)
         is_guest = state.mark is span.state.mark is SpecialLaneState.RUNNING  # These get a label without their nodes.
-        if not (span.state.is_problem or is_guest) and state.labels != span.state.labels:
+        if not (span.state.is_problem or is_guest or span.state == _PARTLY_USED) and state.labels != span.state.labels:
             row.spans[index] = span._replace(state=span.state._replace(labels=()))
 
 
@@ -308,6 +311,9 @@ def _unite_spans(spans: list[LaneSegment], others: list[LaneSegment]) -> list[La
     """Return the states of two lanes. A column has a countdown if either has one, and is healthy only if both are."""
 
     def choose(ours: LaneSegment, theirs: LaneSegment) -> LaneSegment:
+        states = ours.state, theirs.state
+        if LANE_TEMPLATES[Status.UNUSED] in states and LANE_TEMPLATES[Status.ARMED] in states:
+            return ours._replace(state=_PARTLY_USED)
         prevails = theirs.state.mark is SpecialLaneState.COUNTDOWN or theirs.state.severity < ours.state.severity
         return theirs if prevails and not ours.state.is_problem else ours
 

@@ -9,7 +9,6 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
-from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.state.node import HA_DAEMONS
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
@@ -247,11 +246,12 @@ class PanelRenderer:
         return [*filter(None, [complete]), " · ".join(dict.fromkeys(first + outcomes[-1:])), *first]
 
     def _has_gone_wrong(self) -> bool:
-        """Return whether a card or a lane has shown a failure up to the cursor."""
+        """Return whether a card or a lane has shown a problem or an intervention up to the cursor."""
         cursor_ns, lanes = self.surface.cursor_ns, self.surface.data.lanes.values()
         worst = (lane.states[lane.find_worst_index(0, cursor_ns + 1)] for lane in lanes)
-        has_problem = any(step.is_problem and step.time_ns <= cursor_ns for step in self.surface.run.history.steps)
-        return has_problem or any(state.severity is LaneSeverity.FAULT for state in worst)
+        steps = (step for step in self.surface.run.history.steps if step.time_ns <= cursor_ns)
+        has_problem = any(step.is_problem or step.type.role is StepRole.ACTION for step in steps)
+        return has_problem or any(state.is_problem for state in worst)
 
     def _format_when(self, step: IncidentStep) -> str:
         """Return a phrase such as `at +63.0 s`, or `from +63.0 s` if the step reached its nodes at different times."""
