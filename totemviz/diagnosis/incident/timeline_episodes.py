@@ -23,7 +23,7 @@ from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.summary import describe_finding
-from totemviz.diagnosis.incident.time_windows import FAILOVER_S, INCIDENT_S, get_membership_change_s
+from totemviz.diagnosis.incident.time_windows import FAILOVER_S, INCIDENT_S, SAME_MOMENT_S, get_membership_change_s
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
@@ -296,13 +296,13 @@ def _put_in_order(effect: DraftEvent, later: Sequence[DraftEvent]) -> None:
     `later` holds the rest of the event's episode. An event whose time changes is marked as inferred.
     """
     cause = effect.cause
+    if cause is None:
+        return
     is_estimate = isinstance(effect.body, ev.NodeSilent) and effect.inferred
-    if (
-        cause is not None
-        and is_estimate
-        and effect.order < cause.order
-        and all(cause.order < step.order for step in later)
-    ):
+    is_stall = isinstance(cause.body, ev.NodeSilent) and cause.body.silence_kind == ev.STALLED
+    if is_stall and cause.time_ns - effect.time_ns > SAME_MOMENT_S * SECOND:
+        cause = effect.cause = None  # corosync measures when a stall began, so it can't explain an earlier event.
+    elif is_estimate and effect.order < cause.order and all(cause.order < step.order for step in later):
         _move(effect, cause, inf)
     while cause is not None and cause.order >= effect.order and isinstance(cause.body, _FAULT_EVENTS):
         _move(cause, effect, -inf)
