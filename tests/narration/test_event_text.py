@@ -196,6 +196,9 @@ def test_common_misconceptions_are_not_repeated():
         (3650 * MS, "3.65 s"),
         (1000 * MS - 1, "1 s"),
         (12_300 * MS, "12.3 s"),
+        (3_112_000 * MS, "51 min 52 s"),
+        (7_500_000 * MS, "2 h 5 min"),
+        (1_190_800_000 * MS, "13 d 18 h"),
     ],
 )
 def test_format_duration(time_ns, text):

@@ -47,7 +47,7 @@ def format_seconds(duration_ns: int) -> str:
 
 
 def format_duration(time_ns: int) -> str:
-    """Format a duration in a suitable unit, such as `160 µs`, `685 ms`, or `3.65 s`."""
+    """Format a duration in a suitable unit, such as `160 µs`, `685 ms`, `3.65 s`, `51 min 52 s`, or `13 d 18 h`."""
     if round(time_ns / US) < 1000:
         return f"{time_ns / US:.0f} µs"
     if time_ns < 10 * MS:
@@ -56,7 +56,14 @@ def format_duration(time_ns: int) -> str:
         return f"{time_ns / MS:.0f} ms"
     if time_ns < 10 * SECOND:
         return f"{time_ns / SECOND:.2f}".rstrip("0").rstrip(".") + " s"
-    return f"{time_ns / SECOND:.1f} s"
+    if time_ns < 1000 * SECOND:
+        return f"{time_ns / SECOND:.1f} s"
+    minutes, seconds = divmod(time_ns // SECOND, 60)
+    hours, minutes = divmod(minutes, 60)
+    days, hours = divmod(hours, 24)
+    if days:
+        return f"{days} d {hours} h"
+    return f"{hours} h {minutes} min" if hours else f"{minutes} min {seconds} s"
 
 
 def format_time_ago(time_ns: int) -> str:
