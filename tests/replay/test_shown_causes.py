@@ -84,7 +84,7 @@ def test_legend_does_not_deny_what_a_card_shows(tmp_path: Path) -> None:
     )
     screen = draw_lanes(inputs.timeline)
     assert "no quorum" in screen
-    assert "Not recorded: disk, pmxcfs." in screen
+    assert "Not recorded: disk." in screen
 
 
 def test_end_of_the_journal_does_not_mean_that_the_power_is_off(tmp_path: Path) -> None:
@@ -261,3 +261,13 @@ def test_restarting_corosync_is_not_reported_as_stopped() -> None:
     session = Session(timeline)
     session.cursor.move_to(next(each.id for each in timeline if getattr(each.body, "undated_ns", 0)))
     assert "has stopped" not in render_headline(session.cursor.state)
+
+
+@pytest.mark.slow
+def test_stall_keeps_its_logged_start_if_another_node_failed_earlier(tmp_path: Path) -> None:
+    faults = act.CutPower(at=seconds(10), node=4), act.PauseProcess(at=seconds(16), node=1, duration=seconds(14))
+    timeline = open_logs(simulate(5, 50, *faults), tmp_path).timeline
+    silences = {event.body.silence_kind: event for event in timeline if isinstance(event.body, ev.NodeSilent)}
+    assert abs(silences["stalled"].time_ns - seconds(16)) < 2 * SECOND
+    assert silences["gone"].cause != silences["stalled"].id
+    assert abs(silences["gone"].time_ns - seconds(10)) < 2 * SECOND

@@ -26,8 +26,11 @@ from totemviz.tui.views.timeline.run_canvas import RunCanvas
 from totemviz.units import SECOND
 
 _RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
-_EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.PMXCFS, Component.QUORUM, Component.WATCHDOG)
-"""The components that the legend of a recording lists if nothing is known about them."""
+_EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.QUORUM, Component.WATCHDOG)
+"""The components that the legend of a recording lists if nothing is known about them.
+
+pmxcfs isn't one of them, because its lane can be empty even if the recording has its log lines or messages.
+"""
 
 MAX_BADGE_SHIFT = 8
 """The number of columns by which a number in a lane can move to the right of its time, to avoid other numbers."""
