@@ -327,3 +327,38 @@ def test_timer_that_fires_after_a_long_pause_is_not_a_wait_for_the_token(tmp_pat
     history = read_files(write_logs(world.timeline, tmp_path, world.epoch_s))
     assert history.data.token_waits.get_peak(0, 20 * SECOND) > 6 * SECOND
     assert history.data.token_waits.get_peak(20 * SECOND, history.end_ns) == 0
+
+
+def test_sequence_does_not_invent_a_ring_id() -> None:
+    builder = RowBuilder(ClusterState())
+    builder.add_events(open_files(CASES / "log-one-node-gone-57-seconds" / "journal.txt").timeline)
+    texts = [row.text for row in builder.rows if "membership" in row.text]
+    assert texts == ["new membership 1.105c", "new membership"]
+
+
+def test_line_without_a_header_gets_the_daemon_that_prints_it() -> None:
+    diagnosis = open_files(CASES / "log-watchdog-client-died" / "journal.txt").diagnosis
+    assert {entry.process for entry in diagnosis.history.logs.entries} == {"watchdog-mux"}
+
+
+def test_faults_of_a_node_do_not_outlast_its_shutdown() -> None:
+    timeline = open_files(CASES / "log-nic-hang-both-links" / "journal.txt").timeline
+    before, after = (fold(timeline, seconds(time_s)).nodes[2] for time_s in (3000, 3050))
+    assert (bool(before.failed_nics), before.quorate) == (True, False)
+    assert (bool(after.failed_nics), after.quorate) == (False, None)
+
+
+@pytest.mark.slow
+def test_node_whose_peers_left_cleanly_is_not_isolated(tmp_path: Path) -> None:
+    world = simulate(3, 30, act.ShutDownNode(at=seconds(10), node=2), act.ShutDownNode(at=seconds(15), node=3))
+    screen = draw_cluster(open_capture(world, tmp_path).timeline, 30)
+    assert "left the membership" in screen
+    assert "isolated" not in screen
+
+
+@pytest.mark.slow
+def test_late_token_gets_no_duration_that_contradicts_the_ring(tmp_path: Path) -> None:
+    world = simulate(4, 15, act.CutLinks(at=seconds(5), nodes=(3, 4)))
+    timeline = open_capture(world, tmp_path).timeline
+    late = next(event for event in timeline if isinstance(event.body, ev.NodeSilent))
+    assert render_headline(fold(timeline, late.time_ns)).startswith("The token is late, because one of")

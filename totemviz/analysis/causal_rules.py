@@ -22,6 +22,7 @@ from totemviz.corosync import effects as corosync
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.state.fact_log import BRIEF_NS
 from totemviz.state.facts import CLEAN_EXIT_REASONS
 from totemviz.totem import effects as totem
@@ -38,7 +39,6 @@ _BOOTS = (ev.Intervened, ev.NodeFenced, ev.NodeAdded)  # Any other cause of a bo
 MAX_EXPLAINED_GATHERS = 50
 """After this many restarts of the gather state, further ones are attributed to the first. There can be thousands."""
 
-PLANNED_STOP_FINDING = "node_left_in_order"
 _RETRANSMIT_FINDINGS = ("packet_loss", "message_never_arrived")
 
 STOP_DELAY_NS = 30 * SECOND

@@ -79,6 +79,16 @@ def apply_capture_gap(state: ClusterData, event: ev.Event) -> None:
             forget_corosync(state, node)
 
 
+def apply_planned_stop(state: ClusterData, event: ev.Event) -> None:
+    """Forget the network faults and the lack of quorum of a node that is being stopped, because its log might end."""
+    node = state.get_or_add_node(event)
+    node.failed_nics = {}
+    if node.quorate is False and node.state == "OPERATIONAL":
+        forget_membership(state, node, event.time_ns)
+        forget_corosync(state, node)
+        end_silence(state, node, event.time_ns)
+
+
 def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstalled) -> None:
     """Update all nodes and links from a membership that the event's node has just installed."""
     node = state.get_or_add_node(event)

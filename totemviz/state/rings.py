@@ -7,6 +7,7 @@ from enum import StrEnum
 import msgspec
 
 from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, find_process_stall, is_token_on_slow_link, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
@@ -97,7 +98,7 @@ def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     """
     if node.state != "OPERATIONAL" or len(node.members) != 1 or node.is_starting(now_ns):
         return False
-    peers = (peer for peer in state.nodes.values() if peer is not node)
+    peers = (peer for peer in state.nodes.values() if peer is not node and peer.state_text != LEFT_CLEANLY)
     return any(peer.state != "DOWN" and not peer.is_booting and not peer.is_starting(now_ns) for peer in peers)
 
 

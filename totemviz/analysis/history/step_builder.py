@@ -11,7 +11,6 @@ from collections.abc import Collection
 
 import msgspec
 
-from totemviz.analysis.causal_rules import PLANNED_STOP_FINDING
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, STEP_TYPES, IncidentStep, StepRole, StepType
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
@@ -19,6 +18,7 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.event_text import MAX_LOCK_EXPIRY_NS
 from totemviz.narration.formatting import format_duration, format_round_duration
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import (
     BLOCKED_STATUSES,

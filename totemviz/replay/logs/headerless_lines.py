@@ -31,6 +31,8 @@ _MAX_STAMP_LENGTH = 48
 _SEPARATORS = " |-–—:,]"
 _IMPLIED_PROGRAMS = [program for program in TEMPLATES_BY_PROGRAM if program not in PACEMAKER_PROGRAMS]
 """The programs that a message without a header can come from. A quoted "Quorum lost" doesn't imply Pacemaker."""
+_PROGRAMS_BY_SOURCE_FILE = {"watchdog-mux.c": "watchdog-mux", "LRM.pm": "pve-ha-lrm"}
+"""The HA daemons share one catalog, so only the upstream source of a message shows which of them wrote it."""
 _LIST_MARKER = re.compile(r"(?:[-+#]|\d{1,2}[.)]) +")
 _TRAILING_REMARK = re.compile(r" (?:←|→|<-+|//| #).*$")
 _ELLIPSIS = re.compile(r" ?(?:\.\.\.|…)$")
@@ -121,7 +123,8 @@ def _restore_message(text: str, *, is_quoted: bool) -> str:
     for process in _IMPLIED_PROGRAMS:
         match = match_line(process, text)
         if match is not None and _is_distinctive(process, match, is_quoted=is_quoted):
-            return f"{process}: {text}"
+            source_file = match.template.source.partition(":")[0]
+            return f"{_PROGRAMS_BY_SOURCE_FILE.get(source_file, process)}: {text}"
     is_shortened = is_quoted or _ELLIPSIS.search(text) is not None or len(text) >= _MIN_UNMARKED_LENGTH
     return _restore_truncated_line(text, min_words=2) if is_shortened else ""
 

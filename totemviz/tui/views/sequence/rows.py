@@ -399,7 +399,10 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ),
     ev.WriteFinished: _label_finished_write,
     totem.StateEntered: lambda body: None if body.state == "OPERATIONAL" else (body.state.lower(), Tone.MEMBERSHIP),
-    totem.MembershipInstalled: lambda body: (f"new membership {body.ring_id}", Tone.HEAD),
+    totem.MembershipInstalled: lambda body: (
+        f"new membership {body.ring_id}" if body.ring_id.seq else "new membership",  # A log can lack the ID.
+        Tone.HEAD,
+    ),
     corosync.QuorumChanged: lambda body: ("quorate", Tone.SUCCESS) if body.quorate else ("no quorum", Tone.PROBLEM),
     corosync.DaemonExited: lambda body: ("corosync exits", Tone.PROBLEM),
     pmxcfs.DfsmModeChanged: lambda body: (
