@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import apsw
 
+from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.sim.host.host import Host
 from totemviz.sim.net.links import Link
 from totemviz.sim.storage.disk import Disk
@@ -92,6 +93,13 @@ class Actual(NamedTuple):
     @property
     def pmxcfs_mode(self) -> str:
         return "" if self.host.pmxcfs is None else self.host.pmxcfs.dcdb.mode.name
+
+    @property
+    def is_syncing(self) -> bool:
+        """Whether pmxcfs runs but isn't synchronized, or still waits for the disk to commit the leader's tree."""
+        pending = (effect for item in self.host.processes.threads["pmxcfs"].pending_effects for effect in item[1])
+        is_committing = any(isinstance(effect, DfsmModeChanged) and effect.machine == "dcdb" for effect in pending)
+        return self.pmxcfs_mode not in ("SYNCED", "") or is_committing
 
     def has_version(self, version: int) -> bool:
         actual = self.host.pmxcfs.memdb.version

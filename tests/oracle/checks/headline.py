@@ -119,7 +119,7 @@ def verify_fence_cause(cause: FenceCause, host: Host) -> bool:
             or host.daemon.votequorum.ring_id != host.ring.ring_id
             or host.daemon.votequorum._syncing
         ),
-        FenceCause.SYNCING: host.pmxcfs is not None and host.pmxcfs.dcdb.mode.name != "SYNCED",
+        FenceCause.SYNCING: node.is_syncing,
         FenceCause.NEXT_ROUND: True in node.quorum_verdicts and node.pmxcfs_mode == "SYNCED",
         FenceCause.EXPIRED: "expired" in node.watchdog_states,
         FenceCause.NO_COROSYNC: host.daemon is None,
@@ -268,7 +268,7 @@ def verify_guests_down(statement: guests.GuestsDown, truth: GroundTruth) -> bool
         Obstacle.PMXCFS: lambda: (
             node.pmxcfs_mode != "SYNCED" or node.is_blocked("pmxcfs") or node.is_blocked("corosync")
         ),
-        Obstacle.SYNCING: lambda: any(peer.pmxcfs_mode not in ("SYNCED", "") for peer in everyone),
+        Obstacle.SYNCING: lambda: any(peer.is_syncing for peer in everyone),
         Obstacle.LRM_ROUND: lambda: node.holds_ha_lock,
         Obstacle.LRM_STOPPED: lambda: not node.host.processes.is_alive("pve-ha-lrm"),
         Obstacle.OWN_LOCK: lambda: node.is_powered and not node.holds_ha_lock,
