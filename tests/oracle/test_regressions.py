@@ -94,6 +94,16 @@ FORECASTS = {
     "a knet link is still down after a pause": make_run(
         64, (41, "Cut the power to {node}", 2), (50, "Pause corosync", 3), (50, "Partition", 1), nodes=4, seed=637
     ),
+    "packet loss keeps a membership from forming": make_run(
+        192,
+        (8, "Run a backup", 1, "80s"),
+        (15, "Set packet loss", 1),
+        (48, "Kill corosync", 3),
+        (83, "Start {node}", 3),
+        (95, "Repair the disk", 1),
+        nodes=4,
+        seed=5212,
+    ),
     "a node on the same side returns": make_run(
         28, (5, "Kill corosync", 3), (14, "Isolate", 2), (15, "Start {node}", 3)
     ),

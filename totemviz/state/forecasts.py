@@ -14,7 +14,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import can_keep_quorum, find_unreachable_peers
+from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, has_packet_loss
 from totemviz.state.watchdog import FenceCause, WatchdogState, get_reset_without_locks_ns, read_watchdog
 from totemviz.units import MS, SECOND
 
@@ -171,7 +171,7 @@ def _can_form_membership_in_time(state: ClusterState, nodes: list[NodeSnapshot],
     nodeids = {node.info.nodeid for node in nodes}
     running = {nodeid for nodeid, node in state.nodes.items() if node.state != "DOWN"}
     is_partition = all(running - find_unreachable_peers(state, nodeid) == nodeids for nodeid in nodeids)
-    is_lossy = any(link.loss_percent for pair, link in state.links.items() if nodeids.issuperset(pair))
+    is_lossy = has_packet_loss(state, nodeids)
     reports = (event.body for key, event in state.host_links.items() if nodeids.issuperset(key[:2]))
     is_reliable = not is_lossy and all(getattr(report, "change", "") != "down" for report in reports)
     is_merge = len({node.members for node in nodes}) > 1

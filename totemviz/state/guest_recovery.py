@@ -15,7 +15,7 @@ from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import STOPPED_STATES, GuestSnapshot, NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, is_awaiting_qdevice_vote
+from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, has_packet_loss, is_awaiting_qdevice_vote
 from totemviz.state.watchdog import read_watchdog
 from totemviz.units import MS, SECOND
 
@@ -132,12 +132,17 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
         return GuestWait(Obstacle.LRM_ROUND if home.ha_lock == "held" else Obstacle.LRM_STOPPED, guest.home)
     steps = _plan_own_start(state, home, members) if is_home_back else _plan_failover(state, guest, members, master)
     obstacle, due_ns = next(((step, end_ns) for step, end_ns in steps if end_ns > now_ns), (Obstacle.UNKNOWN, -1))
-    is_predictable = state.is_simulated and not any(
-        _find_impairment(state, node, now_ns) or read_watchdog(node, now_ns).is_counting_down for node in partition
-    )
+    is_predictable = state.is_simulated and _is_healthy(state, partition, now_ns)
     if not state.is_simulated and obstacle is Obstacle.UNKNOWN:  # Logs don't show the age of a lock.
         obstacle = Obstacle.OWN_LOCK if is_home_back else Obstacle.NODE_LOCK
     return GuestWait(obstacle, guest.home, steps[-1][1] if is_predictable and due_ns >= 0 else -1)
+
+
+def _is_healthy(state: ClusterState, partition: list[NodeSnapshot], now_ns: int) -> bool:
+    """Return whether nothing can hold up HA. With packet loss, forming a membership can take any amount of time."""
+    return not has_packet_loss(state, {node.info.nodeid for node in partition}) and not any(
+        _find_impairment(state, node, now_ns) or read_watchdog(node, now_ns).is_counting_down for node in partition
+    )
 
 
 def _find_quorate_partition(state: ClusterState, now_ns: int) -> list[NodeSnapshot]:

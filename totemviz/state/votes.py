@@ -81,6 +81,11 @@ def count_qdevice_votes(state: ClusterState) -> int:
     return max(1, expected - sum(node.info.votes for node in state.nodes.values()))
 
 
+def has_packet_loss(state: ClusterState, nodeids: set[int]) -> bool:
+    """Return whether a link between two of the nodes loses packets at random."""
+    return any(link.loss_percent for pair, link in state.links.items() if nodeids.issuperset(pair))
+
+
 def find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:
     """Return the IDs of the nodes, and 0 for the QNetd host, to which a link of the node is cut in any direction."""
     return {end for pair, link in state.links.items() if link.cut and nodeid in pair for end in pair} - {nodeid}
