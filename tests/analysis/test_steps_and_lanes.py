@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepChain
@@ -48,7 +50,7 @@ def test_a_membership_names_the_missing_nodes_or_else_its_members():
 def test_a_split_is_a_fault_only_if_no_node_has_quorum():
     split = Fact(Status.SPLIT, (2,), memberships=((1,), (2,)))
     assert describe(split).severity is LaneSeverity.WARNING
-    assert describe(split._replace(lacks_quorum=True)).severity is LaneSeverity.FAULT
+    assert describe(replace(split, lacks_quorum=True)).severity is LaneSeverity.FAULT
 
 
 def test_only_the_host_lane_counts_an_offline_node_as_a_problem():

@@ -33,14 +33,12 @@ AVAILABILITY_STATES = ("online", "maintenance")
 AVAILABILITY_KEY = ("a node has become available or unavailable",)
 """The HA states of a node that can make guests migrate, and the index key of the events in which a node enters one."""
 
-_EVENTS_WITH_NODES = ev.RunStarted, ev.NodeAdded
-
 
 class CausalIndex(IncrementalIndex):
     """The IDs of the events in an append-only timeline, by body type and by the keys that `_INDEX_KEYS` returns.
 
     Create it with the timeline. It reads new events itself, unless `is_fed` is true. Then the owner passes each event
-    whose body type is in `INDEXED_EVENTS` to `add`.
+    whose body type is in `INDEXED_EVENTS` to the function from `get_handler`.
     """
 
     routine = False
@@ -61,22 +59,25 @@ class CausalIndex(IncrementalIndex):
             self.sync(self.timeline, len(self.timeline))
 
     def _add_event(self, event: Event) -> None:
-        self.add(event, event.body)
+        self.get_handler(type(event.body))(event, event.body)
 
-    def add(self, event: Event, body: ev.Body) -> None:
-        """Index the next event whose body type is in `INDEXED_EVENTS`."""
-        body_type = type(body)
+    def get_handler(self, body_type: type) -> Callable[[Event, Any], None]:
+        """Return the function that indexes the next event of a type in `INDEXED_EVENTS`, given the event and body."""
         if body_type in self._postponed_ids:
-            self._postponed_ids[body_type].append(event.id)
-            return
-        if isinstance(body, _EVENTS_WITH_NODES):
-            infos = body.nodes if isinstance(body, ev.RunStarted) else (body.info,)
-            self._node_ids |= {info.name: info.nodeid for info in infos}
-        self._add_keys(event, body_type)
+            return self._postpone
+        return self._add_nodes if body_type in (ev.RunStarted, ev.NodeAdded) else self._add_keys
 
-    def _add_keys(self, event: Event, body_type: type) -> None:
-        for key in _INDEX_KEYS[body_type](event, event.body, self.timeline):
-            self._event_ids.setdefault((body_type, key), []).append(event.id)
+    def _postpone(self, event: Event, body: ev.Body) -> None:
+        self._postponed_ids[type(body)].append(event.id)
+
+    def _add_nodes(self, event: Event, body: ev.RunStarted | ev.NodeAdded) -> None:
+        infos = body.nodes if isinstance(body, ev.RunStarted) else (body.info,)
+        self._node_ids |= {info.name: info.nodeid for info in infos}
+        self._add_keys(event, body)
+
+    def _add_keys(self, event: Event, body: ev.Body) -> None:
+        for key in _INDEX_KEYS[type(body)](event, body, self.timeline):
+            self._event_ids.setdefault((type(body), key), []).append(event.id)
 
     @property
     def _is_simulated(self) -> bool:
@@ -87,8 +88,8 @@ class CausalIndex(IncrementalIndex):
         if isinstance(kind, tuple):
             return max((self._find_previous(body_type, key, before) for body_type in kind), default=-1)
         if postponed_ids := self._postponed_ids.get(kind):
-            for event_id in postponed_ids:
-                self._add_keys(self.timeline[event_id], kind)
+            for event in map(self.timeline.__getitem__, postponed_ids):
+                self._add_keys(event, event.body)
             postponed_ids.clear()
         ids = self._event_ids.get((kind, key), ())
         return ids[index - 1] if (index := bisect_left(ids, before.id)) else -1

@@ -11,7 +11,8 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from itertools import groupby, pairwise
-from typing import NamedTuple
+
+import msgspec
 
 from totemviz.analysis.causal_index import (
     FOREIGN_NODE_REASONS,
@@ -53,7 +54,7 @@ BECAUSE = "because"
 _TOKEN_LOSS_TIMER, _TOKEN_RETRANSMIT_TIMER = totem.TotemTimer.TOKEN_LOSS.value, totem.TotemTimer.TOKEN_RETRANSMIT.value
 
 
-class Cause(NamedTuple):
+class Cause(msgspec.Struct, frozen=True, gc=False):
     """An earlier event that led to another event.
 
     Attributes:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TypeAlias
 
+from msgspec.structs import replace
+
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import REMOVED
 from totemviz.state.facts import UNKNOWN_FACT, Component, Fact, FactKey, Status, read_corosync, read_power_off
@@ -157,7 +159,7 @@ class _Network:
             # Only the peers tell about this node, and those that have lost their own connection report all links.
             credible = (peer for peer in self._reports[nodeid] if not self._is_to_blame(self._reports, peer))
             peers = tuple(sorted(credible))
-            return self._describe_reports(nodeid, peers)._replace(is_inferred=True) if peers else UNKNOWN_FACT
+            return replace(self._describe_reports(nodeid, peers), is_inferred=True) if peers else UNKNOWN_FACT
         fact = self._read_links(nodeid)
         # The reports about a removed node end with the processes that made them, which doesn't mean that it is back.
         is_healthy = fact.status in (Status.LINKS_UP, Status.OTHER_LINKS_UP)

@@ -7,7 +7,9 @@ own, and applies only the events in `SLOW_EVENTS` to it, with the same handlers 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple, TypeAlias
+from typing import TypeAlias
+
+import msgspec
 
 from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
@@ -26,7 +28,7 @@ from totemviz.state.facts import (
 )
 from totemviz.state.membership_changes import MembershipChange, MembershipChanges
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
-from totemviz.state.rings import RING_STATES
+from totemviz.state.rings import FORMING_STATES, RING_STATES
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.state.votes import find_unreachable_peers
 from totemviz.state.watchdog import find_next_watchdog_change_ns
@@ -108,7 +110,7 @@ _INTERRUPTIBLE = (
 """The statuses that a lane can keep showing during a brief interruption."""
 
 
-class FactChange(NamedTuple):
+class FactChange(msgspec.Struct, frozen=True, gc=False):
     """The beginning of a fact.
 
     Attributes:
@@ -175,7 +177,7 @@ class FactLog:
         if isinstance(body, _FSYNC_EVENTS):  # These only say what the next block waits for.
             return
         reader = _READERS_BY_EVENT.get(type(body)) if state.is_simulated else None
-        if reader is not None and not _is_installing(body):
+        if reader is not None and not self._keeps_forming(body):
             self._readers[reader] = self.due_ns = time_ns
         if state.is_simulated and event.node in state.nodes:
             if is_node_affected:
@@ -211,6 +213,17 @@ class FactLog:
         if isinstance(event.body, pmxcfs.DfsmModeChanged):
             return event.body.machine == "dcdb"
         return type(event.body) not in _EVENTS_WITHOUT_NODE_FACTS
+
+    def _keeps_forming(self, body: ev.Body) -> bool:
+        """Return whether the event that was just applied is a step of a membership change that no fact shows."""
+        if not isinstance(body, totem.StateEntered) or body.state == "OPERATIONAL":
+            return False
+        if body.state != "GATHER":  # The node only proceeds to install the membership that it has proposed.
+            return True
+        fact = (
+            self._pending[MEMBERSHIP_KEY][1].fact if MEMBERSHIP_KEY in self._pending else self.get_fact(*MEMBERSHIP_KEY)
+        )
+        return fact.status is Status.FORMING and all(node.state in FORMING_STATES for node in self.state.nodes.values())
 
     def _request_cluster_facts(self, now_ns: int, readers: tuple[_Reader, ...] = _CLUSTER_READERS) -> None:
         self._readers |= dict.fromkeys(readers, now_ns)
@@ -308,14 +321,10 @@ class FactLog:
 
     def _record(self, change: FactChange) -> None:
         if (old := self._latest.get(change.key)) is not None:
-            change = change._replace(time_ns=max(change.time_ns, old.time_ns), old_fact=old.fact, old_event=old.event)
+            time_ns = max(change.time_ns, old.time_ns)
+            change = FactChange(change.key, change.fact, time_ns, change.event, old.fact, old.event)
         self._latest[change.key] = change
         self.changes.append(change)
-
-
-def _is_installing(body: ev.Body) -> bool:
-    """Return whether a node enters COMMIT or RECOVERY, which doesn't change the membership that it has proposed."""
-    return isinstance(body, totem.StateEntered) and body.state in ("COMMIT", "RECOVERY")
 
 
 def _find_wake_up_ns(node: NodeSnapshot, now_ns: int) -> int:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from enum import StrEnum, auto
 from typing import NamedTuple
 
+import msgspec
+
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.node import GuestSnapshot, NodeSnapshot, ProcessWait
@@ -145,7 +147,7 @@ BLOCKED_STATUSES = frozenset(
 )
 
 
-class Fact(NamedTuple):
+class Fact(msgspec.Struct, frozen=True, gc=False):
     """The status of a component, with the details that the status needs.
 
     Attributes:
@@ -168,7 +170,6 @@ class Fact(NamedTuple):
 
 
 UNKNOWN_FACT = Fact(Status.UNKNOWN)
-# The facts of a healthy node are read so often that creating them each time would slow down the Timeline's index.
 _UNUSED, _RUNNING, _ONLINE = Fact(Status.UNUSED), Fact(Status.RUNNING), Fact(Status.ONLINE)
 _DISK_RESPONDS, _QUORATE = Fact(Status.DISK_RESPONDS), Fact(Status.QUORATE)
 

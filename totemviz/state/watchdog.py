@@ -7,7 +7,8 @@ of the simulated watchdog-mux, so it covers both HA daemons and changes of the c
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import NamedTuple
+
+import msgspec
 
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import RESET_AFTER_UPDATE_S
@@ -91,7 +92,7 @@ CAUSES_WITH_RENEWED_LOCK = (FenceCause.CRM_PAUSED, FenceCause.MUX_PAUSED)
 """The causes that stop the updates of the watchdog, but not the renewals of the node's HA lock."""
 
 
-class Watchdog(NamedTuple):
+class Watchdog(msgspec.Struct, frozen=True, gc=False):
     """The facts about a node's watchdog at one point in time.
 
     Attributes:

@@ -11,7 +11,7 @@ import zlib
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import chain
+from itertools import chain, islice
 from operator import attrgetter
 from pathlib import Path
 from tempfile import SpooledTemporaryFile
@@ -90,7 +90,8 @@ class Timeline(Sequence[Event]):
 
         If `routine` is false, a subclass may save time by skipping the token visits in which nothing unusual happened.
         """
-        return iter(self._events[first:end])  # Unlike `islice`, a slice doesn't walk through the earlier events.
+        # `islice` walks through the earlier events, and a slice copies the requested ones.
+        return islice(self._events, min(end, len(self._events))) if first == 0 else iter(self._events[first:end])
 
     def iter_stored(self) -> Iterator[Event | CompactTokenRun]:
         """Iterate over the whole timeline in order. A subclass may yield uneventful token visits in compact form."""

@@ -6,7 +6,7 @@ import textwrap
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from itertools import pairwise
-from typing import Any
+from typing import Any, TypeAlias
 
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.causal_index import INDEXED_EVENTS
@@ -32,6 +32,8 @@ INCIDENT_GAP_NS = 180 * SECOND
 MAX_INCIDENT_STEPS = 60
 MAX_CARD_TEXT_WIDTH = 28
 
+_Handler: TypeAlias = Callable[[Event, Any], object]
+
 
 class History(IncrementalIndex):
     """An index of everything that the Timeline view shows about a run.
@@ -55,26 +57,26 @@ class History(IncrementalIndex):
         self.graph = CausalGraph(self.timeline, is_fed=True)
         self.data = data = HistoryData(self.graph)
         self._plots, self._steps, self._change_count = PlotBuilder(data), StepBuilder(data), 0
-        self._handlers: dict[type, list[Callable[[Event, Any], object]]] = {}
+        self._handlers: dict[type, _Handler] = {}
         for body_type, handler in (
-            *((body_type, self.graph.add) for body_type in INDEXED_EVENTS),
+            *((body_type, self.graph.get_handler(body_type)) for body_type in INDEXED_EVENTS),
             *((body_type, self._add_slow_event) for body_type in SLOW_EVENTS),
             *self._steps.handlers.items(),
             *self._plots.handlers.items(),
         ):
-            self._handlers.setdefault(body_type, []).append(handler)
+            earlier = self._handlers.get(body_type)
+            self._handlers[body_type] = handler if earlier is None else _call_both(earlier, handler)
         if not data.is_simulation:
-            self._handlers[Log] = [data.add_log_line]
+            self._handlers[Log] = data.add_log_line
 
     def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
         # This loop runs for every event, so it avoids the method call of the base class.
-        get_handlers, facts = self._handlers.get, self.data.facts
+        get_handler, facts = self._handlers.get, self.data.facts
         for event in timeline.iter_range(first, end):
-            if handlers := get_handlers(type(body := event.body)):
+            if handler := get_handler(type(body := event.body)):
                 if facts.due_ns < event.time_ns:
                     self._advance(event.time_ns - 1)
-                for handler in handlers:
-                    handler(event, body)
+                handler(event, body)
         self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
 
     def _add_slow_event(self, event: Event, body: object) -> None:
@@ -204,6 +206,14 @@ class History(IncrementalIndex):
         if style.inferred_verb and step.event_id >= 0 and self.timeline[step.event_id].inferred:
             verb = style.inferred_verb
         return subject or "cluster", (verb or style.verb).format_map(values).strip()
+
+
+def _call_both(first: _Handler, second: _Handler) -> _Handler:
+    def call(event: Event, body: object) -> None:
+        first(event, body)
+        second(event, body)
+
+    return call
 
 
 def _split_description(text: str) -> tuple[str, str]:

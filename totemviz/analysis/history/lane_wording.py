@@ -29,6 +29,11 @@ def _list_fields(label: str) -> list[str]:
     return [name for _, name, _, _ in Formatter().parse(label) if name]
 
 
+_STATUSES_WITH_FIELDS = frozenset(
+    status for status, state in LANE_TEMPLATES.items() if any(map(_list_fields, state.labels))
+)
+
+
 def _format_fields(fact: Fact, format_nodes: Callable[[Collection[int]], str]) -> dict[str, object]:
     nodes = format_nodes(fact.nodes) if fact.nodes else ""
     if not fact.memberships:
@@ -50,7 +55,7 @@ def describe_change(change: FactChange, format_nodes: Callable[[Collection[int]]
     """Return the state that a lane shows for a new fact. `format_nodes` turns node IDs into text."""
     fact, template = change.fact, LANE_TEMPLATES[change.fact.status]
     labels = template.labels
-    if any(map(_list_fields, labels)):
+    if fact.status in _STATUSES_WITH_FIELDS:
         fields = _format_fields(fact, format_nodes)
         labels = tuple(label.format_map(fields) for label in labels if all(map(fields.get, _list_fields(label))))
     severity = LaneSeverity.FAULT if fact.lacks_quorum else template.severity

@@ -99,6 +99,8 @@ class LongestWaitSeries(PeakSeries):
         # The long waits that aren't part of a longer one. Both lists are sorted.
         self._starts_ns: list[int] = []
         self._ends_ns: list[int] = []
+        # Until the latest sample ends, a wait that is at most this long changes nothing.
+        self._sample_end_ns = self._negligible_ns = -1
 
     def restart(self, node: int, time_ns: int) -> None:
         """Begin a wait for the node with the ID `node` at the virtual time `time_ns`, and end its previous wait."""
@@ -107,9 +109,7 @@ class LongestWaitSeries(PeakSeries):
         if start_ns is None:
             return
         # This runs for every token visit. On a busy ring, most waits are too short to change the latest sample.
-        wait_ns, times_ns = time_ns - start_ns, self._times_ns
-        is_new_sample = not times_ns or time_ns - times_ns[-1] >= RESOLUTION_NS
-        if is_new_sample or wait_ns > RESOLUTION_NS or wait_ns > self._levels[0][-1]:
+        if time_ns >= self._sample_end_ns or time_ns - start_ns > self._negligible_ns:
             self.add_wait(start_ns, time_ns)
 
     def stop(self, node: int, time_ns: int) -> None:
@@ -120,6 +120,8 @@ class LongestWaitSeries(PeakSeries):
     def add_wait(self, start_ns: int, end_ns: int) -> None:
         """Record a completed wait between two virtual times. Waits must be added in the order of their `end_ns`."""
         self.add(end_ns, end_ns - start_ns)
+        self._sample_end_ns = self._times_ns[-1] + RESOLUTION_NS
+        self._negligible_ns = min(self._levels[0][-1], RESOLUTION_NS)
         if end_ns - start_ns > RESOLUTION_NS:
             while self._starts_ns and self._starts_ns[-1] >= start_ns:
                 self._starts_ns.pop()
