@@ -68,7 +68,8 @@ class Cluster:
         return self.log.get_fact(owner, component)
 
     def list_networks(self) -> list[tuple[Status, tuple[int, ...]]]:
-        return [self.get(node, Component.NETWORK)[:2] for node in self.nodes]
+        facts = (self.get(node, Component.NETWORK) for node in self.nodes)
+        return [(fact.status, fact.nodes) for fact in facts]
 
     def list_changes(self, owner: int | str, component: Component) -> list[tuple[float, Status]]:
         changes = (change for change in self.log.changes if change.key == (owner, component))
