@@ -60,9 +60,8 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
                 assign(name, node)
     for name, node in _iter_coinciding_failures(history):
         assign(name, node)
-    if len(history.hosts) == len(ids) == 2 and sorted(candidates.values()) == sorted([node] for node in ids):
-        for name, (node,) in candidates.items():  # Each of two hosts names only one peer, which is the other host.
-            assign(name, node)
+    for name, node in _list_mutual_peers(history, ids, candidates):
+        assign(name, node)
     statuses = history.get_outputs(QuorumStatus)
     if list(hosts) == [""] and len(statuses) == 1 and statuses[0].local_id.isdecimal():
         numbers.setdefault("", int(statuses[0].local_id))  # A log without a host name comes with that host's status.
@@ -72,6 +71,12 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     for name in sorted(hosts, key=lambda name: (suffixes.get(name, 0), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
+
+
+def _list_mutual_peers(history: LogHistory, ids: list[str], candidates: dict[str, list[str]]) -> list[tuple[str, str]]:
+    """Return the name and the ID of each of two hosts that name only one peer, which is then the other host."""
+    is_pair = len(history.hosts) == len(ids) == 2 and sorted(candidates.values()) == sorted([node] for node in ids)
+    return [(name, node) for name, (node,) in candidates.items()] if is_pair else []
 
 
 def find_host_numbers(history: LogHistory) -> dict[str, int]:
