@@ -10,7 +10,7 @@ from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_guest_lanes, check_node_lanes
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
 from tests.oracle.runner import find_mismatches, take_samples
-from tests.oracle.runs import Run, make_busy_run, make_run
+from tests.oracle.runs import Run, make_busy_run, make_random_run, make_run
 from tests.oracle.sample import Check
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.host.threads import HostModel
@@ -79,6 +79,7 @@ CAUSES = {
     ),
     "pmxcfs leaves its group and loses changes": make_busy_run(2106),
     "a write fails because only corosync has died": make_busy_run(5036)._replace(duration_s=14),
+    "a master with forced quorum fences the majority": make_random_run(7076)._replace(duration_s=123, step_share=0),
     "a write fails because the disk has errors": make_busy_run(5318)._replace(duration_s=5),
     "a token waits for a short fsync just before a failure": make_busy_run(2224)._replace(duration_s=6),
 }
@@ -143,6 +144,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         check_node_lanes,
     ),
     "a guest is frozen with its node": (make_run(12, (6, "Freeze all", 2, "3s")), check_guest_lanes),
+    "a node is frozen after its daemons were killed": (
+        make_run(30, (6, "Kill corosync", 2), (26, "Freeze all", 2, "5s")),
+        check_guest_lanes,
+    ),
     "the daemons of a frozen node are killed": (
         make_run(14, (12, "Freeze all", 1), (13, "Kill corosync", 1), nodes=2),
         check_guest_lanes,

@@ -152,11 +152,19 @@ class HaCausalRules(CausalRules):
             if expired < 0 and self._is_simulated:  # The node failed before it had a lock.
                 return Cause(self._find_membership(event, lambda change: self._node_ids.get(body.name) in change.left))
             return Cause(expired, "so it can be taken")
+        if (body.subject, body.new) == ("node", "fence") and self._is_simulated:
+            return self._find_departure(event, self._node_ids.get(body.name))
         if body.subject == "node" and body.new in AVAILABILITY_STATES and self._is_simulated:
             return self._find_change_of_availability(event, body)
         if (body.subject, body.new) == ("service", "freeze"):
             return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
         return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
+
+    def _find_departure(self, event: Event, nodeid: int | None) -> Cause | None:
+        """Find the membership in which a node left the node of the event, unless it has rejoined since."""
+        latest = self._find_membership(event, lambda change: nodeid in (*change.left, *change.members))
+        has_left = latest >= 0 and nodeid not in self.timeline[latest].body.members
+        return Cause(latest, "the HA master no longer sees the node") if has_left else None
 
     def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
         if body.old == "fence":

@@ -259,11 +259,11 @@ class FactLog:
         self._wake_ups_ns[nodeid] = wake_up_ns = _find_wake_up_ns(node, now_ns)
         self.due_ns = min(self.due_ns, wake_up_ns)
         previous, self._node_facts[nodeid] = self._node_facts.get(nodeid, {}), facts
-        if facts == previous:
-            return
         if node.is_frozen != (nodeid in self._frozen_nodes):
             self._frozen_nodes ^= {nodeid}
             self._guests = {}  # `add` then reads all guests again.
+        if facts == previous:
+            return
         for component, fact in facts.items():
             is_new = fact != previous.get(component)
             if (

@@ -58,9 +58,7 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
         if host is not None and find_candidate_node_ids(host):  # The host is certainly one of its memberships' nodes.
             for node in candidates[name]:
                 assign(name, node)
-    for name, node in _iter_coinciding_failures(history):
-        assign(name, node)
-    for name, node in _list_mutual_peers(history, ids, candidates):
+    for name, node in (*_iter_coinciding_failures(history), *_list_mutual_peers(history, ids, candidates)):
         assign(name, node)
     statuses = history.get_outputs(QuorumStatus)
     if list(hosts) == [""] and len(statuses) == 1 and statuses[0].local_id.isdecimal():
