@@ -58,7 +58,8 @@ STORIES = {
         network loss ends
         network 50 µs delay
         network loss ends > C rejoined
-        C rejoined > C quorate""",
+        C rejoined > C quorate
+        C rejoined > C HA lock back""",
     5: """network links cut
         network links cut > token lost
         token lost > token timeout
@@ -68,7 +69,9 @@ STORIES = {
         pvecm expected 1 run on C > C quorate
         cut links restored
         cut links restored > C rejoined
-        C rejoined > A B changes lost""",
+        pvecm expected 1 run on C > A B adopt newer files
+        C rejoined > A B adopt newer files
+        A B adopt newer files > write on A lost on every node""",
     6: """B services stop requested
         B services stop requested > B left cleanly
         corosync.conf edit on A

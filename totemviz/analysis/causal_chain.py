@@ -6,7 +6,7 @@ losses, and membership changes. A chain starts with the intervention that led to
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 import msgspec
 
@@ -149,18 +149,22 @@ ROOT_CAUSE_NOTES = {
 """The note that follows the first step, by `CausalChain.root_kind`."""
 
 
-def narrate_chain(chain: CausalChain, cursor: Cursor) -> Iterator[tuple[ev.Event | None, str]]:
+def narrate_chain(
+    chain: CausalChain, cursor: Cursor, cause_ids: Collection[int] = ()
+) -> Iterator[tuple[ev.Event | None, str]]:
     """Yield (event, text) for each line of a causal chain, starting with the root cause.
 
     The event is None for a note about the root cause or other actions, and for a line that counts omitted routine
     events. Each event is described with the state of the cluster at its own time. `cursor` is any cursor on the chain's
-    timeline, and doesn't move.
+    timeline, and doesn't move. `cause_ids` has the IDs of the other actions that are known to be causes too.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
     for index, step in enumerate(chain.steps):
         actions = [action for action in chain.other_actions if past.position < action.id < step.event.id]
         past.move_to(step.event.id)
         state = past.state
+        yield from ((one, f"{describe_event(one, state)} (another cause)") for one in actions if one.id in cause_ids)
+        actions = [action for action in actions if action.id not in cause_ids]
         if len(actions) > MAX_LISTED_ACTIONS:
             yield None, f"(meanwhile, there were {len(actions)} other actions)"
         else:
@@ -176,6 +180,10 @@ def narrate_chain(chain: CausalChain, cursor: Cursor) -> Iterator[tuple[ev.Event
         yield step.event, (f"→ {later}{connector}{text}" if index else text)
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
+    for write in past.state.files.stored.values():
+        if write.is_acknowledged and not (write.holders or write.is_lost):
+            yield None, f"(at this point, no node has the write to {write.path})"
+            break
 
 
 def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterState) -> str:

@@ -264,16 +264,16 @@ class CausalRules(CausalIndex):
         failed = set(body.unannounced) - set(body.members)
         if not failed:
             return
-        timeout = self._find_previous(totem.StateEntered, "timeout", event)
-        if self._is_simulated:  # A node that fails while the membership is forming causes no timeout of its own.
+        if self._is_simulated:  # A node that fails while the token is already lost causes no timeout of its own.
             kills = (self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in sorted(failed))
-            since = max(timeout, self._find_previous(totem.MembershipInstalled, event.node, event))
+            since = self._find_previous(totem.MembershipInstalled, event.node, event)
             yield from (self.timeline[killed].cause for killed in kills if killed > since)
             blocks = (self._find_ongoing_block("corosync", node, event) for node in sorted(failed))
             yield from (cause for block in blocks if block >= 0 for cause in (block, self.timeline[block].cause))
             cuts = (self._find_start_of("cut", (event.node, node), event) for node in sorted(failed))
             yield from (self.timeline[cut].cause for cut in cuts if cut >= 0)
             return
+        timeout = self._find_previous(totem.StateEntered, "timeout", event)
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         # A node that fails while the token is already stuck, or during gather, causes no timeout of its own.
         silences = (self._find_previous(ev.NodeSilent, (kind, node), event) for node in failed for kind in _ABSENCES)

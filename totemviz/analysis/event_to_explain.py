@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from totemviz.analysis.history import History
-from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.corosync.effects import ConfigReloaded
 from totemviz.narration.statements.guests import SHOW_RECOVERY_NS
+from totemviz.narration.statements.nodes import SHOW_LOST_WRITE_NS
 from totemviz.state.facts import DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -40,6 +41,8 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
     if isinstance(current.body, ev.Intervened):
         return current_id
     earlier = [step for step in history.steps if step.event_id <= current_id]
+    if loss := _find_recent_loss(earlier, current.time_ns):
+        return loss.event_id
     steps = [step.event_id for step in earlier if not (history.data.is_simulation and _is_side_effect(step))]
     latest_id = max([graph.find_last_intervention(current), *steps])
     if latest_id < 0:
@@ -81,10 +84,20 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
     return next((event.id for event in results), max(recurring, default=latest_id))
 
 
+def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | None:
+    """Return the step of a write that the headline still reports as lost, unless the user has caused a later fault."""
+    for step in (step for step in reversed(steps) if step.time_ns <= now_ns):
+        if step.kind == "write_lost":
+            return step if now_ns - step.last_ns < SHOW_LOST_WRITE_NS else None
+        if step.type.role is StepRole.ACTION and not step.is_recovery:
+            break
+    return None
+
+
 def _is_side_effect(step: IncidentStep) -> bool:
-    """Return whether a step is a retransmit that isn't the result of a packet that the user dropped."""
+    """Return whether a step is a retransmit that isn't the direct result of packets that the user has dropped."""
     return step.kind == "messages_resent" and not any(
-        cause.kind in ("drop_message", "drop_packet") for cause in step.causes
+        cause.kind in ("drop_message", "drop_packet", "partition_one_way") for cause in step.causes
     )
 
 

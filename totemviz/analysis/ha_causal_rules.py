@@ -53,7 +53,7 @@ class HaCausalRules(CausalRules):
     def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
         """Attribute a lost HA lock to a daemon that has exited and hasn't recovered yet, or to a ring fault."""
         if body.new != "lost_agent_lock":
-            return None
+            return self._find_return_of_lock(event) if body.old == "lost_agent_lock" and body.new == "active" else None
         for daemon, exited in (("pmxcfs", pmxcfs.PmxcfsExited), ("corosync", corosync.DaemonExited)):
             ended = self._find_previous((ev.ProcessKilled, exited), (daemon, event.node), event)
             started = self._find_previous(ev.ProcessStarted, (daemon, event.node), event)
@@ -69,6 +69,12 @@ class HaCausalRules(CausalRules):
             during = self._find_obstacle_to_writes(event, write.took_ns)
             cause = during or self._find_obstacle_to_writes(event, write.took_ns + HA_DELAY_NS)
         return cause or (self._find_reason_for_refusal(event) if is_unexplained else None)
+
+    def _find_return_of_lock(self, event: Event) -> Cause | None:
+        """Find the synchronization or the quorum that lets a simulated LRM renew its lost lock, or else the loss."""
+        lost = self._find_previous(ev.LrmStateChanged, event.node, event)
+        change = max(self._find_last_sync(event), self._find_previous(corosync.QuorumChanged, event.node, event))
+        return Cause(max(lost, change), "the LRM tries again") if self._is_simulated else None
 
     def _find_reason_for_refusal(self, event: Event) -> Cause:
         """Find why an LRM that has quorum and a running pmxcfs no longer gets its lock, or gives it up."""

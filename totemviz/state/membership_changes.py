@@ -28,7 +28,7 @@ class MembershipChange(NamedTuple):
         removed: The nodes that were removed because they didn't respond.
         left: The nodes that sent a leave message.
         rejoined: The nodes that had been removed or had left, and now belong to a majority again.
-        joined: In a recording, the nodes that belong to the running cluster for the first time.
+        joined: The nodes that belong to the running cluster for the first time.
         is_split: Whether every running node has now been removed, because no side has more votes than the other.
         removed_by: The members, if they removed nodes from a cluster that was already split. Otherwise empty.
     """
@@ -52,6 +52,8 @@ class MembershipChanges:
         self.departed: set[int] = set()
         self._former_members: set[int] = set()
         self._first_joined_ns: dict[int, int] = {}
+        self._cluster: set[int] = set()
+        """The nodes that a simulation has started with, and the added nodes that have joined them."""
 
     def add(self, state: ClusterState, event: ev.Event, body: MembershipInstalled) -> MembershipChange:
         """Return what is new about a membership. `state` is the state of the cluster before the event."""
@@ -94,7 +96,12 @@ class MembershipChanges:
                 self.departed.add(nodeid)
 
     def _find_newcomers(self, state: ClusterState, event: ev.Event, body: MembershipInstalled) -> tuple[int, ...]:
-        if state.is_simulated or len(body.members) == 1:
+        if state.is_simulated:
+            known = self._cluster = self._cluster or set(state.nodes)
+            added = () if known.isdisjoint(body.members) else tuple(sorted(set(body.members) - known))
+            known.update(added)
+            return added
+        if len(body.members) == 1:
             return ()
         seen_ns = self._first_joined_ns
         is_settled = event.time_ns - seen_ns.get(event.node, event.time_ns) >= SETTLED_MEMBERSHIP_NS

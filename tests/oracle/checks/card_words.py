@@ -168,23 +168,18 @@ def list_blocks(sample: Sample, words: re.Match[str]) -> list[Report]:
     return reports
 
 
-def list_lost_changes(sample: Sample, _words: re.Match[str]) -> list[Report]:
-    """List when a node adopted the tree of a leader that lacked a change of the node. The log names the leader."""
-    changes: dict[int, set[tuple[int, ...]]] = {nodeid: set() for nodeid in sample.actual}
-    offered, reports = {}, []
-    for event in sample.list_events(pmxcfs.ChangeApplied, pmxcfs.ChangeCommitted, pmxcfs.TreeLoaded, totem.Log):
-        node = event.node
-        match event.body:
-            case pmxcfs.ChangeApplied() as body if body.result >= 0 and (body.entry or body.gone):
-                changes[node].add((body.version, body.nodeid, body.pid, body.count))
-            case pmxcfs.TreeLoaded(version=version):
-                changes[node] = {change for change in changes[node] if change[0] <= version}
-            case totem.Log(text=text) if leader := re.match(r"leader is (\d+)/", text):
-                offered[node] = changes[int(leader[1])]
-            case pmxcfs.ChangeCommitted(version=version, rows=rows) if rows:
-                reports += [Report(event.time_ns, (node,))] if changes[node] - offered[node] else []
-                changes[node] = {change for change in offered[node] if change[0] <= version}
-    return reports
+def list_lost_writes(sample: Sample, _words: re.Match[str]) -> list[Report]:
+    """List the lost writes whose content no running pmxcfs has."""
+    lost = (write for write in sample.state.files.lost_writes if sample.is_write_lost(sample.state.writes[write.write]))
+    return [Report(write.lost_ns, (write.node,)) for write in lost]
+
+
+def list_first_memberships(sample: Sample, _words: re.Match[str]) -> list[Report]:
+    """List when each added node was first in a membership with a node that the cluster has started with."""
+    added = {event.node for event in sample.list_events(ev.NodeAdded)}
+    shared = [event for event in sample.list_events(totem.MembershipInstalled) if set(event.body.members) - added]
+    firsts = {node: event.time_ns for event in reversed(shared) for node in added.intersection(event.body.members)}
+    return [Report(time_ns, (node,)) for node, time_ns in firsts.items()]
 
 
 def list_disk_repairs(sample: Sample, words: re.Match[str]) -> list[Report]:
@@ -234,15 +229,19 @@ REPORTS: dict[str, Reporter] = {
     r"link (?P<link>\d) up again": reported(
         ev.HostLinkChanged, lambda body, words: body.change == "up" and body.link == int(words["link"])
     ),
+    "knet marks a link down": reported(ev.HostLinkChanged, lambda body, _: body.change == "down"),
     "packets lost": reported(ev.DatagramDropped),
     "token lost": reported(ev.DatagramDropped, lambda body, _: body.kind == "orf_token"),
     "token stuck at NODES": reported(ev.DatagramQueued, lambda body, _: body.kind == "orf_token"),
     "token resent": reported(totem.TokenReleased, lambda body, _: body.reason == RETRANSMIT_TIMEOUT),
-    "messages resent": reported(totem.RetransmitChecked, lambda body, _: body.resent),
+    "messages resent": lambda sample, _: [
+        Report(event.time_ns, ()) for event in sample.list_events(totem.RetransmitChecked) for _seq in event.body.resent
+    ],
     "token timeout": reported(totem.StateEntered, lambda body, _: body.reason == GatherReason.TOKEN_LOST_OPERATIONAL),
     "NODES removed(?: by OTHERS)?": list_removals,
     "cluster splits": list_splits,
     "NODES left cleanly": list_membership_changes(lambda body: set(body.left) - set(body.unannounced)),
+    "NODES joined": list_first_memberships,
     "NODES (?:had )?rejoined": list_membership_changes(lambda body: set(body.members) if body.joined else set()),
     "NODES (?:no quorum|no quorum at start|quorate|was quorate)": list_quorum_changes,
     "QDevice rejects NODES": reported(ev.QdeviceVoted, lambda body, _: body.vote == "withheld"),
@@ -256,7 +255,10 @@ REPORTS: dict[str, Reporter] = {
     "write on NODES fails": reported(ev.WriteFinished, lambda body, _: body.write > 0 > (body.result or 0)),
     "write on NODES fails: name in use": reported(ev.WriteFinished, lambda body, _: body.result == -Errno.EEXIST),
     "NODES adopts? newer files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
-    "NODES changes lost": list_lost_changes,
+    "write on NODES lost on every node": list_lost_writes,
+    "NODES (?:HA lock back|had its HA lock)": reported(
+        ev.LrmStateChanged, lambda body, _: (body.old, body.new) == ("lost_agent_lock", "active")
+    ),
     "NODES HA lock lost": reported(ev.LrmStateChanged, lambda body, _: body.new == "lost_agent_lock"),
     "NODES watchdog warns": reported(ev.WatchdogWarned),
     "NODES watchdog expires": reported(ev.WatchdogExpired),
@@ -294,7 +296,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     r"NODES (?P<process>\S+) paused": {"action": "pause"},
     "NODES frozen": {"action": "pause", "process": "host"},
     "NODES clock .+": {"action": "skew_clock"},
-    "cluster node added": {"action": "add_node"},
+    "new node added": {"action": "add_node"},
     "(?:NODES )?watchdog breaks": {"action": "break_watchdog"},
     "network links cut": {"action": "partition"},
     ".+ → .+ cut one way": {"action": "partition_one_way"},
@@ -362,7 +364,8 @@ def read_period(card: StepCard, first: StepCard) -> tuple[int, int]:
     return time_ns - rounding_ns, time_ns + rounding_ns + spread_ns
 
 
-def find_false_parts(sample: Sample, card: StepCard, first: StepCard) -> Iterator[str]:
+def find_false_parts(sample: Sample, card: StepCard, first: StepCard, until_ns: int) -> Iterator[str]:
+    """Yield what is wrong with a card. A count without `+` must include everything up to `until_ns`."""
     text, _, count = f"{card.subject} {card.verb}".partition(" ×")
     minimum = int(count.removesuffix("+") or 1)
     if (found := find_reports(sample, text)) is None:
@@ -378,6 +381,17 @@ def find_false_parts(sample: Sample, card: StepCard, first: StepCard) -> Iterato
             yield f"didn't happen to {owner} then, but next at {times_ns[:1]}"
         elif len(reports if text.startswith("write on") else times_ns) < minimum:  # That counts the writes.
             yield f"happened less often to {owner}: at {times_ns[:5]}"
+        elif count.isdigit():
+            counted = [report.time_ns for report in reports] if text.startswith("write on") else times_ns
+            if (actual := sum(card.step.time_ns <= time_ns <= until_ns for time_ns in counted)) != minimum:
+                yield f"happened {actual} times to {owner}"
+
+
+def find_end_of_count_ns(sample: Sample, card: StepCard, cursor_ns: int) -> int:
+    """Return the end of the period that the count on a card covers: the cursor, or the next card of its kind."""
+    step = card.step
+    later = (other for other in sample.history.steps if other.kind == step.kind and other.order > step.order)
+    return min([sample.now_ns if card.is_ahead else cursor_ns, *(other.time_ns - 1 for other in later)])
 
 
 @sometimes(0.03)
@@ -392,7 +406,8 @@ def check_card_words(sample: Sample) -> Iterator[str]:
                 )
                 problems = ["is false"] if any(timeout.time_ns in period for timeout in timeouts[1]) else []
             else:  # The forecast of a reset has its own checks.
-                problems = find_false_parts(sample, card, cards[0]) if card.step.event_id >= 0 else []
+                until_ns = find_end_of_count_ns(sample, card, cursor_ns)
+                problems = find_false_parts(sample, card, cards[0], until_ns) if card.step.event_id >= 0 else []
             yield from (f"“{card.subject} {card.verb}” ({card.time}) {problem}" for problem in problems)
 
 

@@ -91,7 +91,7 @@ def test_pmxcfs_is_blocked_if_it_starts_on_a_blocked_thread():
 
 def test_a_node_that_is_added_while_another_is_off_causes_the_loss_of_quorum():
     history = simulate(18, do.CutPower(at=START, node=3), do.AddNode(at=seconds(15)))
-    assert "cluster node added > A B no quorum" in list_arrows(history)
+    assert "new node added > A B no quorum" in list_arrows(history)
 
 
 def test_a_node_is_not_healthy_before_it_has_joined():

@@ -36,22 +36,28 @@ RECURRENCE_WINDOW_NS = 30 * SECOND
 _STARTS = ("booted", "restart")
 _REPAIRS = frozenset({"heal", "repair_disk", "repair_guest", *_STARTS})
 _RECURRING_KINDS = frozenset({"token_lost", "messages_resent"})
-_COUNTED_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent", "write_failed"})
+_COUNTED_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent", "write_failed", "write_lost"})
 """The kinds for which every occurrence counts as a repetition, even within the same second."""
 
 _CHANGES_OF_FACTS = frozenset({"removed", "split", "rejoined", "quorum_lost", "quorum_regained"})
 """The kinds that are added only once for each node that they happen to, however many nodes report them."""
 
-_WRITE_RESULTS = frozenset({"write_failed", "write_slow", "name_in_use"})
+_WRITE_RESULTS = frozenset({"write_failed", "write_slow", "write_lost", "name_in_use"})
 """The kinds that are never a cause, because later events would also have followed a successful write."""
 
 _PER_CAUSE_KINDS = frozenset({"lock_lost", "watchdog_warned", "lock_expired"})
 """The kinds that nodes share only if they have the same kind of cause, because a fencing is traced back along them."""
 
-_FAULTS_BY_RECOVERY = {"quorum_regained": ("quorum_lost",), "rejoined": ("removed", "split")}
+_FAULTS_BY_RECOVERY = {
+    "quorum_regained": ("quorum_lost",),
+    "rejoined": ("removed", "split"),
+    "lock_regained": ("lock_lost",),
+}
 """The kinds that a recovery ends. It can't be part of a step before such a fault, which would then seem to last."""
 
-_SYMPTOMS_OF_LOSS = frozenset({"packets_lost", "token_lost", "token_resent", "messages_resent", "token_timeout"})
+_SYMPTOMS_OF_LOSS = frozenset(
+    {"packets_lost", "link_down", "token_lost", "token_resent", "messages_resent", "token_timeout"}
+)
 """The kinds that one lasting fault causes again and again, in any order."""
 
 
@@ -348,7 +354,7 @@ class StepChain:
 
         Args:
             event: The event to explain.
-            can_add: Whether a lost or stuck token that the search comes across is added to the chain as a new step.
+            can_add: Whether the search adds a step for a lost or stuck token, or for the knet link that dropped it.
             max_steps: The maximum number of events to follow backward.
         """
         causes = self._graph.find_causes(event)
@@ -370,6 +376,10 @@ class StepChain:
                 causes = self.find_causes(event)
                 is_restated = any(cause.kind == "drop_token" for cause in causes)
                 return causes[0] if is_restated else self.add("token_lost", event, causes=causes)
+            case ev.HostLinkChanged(change="down") if not event.inferred:
+                causes = self.find_causes(event)
+                if any(cause.kind in ("delay", "loss") for cause in causes):  # After a cut, this goes without saying.
+                    return self.add("link_down", event, causes=causes)
         return None
 
 
@@ -415,7 +425,7 @@ def _merge(step: IncidentStep, nodes: list[int], time_ns: int) -> None:
     is_repeat = time_ns - step.last_ns >= (0 if is_counted else REPEAT_WINDOW_NS)
     if step.kind in _CHANGES_OF_FACTS:
         is_repeat |= any(step.count_repeats(node) > len(step.repeats_ns) for node in nodes)
-    if is_repeat and not added:
+    if is_repeat and (is_counted or not added):
         step.repeats_ns.append(time_ns)
     if added:
         step.nodes += added

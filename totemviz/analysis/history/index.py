@@ -75,6 +75,7 @@ class History(IncrementalIndex):
                 if facts.due_ns < event.time_ns:
                     self._advance(event.time_ns - 1)
                 handler(event, body)
+        self._steps.add_lost_writes(end)
         self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
 
     def _add_slow_event(self, event: Event, body: object) -> None:

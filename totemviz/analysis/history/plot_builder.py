@@ -110,7 +110,7 @@ class PlotBuilder:
             if causes or event.time_ns >= self._settled_ns:
                 chain.add("messages_resent", event, causes=causes)
         elif event.time_ns >= STARTUP_NS or chain.steps:
-            chain.add("messages_resent", event)
+            chain.add("messages_resent", event).repeats_ns += [event.time_ns] * (count - 1)
 
     def _on_messages_multicast(self, event: ev.Event, body: totem.MessagesMulticast) -> None:
         if body.count > 0:

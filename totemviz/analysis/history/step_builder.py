@@ -22,6 +22,7 @@ from totemviz.analysis.history.incident_steps import (
     StepType,
 )
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
+from totemviz.analysis.history.lost_writes import LostWriteFinder
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.formatting import format_duration
 from totemviz.narration.templates import ENGINE
@@ -42,7 +43,6 @@ from totemviz.state.facts import (
     get_disk_fault_status,
 )
 from totemviz.state.node import MIGRATING_STATES
-from totemviz.state.overwritten_changes import OverwrittenChanges
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -92,21 +92,22 @@ class StepBuilder:
     """Adds the steps of incidents to a `HistoryData`.
 
     Pass each change of a fact to `add_change`. After the changes that an event has made, call
-    `handlers[type(event.body)]`, if there is one, with the event and its body.
+    `handlers[type(event.body)]`, if there is one, with the event and its body. After each batch of events, call
+    `add_lost_writes`.
     """
 
     def __init__(self, data: HistoryData) -> None:
         self._known_quorum: dict[FactKey, Status] = {}
         self._data, self._chain = data, data.chain
-        self._overwritten = OverwrittenChanges()
+        self._lost_writes = LostWriteFinder(data.graph.timeline)
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
         self._repairs: set[IncidentStep] = set()
         self._cut_links: set[tuple[int, int]] = set()
         self._failovers: dict[int, IncidentStep] = {}
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
         """For each node, the latest event in which knet chose one of several links to or from it, and that link."""
-        self._forced_node: int | None = None
-        """The node on which `pvecm expected` last succeeded."""
+        self._forced_quorums: dict[int, IncidentStep] = {}
+        """The latest successful `pvecm expected`, for each other node that hasn't adopted a tree since then."""
         self._supported_by_qdevice: set[int] = set()
         self._capturing_nodes: set[int] = set()
         self._member_since_ns: dict[int, int] = {}
@@ -133,8 +134,7 @@ class StepBuilder:
             QuorumChanged: self._on_quorum_changed,
             ev.QdeviceVoted: self._on_qdevice_voted,
             ev.WriteFinished: self._on_write_finished,
-            pmxcfs.ChangeApplied: lambda event, body: self._overwritten.add_applied(event.node, body),
-            pmxcfs.TreeLoaded: lambda event, body: self._overwritten.add_loaded(event.node, body.version),
+            pmxcfs.DfsmModeChanged: self._on_dfsm_mode_changed,
             pmxcfs.ChangeCommitted: self._on_change_committed,
             ev.LrmStateChanged: self._on_lrm_state_changed,
             ev.WatchdogWarned: self._on_watchdog_warned,
@@ -262,7 +262,7 @@ class StepBuilder:
         if action is not None and body.answer != "OK":
             self._add("command_failed", event)
         elif action is not None and action.kind == "expected_votes":
-            self._forced_node = event.node
+            self._forced_quorums = dict.fromkeys(self._data.names.keys() - {event.node}, action)
 
     def _on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
         if self._chain.find_causing_action(event) is None:
@@ -323,6 +323,8 @@ class StepBuilder:
             step.detail = "probably"
 
     def _on_process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
+        if body.process == Component.PMXCFS:
+            self._lost_writes.add_dropped_tree(event.node)
         is_offline = self._data.facts.get_fact(event.node, Component.HOST).status in OFFLINE_STATUSES
         if not (self._data.is_simulation or is_offline):
             self._add("process_crashed", event).process = body.process
@@ -409,7 +411,7 @@ class StepBuilder:
         elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
             chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
         if change.joined:
-            chain.add("joined", event, change.joined, causes=[])
+            chain.add("joined", event, change.joined, causes=None if self._data.is_simulation else [])
         if self._data.source is TimelineSource.CAPTURE:
             self._note_captured_members(event, body)
         elif self._data.source is TimelineSource.LOG and body.members[1:]:
@@ -466,6 +468,8 @@ class StepBuilder:
     def _on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
         if body.result is None or body.write <= 0:
             return
+        if body.result >= 0 and self._data.is_simulation:
+            self._lost_writes.add_write(event.node)
         if body.result == -Errno.EEXIST:  # The cause is another write, which has no step.
             self._add("name_in_use", event, [])
         elif body.result < 0:  # A failure that surfaces when a block ends is due to the block.
@@ -486,16 +490,39 @@ class StepBuilder:
         return causes if causes or not found else self._chain.find_recent(["token_timeout"], started_ns)
 
     def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
-        if self._overwritten.add_committed(event.node, body):
-            self._add("changes_lost", event)
-        elif body.rows and self._forced_node not in (None, event.node):
-            self._add("changes_adopted", event)  # Users expect the majority to win, but the higher version does.
+        if not body.rows:
+            return
+        self._lost_writes.add_dropped_tree(event.node)
+        # Users expect the majority to win, but the higher version does.
+        if (command := self._forced_quorums.pop(event.node, None)) is not None:
+            last_writer = min(body.rows, key=lambda row: row.inode).writer
+            commands = [command] if last_writer in command.nodes else []
+            self._add("changes_adopted", event, [*self._chain.find_causes(event), *commands])
+
+    def _on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
+        if body.mode == "SYNCED":
+            self._lost_writes.add_sync(event.id)
+
+    def add_lost_writes(self, end_id: int) -> None:
+        """Add the steps for the user's writes that have turned out to be lost before the event `end_id`."""
+        chain = self._chain
+        for write, drop, lie in self._lost_writes.find_losses(end_id):
+            causes = chain.find_causes(drop, can_add=False)
+            if (own := chain.by_event.get(drop.id)) is not None:  # An adoption, or another write that it has replaced.
+                causes = own.causes if own.kind == "write_lost" else [own]
+            elif lie and not isinstance(drop.body, pmxcfs.ChangeCommitted):
+                causes += filter(None, [chain.find_causing_action(lie)])
+            chain.add("write_lost", drop, [write.node], causes=causes, time_ns=write.lost_ns)
 
     # High availability
 
     def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
         if body.new == "lost_agent_lock":
             self._add("lock_lost", event)
+        elif (body.old, body.new) == ("lost_agent_lock", "active") and self._data.is_simulation:
+            causes = self._find_recovery_causes(event)
+            loss = self._find_recurring_fault("lock_lost", causes)
+            self._chain.add("lock_regained", event, [event.node], causes=causes, ends=loss)
 
     def _on_watchdog_warned(self, event: ev.Event, body: ev.WatchdogWarned) -> None:
         # If one event blocks both daemons, it is pmxcfs that the LRM waits for.

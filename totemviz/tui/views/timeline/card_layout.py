@@ -11,7 +11,7 @@ from statistics import fmean
 from rich.cells import cell_len
 
 from totemviz.analysis.history.history_data import TimelineSource
-from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
@@ -28,13 +28,13 @@ _TOKEN_THREATS = frozenset(
 )
 """The steps after which it is worth saying that the token hasn't timed out."""
 
-_UNDERCOUNTED_KINDS = frozenset({"pmxcfs_blocked", "corosync_blocked", "resumed"})
-"""The kinds of steps whose count is a lower bound, because blocks that are brief or close together aren't counted."""
+_FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
+"""The kinds of steps that count every repetition in a simulation. Others omit those in quick succession."""
 
 _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed"})
 """The steps that a capture with logs can either state or only imply, so that their card must say which."""
 
-_WORST_OUTCOMES = frozenset({"fenced", "guest_duplicated", "guest_given_up", "changes_lost"})
+_WORST_OUTCOMES = frozenset({"fenced", "guest_duplicated", "guest_given_up", "write_lost"})
 """The kinds of steps whose cards are among the last to collapse."""
 
 _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
@@ -137,8 +137,8 @@ def make_shared_cards(surface: RunCanvas, panel: Panel) -> list[StepCard]:
 def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCard], list[StepCard]]:
     """Return the cards that should stay open and then all others, each from the most to the least important.
 
-    The selected card, the root cause with the most effects, the last card, the worst outcomes, the first card, and the
-    neighbors of the selected card should stay open.
+    The selected card, the root cause with the most effects, the last card, the worst outcomes, the first card, the
+    neighbors of the selected card, the user's actions, and the ends of network faults should stay open.
     """
     scene, effect_counts = surface.scene, Counter(cause for card in cards for cause in card.step.causes)
     descendants = Counter(card.step.root for card in cards if card.step.causes)
@@ -146,7 +146,8 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     selected = [index for index, card in enumerate(cards) if card.is_selected]
     neighbors = [cards[other] for index in selected for other in (index - 1, index + 1) if 0 <= other < len(cards)]
     worst = (card for card in cards if card.step.kind in _WORST_OUTCOMES)
-    anchors = [*(cards[index] for index in selected), root, cards[-1], *worst, cards[0], *neighbors]
+    actions = (card for card in cards if card.step.type.role is StepRole.ACTION or card.step.kind == "links_restored")
+    anchors = [*(cards[index] for index in selected), root, cards[-1], *worst, cards[0], *neighbors, *actions]
     essential = list(dict.fromkeys(anchors))
     matched = {*scene.matches, *scene.matches.values()}
 
@@ -216,7 +217,8 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         subject = f"node {subject}"
     is_ahead = step.time_ns > surface.cursor_ns and step.kind != "no_timeout"
     if not scene.is_behind and (repeats := _count_repeats(surface, step)):  # Unread events might add to the count.
-        verb += f" ×{repeats + 1}{'+' if step.kind in _UNDERCOUNTED_KINDS else ''}"
+        is_lower_bound = surface.data.is_simulation and step.kind not in _FULLY_COUNTED_KINDS
+        verb += f" ×{repeats + 1}{'+' * is_lower_bound}"
     time = scene.format_step_time(step.time_ns - surface.run.origin_ns)
     if step.kind == "no_timeout":
         time = "so far" if scene.can_grow else ""
@@ -253,7 +255,7 @@ def _count_repeats(surface: RunCanvas, step: IncidentStep) -> int:
     if not surface.data.is_simulation:
         return len(step.repeats_ns)
     count = bisect_right(step.repeats_ns, surface.cursor_ns if step.time_ns <= surface.cursor_ns else step.last_ns)
-    is_per_node = len(step.nodes) > 1 and step.kind != "write_failed"
+    is_per_node = len(step.nodes) > 1 and step.kind not in _FULLY_COUNTED_KINDS
     return min(count, *map(step.count_repeats, step.nodes)) if is_per_node else count
 
 

@@ -138,14 +138,14 @@ class TimelineView(CanvasWidget, Navigable):
         if known is not None and is_same_run and context.position in self._list_stops(known):
             return known
         event_id = find_event_to_explain(history, context.position, context.picked_event_id)
-        if known is not None and is_same_run and known.lines[-1].event_id == event_id:
+        if known is not None and is_same_run and max(line.event_id for line in known.lines) == event_id:
             return known
         chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
+        steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state, context.timeline))
         lines = [
             TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
-            for event, text in narrate_chain(chain, context.session.cursor)
+            for event, text in narrate_chain(chain, context.session.cursor, {step.event_id for step in steps})
         ]
-        steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state, context.timeline))
         self._explanation, self._scrolled_rows = EventExplanation(steps, lines), 0
         self._viewport.reset()
         return self._explanation

@@ -1,0 +1,100 @@
+"""Tests for the cards that end a story: a lost write, a lock that is back, and a node that has joined."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.analysis.histories import list_arrows, simulate
+from tests.analysis.test_event_to_explain import HA, START, ask_why, list_lines
+from tests.sim.runs import find_events, seconds
+from totemviz.analysis.causal_chain import narrate_chain
+from totemviz.analysis.history import History
+from totemviz.debugger.cursor import Cursor
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import ClusterSpec
+from totemviz.totem.effects import MembershipInstalled, RetransmitChecked
+from totemviz.trace import events as ev
+
+LOSS = "write on A lost on every node"
+
+
+def cut_power_after_write(*faults: do.AnyIntervention, nodes: tuple[int, ...] = (1, 2), **scenario: object) -> History:
+    outages = [do.CutPower(at=seconds(7), node=node) for node in nodes]
+    starts = [do.StartNode(at=seconds(8), node=node) for node in nodes]
+    write = do.WriteFile(at=seconds(6), node=1)
+    return simulate(16, *faults, write, *outages, *starts, cluster=ClusterSpec(nodes=2), **scenario)
+
+
+def test_a_lost_write_has_a_card_at_the_time_at_which_the_state_finds_the_loss():
+    history = cut_power_after_write()
+    cursor = Cursor(history.timeline)
+    cursor.move_to(len(history.timeline))
+    (write,) = cursor.state.files.lost_writes
+    assert [step.time_ns for step in history.steps if step.kind == "write_lost"] == [write.lost_ns]
+    assert f"A B lose power > {LOSS}" in list_arrows(history)
+    assert list_lines(history, 16)[-1] == f"(at this point, no node has the write to {write.path})"
+
+
+def test_a_write_that_another_node_has_kept_is_not_lost():
+    assert LOSS not in " ".join(list_arrows(cut_power_after_write(nodes=(1,))))
+
+
+@pytest.mark.parametrize("model", HostModel)
+def test_a_disk_that_skips_syncs_is_a_cause_of_the_loss_only_if_the_write_was_synced(model):
+    lies = (do.InjectDiskFault(at=START, node=node, fault="lies") for node in (1, 2))
+    arrows = list_arrows(cut_power_after_write(*lies, host_model=model))
+    assert f"A B lose power > {LOSS}" in arrows
+    assert (f"A B disk skips syncs > {LOSS}" in arrows) == (model is HostModel.ARTICLE)
+
+
+def test_the_loss_is_found_if_the_events_are_read_in_small_batches():
+    whole = cut_power_after_write()
+    history = History(whole.timeline)
+    while not history.update(whole.end_ns, budget=7):
+        pass
+    assert list_arrows(history) == list_arrows(whole)
+
+
+def test_an_action_that_the_cards_show_as_a_cause_is_not_listed_as_meanwhile():
+    history = simulate(20, do.CutPower(at=START, node=3), do.CutPower(at=seconds(7), node=2))
+    chain = ask_why(history, 20)
+    cause_ids = {step.event_id for step in history.explain(chain.last.id, "")}
+    lines = [text for _, text in narrate_chain(chain, Cursor(history.timeline), cause_ids)]
+    assert "you: cut the power to B (another cause)" in lines
+    assert "meanwhile" not in " ".join(lines)
+
+
+@pytest.mark.slow
+def test_a_node_that_gets_its_lock_back_has_a_card_that_is_explained():
+    history = simulate(35, do.CutLinks(at=START, nodes=(3,)), do.RestoreLinks(at=seconds(20)), ha=HA)
+    assert list_arrows(history)[-1].endswith("> C HA lock back")
+    chain = ask_why(history, 35)
+    assert (chain.first.time_ns, chain.last.body) == (seconds(20), ev.LrmStateChanged("lost_agent_lock", "active"))
+
+
+def test_an_added_node_has_a_card_when_it_joins():
+    history = simulate(11, do.AddNode(at=START))
+    assert "new node added > D joined" in list_arrows(history)
+    membership = ask_why(history, 11).last.body
+    assert isinstance(membership, MembershipInstalled)
+    assert membership.members == (1, 2, 3, 4)
+
+
+def test_a_delay_loses_the_token_only_through_a_link_that_knet_marks_down():
+    arrows = list_arrows(simulate(12, do.SetLinkDelay(at=START, delay=seconds(0.9))))
+    assert arrows[1:3] == ["network 900 ms delay > knet marks a link down", "knet marks a link down > token lost"]
+
+
+@pytest.mark.slow
+def test_a_one_way_cut_is_explained_up_to_a_retransmit():
+    cut = do.CutLinkOneWay(at=START, source=1, target=3)
+    history = simulate(16, cut, ha=HA, cluster=ClusterSpec(nodes=4))
+    assert isinstance(ask_why(history, 16).last.body, RetransmitChecked)
+
+
+def test_failed_writes_on_several_nodes_are_all_counted():
+    writes = (do.WriteFile(at=seconds(14), node=node) for node in (1, 2, 1))
+    history = simulate(15, do.FailSwitch(at=START, duration=seconds(20)), *writes)
+    failures = [body for _, body in find_events(history.timeline, ev.WriteFinished) if body.write > 0 > body.result]
+    assert 1 + len(history.data.chain.get_latest("write_failed").repeats_ns) == len(failures) == 3
