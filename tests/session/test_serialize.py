@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import random
 from pathlib import Path
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
 from tests.debugger.test_cursor import state
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import (
@@ -21,7 +23,14 @@ from totemviz.session.serialize import (
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile
-from totemviz.sim.scenario import Scenario, ScenarioError, build_cluster_conf, dump_scenario, load_scenario
+from totemviz.sim.scenario import (
+    Scenario,
+    ScenarioError,
+    build_cluster_conf,
+    dump_scenario,
+    generate_proxmox_conf,
+    load_scenario,
+)
 from totemviz.sim.world import World
 from totemviz.units import SECOND
 
@@ -55,6 +64,30 @@ def assert_same_session(first: Simulation, second: Simulation) -> None:
         assert expected[1].timeline.digest() == actual[1].timeline.digest()
         assert expected[1].forked_at == actual[1].forked_at
         assert state(expected[1].cursor.state) == state(actual[1].cursor.state)
+
+
+def test_each_branch_is_restored_at_its_exact_time() -> None:
+    session = Simulation(Scenario(), build_cluster_conf(Scenario()))
+    session.advance(3 * SECOND)
+    session.intervene(WriteFile(node=1))
+    session.advance(2 * SECOND)
+    for expected_s in (5, 3):
+        restored = restore_session(*load_scenario_from_share_string(encode_share_string(serialize_session(session))))
+        assert restored.cursor.state.time_ns < restored.cursor_time_ns == expected_s * SECOND
+        if expected_s == 5:
+            run_job(session.undo_job())
+    restored.switch_branch(restored.branches[0])
+    assert restored.cursor_time_ns == 5 * SECOND
+
+
+@pytest.mark.parametrize("options", [{}, {"qdevice": True}, {"totem": ("token=5000",)}])
+def test_the_nodes_of_a_conf_keep_their_letters(options: dict[str, Any], tmp_path: Path) -> None:
+    path = tmp_path / "corosync.conf"
+    path.write_text(generate_proxmox_conf(2).replace("pve1", "zeus"), encoding="utf-8")
+    session = Simulation(*build_scenario(ClusterOptions(conf=str(path), **options)))
+    _, saved_conf = load_scenario_from_share_string(encode_share_string(serialize_session(session)))
+    for conf in (session.conf, saved_conf):
+        assert [node.name for node in conf.nodes] == ["zeus", "pve2"]
 
 
 def test_session_survives_share_string_and_file(session: Simulation, tmp_path: Path) -> None:

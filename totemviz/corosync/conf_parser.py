@@ -305,26 +305,31 @@ def _close_section(line: str, stack: list[_OpenSection]) -> str | None:
     return None
 
 
-def format_tree(root: ConfSection) -> str:
+def format_tree(root: ConfSection, *, sort_nodes: bool = True) -> str:
     """Return the text of a parsed corosync.conf as Proxmox VE writes it: sorted, and indented by two spaces.
 
-    `root` is the whole file, as `parse_tree` returns it. Keys outside any section are omitted.
+    `root` is the whole file, as `parse_tree` returns it. Keys outside any section are omitted. If `sort_nodes` is
+    false, the nodes keep their order, which decides their letters in a simulation.
     """
-    return "\n".join("".join(_format_section(section, "")) for section in sorted(root.sections, key=_section_sort_key))
+    sections = sorted(root.sections, key=_section_sort_key)
+    return "\n".join("".join(_format_section(section, "", sort_nodes)) for section in sections)
 
 
-def _section_sort_key(section: ConfSection) -> tuple[str, str]:
+def _section_sort_key(section: ConfSection, sort_nodes: bool = True) -> tuple[str, str]:
     """Return a key that sorts sections by type, and then by node name or link number."""
     label = section.get("name") or section.get("linknumber")
-    return section.name, label.value if label else ""
+    return section.name, label.value if label and (sort_nodes or section.name != "node") else ""
 
 
-def _format_section(section: ConfSection, indent: str) -> Iterator[str]:
+def _format_section(section: ConfSection, indent: str, sort_nodes: bool) -> Iterator[str]:
     yield f"{indent}{section.name} {{\n"
     inner = indent + "  "
     entries = {entry.key: f"{inner}{entry.key}: {entry.value}\n" for entry in section.entries}
     parts = [((key, ""), text) for key, text in entries.items()]
-    parts += [(_section_sort_key(child), "".join(_format_section(child, inner))) for child in section.sections]
+    parts += [
+        (_section_sort_key(child, sort_nodes), "".join(_format_section(child, inner, sort_nodes)))
+        for child in section.sections
+    ]
     for _, text in sorted(parts, key=lambda part: part[0]):
         yield text
     yield f"{indent}}}\n"

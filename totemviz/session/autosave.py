@@ -68,7 +68,7 @@ def list_autosaves() -> list[AutosaveSummary]:
 def _summarize_autosave(path: Path, scenario: Scenario) -> AutosaveSummary:
     saved = scenario.session or SavedSession()
     current = next((branch for branch in saved.branches if branch.name == saved.current), SavedBranch())
-    time_ns = int(current.until if current.position_time is None else current.position_time)
+    time_ns = int(current.until if current.position_time is None else current.cursor_time or current.position_time)
     done = [action for action in extract_current_branch(scenario).interventions if int(action.at) <= time_ns]
     descriptions = tuple(action.text for action in sorted(done, key=lambda action: int(action.at)))[::-1]
     nodes = build_node_infos(build_cluster_conf(scenario))
@@ -180,5 +180,8 @@ def _strip_positions(scenario: Scenario) -> Scenario:
     if (saved := scenario.session) is None:
         return scenario
     replace = msgspec.structs.replace
-    branches = tuple(replace(branch, position=-1, position_time=None, until=Duration(0)) for branch in saved.branches)
+    branches = tuple(
+        replace(branch, position=-1, position_time=None, cursor_time=None, until=Duration(0))
+        for branch in saved.branches
+    )
     return replace(scenario, session=SavedSession(branches=branches, breakpoints=saved.breakpoints))

@@ -30,6 +30,7 @@ class Branch:
         forked_at: The ID of the last event shared with the parent, or -1 if none is shared.
         created_by_intervention: Whether the branch was created by an intervention in the past. Undoing that
             intervention returns to the parent.
+        left_at_ns: The virtual time at the cursor when the session last switched to another branch.
         name: The name that the user sees, which is unique within a session.
         conf: The corosync.conf of the simulated cluster.
         scenario: The scenario that the run started with.
@@ -37,6 +38,7 @@ class Branch:
     """
 
     created_by_intervention = False
+    left_at_ns = 0
 
     def __init__(
         self,
@@ -80,6 +82,11 @@ class Branch:
         branch.forked_at = len(branch.timeline) - 1
         branch.cursor = parent.cursor.fork(branch.timeline, position)
         return branch
+
+    @property
+    def has_own_intervention(self) -> bool:
+        """Whether the user has intervened on this branch after it was forked."""
+        return any(not each.scripted and each.intervention.after_event >= self.forked_at for each in self.world.applied)
 
     def to_scenario(self) -> Scenario:
         """Return a scenario that reproduces this branch, including the user's interventions."""

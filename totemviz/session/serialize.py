@@ -51,6 +51,7 @@ def serialize_session(session: Simulation) -> Scenario:
     for _, branch in session.branch_tree.walk():
         scenario = branch.to_scenario()
         is_root = branch is session.branch_tree.branches[0]
+        time_ns = session.cursor_time_ns if branch is session.branch else branch.left_at_ns
         branches.append(
             SavedBranch(
                 name=branch.name,
@@ -58,6 +59,7 @@ def serialize_session(session: Simulation) -> Scenario:
                 forked_at=branch.forked_at,
                 position=branch.cursor.position,
                 position_time=Duration(branch.cursor.state.time_ns),
+                cursor_time=Duration(time_ns) if time_ns > branch.cursor.state.time_ns else None,
                 until=Duration(branch.world.now_ns),
                 host_model=None if is_root else scenario.host_model,
                 interventions=() if is_root else scenario.interventions,
@@ -175,6 +177,11 @@ def _restore_branch_job(
     else:
         session.restore_warning = REPLAYED_BY_TIME_WARNING
         branch.cursor.move_to(_find_position_by_time(branch, saved))
+    time_ns = min(int(saved.cursor_time or 0), branch.world.now_ns)
+    if branch.timeline.position_at(time_ns) == branch.cursor.position:
+        branch.left_at_ns = time_ns
+    if branch is session.branch:
+        session.seek(branch.cursor.position, branch.left_at_ns)
 
 
 def _is_reproduced(branch: Branch, saved: SavedBranch) -> bool:
@@ -195,7 +202,7 @@ def _find_position_by_time(branch: Branch, saved: SavedBranch) -> int:
     Without a saved time, the cursor goes just before the intervention that followed it, or to the end of the branch.
     """
     if saved.position_time is not None:
-        return branch.timeline.position_at(int(saved.position_time))
+        return branch.timeline.position_at(int(saved.cursor_time or saved.position_time))
     for scripted, applied in zip(branch.world.script, branch.world.applied, strict=False):
         if scripted.after_event >= saved.position:
             return applied.intervention.after_event

@@ -71,7 +71,7 @@ class Simulation(Session):
 
     def __init__(self, scenario: Scenario, conf: CorosyncConf, timeline: Timeline | None = None) -> None:
         self.conf = conf
-        self._redo_stack: list[tuple[Branch, int]] = []
+        self._redo_stack: list[tuple[Branch, int, int]] = []
         self.branch_tree = BranchTree(Branch("main", self.conf, scenario, timeline=timeline))
         super().__init__(self.branch_tree.current.timeline)
         self.cursor = self.branch_tree.current.cursor
@@ -218,13 +218,13 @@ class Simulation(Session):
     # Branches
 
     def switch_branch(self, branch: Branch) -> None:
-        """Make a branch current, at its last cursor position. A new branch is added to the tree."""
+        """Make a branch current, at its last cursor position and time. A new branch is added to the tree."""
         if branch not in self.branch_tree.branches:
             self.branch_tree.add(branch)
+        self.branch_tree.current.left_at_ns = self.cursor_time_ns
         self.branch_tree.current = branch
         self.timeline, self.cursor = branch.timeline, branch.cursor
-        self._cursor_clock = (self.cursor.position, self.cursor.state.time_ns)
-        self.pause_reason = None
+        self.seek(self.cursor.position, branch.left_at_ns)
 
     def fork_job(self, name: str) -> Job[Branch]:
         """Return a job that creates a branch at the cursor and switches to it.
@@ -239,6 +239,7 @@ class Simulation(Session):
         branch = yield from Branch.fork_job(name, parent, self.world.get_scenario_until(position), position)
         if now_ns > branch.cursor.state.time_ns and branch.cursor.at_end:
             branch.world.run_until(now_ns)
+        branch.left_at_ns = now_ns
         self.switch_branch(branch)
         return branch
 
@@ -253,8 +254,8 @@ class Simulation(Session):
         """Return a job that applies an intervention at the cursor.
 
         If the cursor is in the past, the job first creates a branch that is named after the intervention. An earlier
-        event with the current timestamp doesn't count as the past. The job raises `ValueError` if the intervention
-        isn't possible.
+        event with the current timestamp doesn't count as the past. A branch that only omits something, such as the
+        result of an undo, also gets that name. The job raises `ValueError` if the intervention isn't possible.
 
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
@@ -265,6 +266,8 @@ class Simulation(Session):
         if not self.cursor.at_end and world.now_ns > self.cursor.state.time_ns:
             branch = yield from self.fork_job(intervention.text)
             branch.created_by_intervention = True
+        elif self.branch.forked_at >= 0 and not self.branch.has_own_intervention:
+            self.branch.name = self.branch_tree.make_unique_name(intervention.text)
         self._redo_stack.clear()
         self.world.intervene(intervention)
         self.cursor.move_to(len(self.timeline) - 1)
@@ -286,23 +289,24 @@ class Simulation(Session):
             raise ValueError("There is nothing to undo.")
         count = next((index for index, intervention in enumerate(done) if not intervention.with_previous), 0)
         last, more = done[count], f", and {count} more" if count else ""
-        current, position = self.branch_tree.current, self.cursor.position
+        current, position, now_ns = self.branch_tree.current, self.cursor.position, self.cursor_time_ns
         if current.created_by_intervention and current.parent is not None and current.forked_at == last.after_event:
             self.switch_branch(current.parent)
-            self.cursor.move_to(last.after_event)
         else:
             yield from self._fork_without_job(f"without: {last.text}", last.after_event)
-        self._redo_stack.append((current, position))
-        self._cursor_clock = (self.cursor.position, self.cursor.state.time_ns)
+            if self.world.now_ns < last.at:
+                self.world.run_until(int(last.at))
+        self._redo_stack.append((current, position, now_ns))
+        self.seek(last.after_event, int(last.at))
         return last.text + more
 
     def redo(self) -> None:
         """Return to the position before the last undo or what-if run. Raise `ValueError` if there is none."""
         if not self._redo_stack:
             raise ValueError("There is nothing to redo.")
-        branch, position = self._redo_stack.pop()
+        branch, position, time_ns = self._redo_stack.pop()
         self.switch_branch(branch)
-        self.cursor.move_to(position)
+        self.seek(position, time_ns)
 
     def what_if_job(self, event_id: int) -> Job[Branch]:
         """Return a job that reruns the simulation without one intervention, given the ID of its `Intervened` event.
@@ -321,7 +325,7 @@ class Simulation(Session):
             raise ValueError(f"Event {event_id} isn't an intervention.")
         name = f"without: {applied.intervention.text}"
         branch = yield from self._fork_without_job(name, event_id - 1, end_ns)
-        self._redo_stack.append((current, position))
+        self._redo_stack.append((current, position, end_ns))
         self.seek(self.timeline.position_at(end_ns), end_ns)
         return branch
 

@@ -41,8 +41,11 @@ def copy_with_totem_key(conf: CorosyncConf, key: str, value: int) -> CorosyncCon
     Raises:
         ConfError: The value is invalid.
     """
-    text = edit_conf_text(format_tree(conf.tree), f"totem.{key}", str(value), increment_version=False)
-    return copy_quirks(conf, parse(text, conf.path))
+    return _copy_with_tree(conf, conf.tree.with_value(f"totem.{key}", str(value)))
+
+
+def _copy_with_tree(conf: CorosyncConf, tree: ConfSection) -> CorosyncConf:
+    return copy_quirks(conf, parse(format_tree(tree, sort_nodes=False), conf.path))
 
 
 def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
@@ -61,8 +64,7 @@ def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
     nodelist = next(conf.tree.find_sections("nodelist"))
     extended = msgspec.structs.replace(nodelist, sections=(*nodelist.sections, node))
     others = (section for section in conf.tree.sections if section.name != "nodelist")
-    tree = msgspec.structs.replace(conf.tree, sections=(extended, *others))
-    return copy_quirks(conf, parse(format_tree(tree), conf.path))
+    return _copy_with_tree(conf, msgspec.structs.replace(conf.tree, sections=(extended, *others)))
 
 
 def copy_with_qdevice(conf: CorosyncConf) -> CorosyncConf:
@@ -80,7 +82,7 @@ def copy_with_qdevice(conf: CorosyncConf) -> CorosyncConf:
     tree = conf.tree
     for key, value in settings.items():
         tree = tree.with_value(f"quorum.device.{key}", value)
-    return copy_quirks(conf, parse(format_tree(tree), conf.path))
+    return _copy_with_tree(conf, tree)
 
 
 def edit_conf_text(text: str, key: str, value: str, *, increment_version: bool) -> str:
