@@ -45,7 +45,7 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation) 
     assert (rows["VM 130 downtime"].first, rows["VM 130 downtime"].second) == ("none", "11.0 s so far")
     assert "VM 110 downtime" not in rows
     early = {row.label: row for row in compare_runs(main.cursor, branch.cursor, 9 * SECOND).rows}
-    assert early["longest time without a token"].differs, "it is missing still"
+    assert early["longest time in which no node received a token"].differs, "it is missing still"
 
 
 def test_runs_are_equal_before_they_diverge(session: Simulation) -> None:

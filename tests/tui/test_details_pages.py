@@ -116,3 +116,9 @@ def test_a_directory_counts_only_its_own_entries():
     page.selected_path = "nodes"
     (line,) = page._draw_content(session.cursor.state.files.get_tree(1), None, 10)
     assert line[0][0] == "a directory with 3 entries"
+
+
+def test_files_are_compared_with_a_node_whose_copy_differs():
+    session = simulate(15, do.CutLinks(at=at(2), nodes=(3,)), do.WriteFile(at=at(12), node=1))
+    session.cursor.move_to(len(session.timeline) - 1)
+    assert FilesPage()._choose_peer(RenderContext(session, session.now_ns), 1) == 3

@@ -42,6 +42,8 @@ def list_applied(session: Simulation) -> list[Intervention]:
         ("any", "action=kill node=1", do.KillProcess(node=1)),
         ("any", "action=migrate_guest target=b vmid=101", do.MigrateGuest(node=3, target=2, vmid=101)),
         ("Slow down", "10000", do.InjectDiskFault(node=3, fault="slow", factor=10_000)),
+        ("Crash the guests", "elsewhere", do.CrashGuest(node=3, can_start="elsewhere")),
+        ("Crash the guests", "vmid=130 nowhere", do.CrashGuest(node=3, vmid=130, can_start="nowhere")),
         ("Isolate", "", do.CutLinks(nodes=(3,))),
         ("Partition", "a, pve2", do.CutLinks(nodes=(1, 2))),
         ("next message", "", do.DropMessage(target=3)),
@@ -156,6 +158,18 @@ async def test_change_in_the_past_creates_a_branch_that_can_be_compared_and_left
         await user.command("branches")
         await user.press("up", "enter")
         assert session.branch is main
+
+
+async def test_a_branch_is_simulated_up_to_the_time_at_which_it_is_compared() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        session.intervene(do.CutPower(node=3))
+        await user.command("undo")
+        await user.press("g", *"+9s", "enter")
+        await user.command("branches")
+        await user.press("up", "c")
+        assert "Comparison of two branches" in user.text
+        main = session.branches[0]
+        assert (main.world.now_ns, main.world.hosts[1].ring.members) == (session.cursor_time_ns, (1, 2))
 
 
 async def test_what_if_and_host_model_rerun_the_simulation() -> None:

@@ -56,7 +56,8 @@ def find_first_difference(first: Timeline, second: Timeline) -> int | None:
 def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> RunComparison:
     """Compare the guests' downtime, the memberships, the writes, and the nodes of two runs at a virtual time.
 
-    Each run is given by a cursor on its timeline. The cursors can be at any position, and they don't move.
+    Each run is given by a cursor on its timeline. The cursors can be at any position, and they don't move. Both
+    runs must have been simulated up to `time_ns`.
     """
     diverged_id = find_first_difference(first.timeline, second.timeline)
     states = [cursor.fork(cursor.timeline, cursor.timeline.position_at(time_ns)).state for cursor in (first, second)]
@@ -135,7 +136,11 @@ def _format_write_counts(state: ClusterState, timeline: Timeline) -> str:
 def _format_write_latency(state: ClusterState, timeline: Timeline) -> str:
     from statistics import median  # noqa: PLC0415 - slow to import and rarely needed
 
-    latencies_ns = [write.finished_ns - write.started_ns for write in state.writes.values() if write.result is not None]
+    latencies_ns = [
+        write.finished_ns - write.started_ns
+        for write in state.writes.values()
+        if write.result is not None and not write.failed
+    ]
     return (
         f"{format_duration(round(median(latencies_ns)))}, at most {format_duration(max(latencies_ns))}"
         if latencies_ns
@@ -145,7 +150,7 @@ def _format_write_latency(state: ClusterState, timeline: Timeline) -> str:
 
 _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline], str]] = {
     "memberships since startup": _format_membership_count,
-    "longest time without a token": _format_longest_token_gap,
+    "longest time in which no node received a token": _format_longest_token_gap,
     "writes": _format_write_counts,
     "median write latency": _format_write_latency,
 }

@@ -102,6 +102,8 @@ def parse_intervention(
     fields = [field for field in kind.__struct_fields__ if field not in Intervention.__struct_fields__]
     values: dict[str, object] = {field: value for field, value in fixed_fields.items() if field in fields}
     named_only = {"nodes"} if "source" in fields else {"keep_qnetd"}  # These optional fields must be named.
+    if "can_start" in fields:
+        named_only.add("vmid")
     positional = [field for field in fields if field not in {*fixed_fields, *named_only}]
     values |= {
         field: _convert_value(field, word, nodes) for field, word in _assign_fields(words, fields, positional, example)

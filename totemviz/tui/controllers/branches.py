@@ -11,6 +11,7 @@ from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.narration.event_text import describe_event, describe_intervention
 from totemviz.session.branches import Branch
+from totemviz.session.jobs import run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.drawing.node_glyphs import get_node_letter, replace_node_ids
@@ -118,9 +119,7 @@ class BranchController:
         for depth, branch in session.branch_tree.walk():
             indent = "   " * (depth - 1) + "└─ " if depth else ""
             label = f"{indent}{'●' if branch is session.branch else '○'} {self._format_name(branch)}"
-            start_ns = branch.timeline[branch.forked_at].time_ns if branch.forked_at >= 0 else 0
-            end_ns = branch.timeline[-1].time_ns if len(branch.timeline) else 0
-            items.append(MenuItem(branch, label, f"{start_ns / 1e9:.3f} s to {end_ns / 1e9:.3f} s"))
+            items.append(MenuItem(branch, label, f"simulated up to {branch.world.now_ns / 1e9:.3f} s"))
         keys = {"enter": "switch", "c": "compare", "d": "delete"}
         self.workspace.show_dialog(MenuDialog("Branches", items, keys, session.branch), self._handle_branch_choice)
 
@@ -183,6 +182,12 @@ class BranchController:
     def _compare_branches(
         self, first: Branch, second: Branch, names: tuple[str, str] | None = None, remark: str = ""
     ) -> None:
+        """Simulate the branch that isn't the current one up to the cursor's time, and then compare the two."""
+        other = second if first is self.workspace.session.branch else first
+        job = run_world_job(other.world, max(other.world.now_ns, self.workspace.session.cursor_time_ns))
+        self.workspace.run_job(job, lambda _: self._show_comparison(first, second, names, remark))
+
+    def _show_comparison(self, first: Branch, second: Branch, names: tuple[str, str] | None, remark: str) -> None:
         now_ns, width = self.workspace.session.cursor_time_ns, self.workspace.text_width
         comparison = compare_runs(first.cursor, second.cursor, now_ns)
         names = names or (self._format_name(first), self._format_name(second))

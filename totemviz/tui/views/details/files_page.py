@@ -41,7 +41,7 @@ def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
 
 
 class FilesPage(ScrollingPage):
-    """The Files page, which compares the selected node's /etc/pve with the newest copy on any other node.
+    """The Files page, which compares the selected node's /etc/pve with the newest copy that differs from it.
 
     The left side shows the tree. The right side shows the content of the selected file, or its differences from the
     other node's file. Assign to `render_context` to draw the page.
@@ -96,10 +96,12 @@ class FilesPage(ScrollingPage):
         return canvas
 
     def _choose_peer(self, context: RenderContext, nodeid: int) -> int:
-        """Return the ID of the other node that has the newest tree, or 0 if no other tree is known."""
-        others = [node for node in context.nodes if node.info.nodeid != nodeid]
-        known = [node for node in others if node.info.nodeid in context.state.files.replicas]
-        return max(known, key=lambda node: node.version).info.nodeid if known else 0
+        """Return the ID of the other node with the newest tree, preferably one that differs, or 0 if none is known."""
+        state, own_tree = context.state, context.state.files.get_tree(nodeid)
+        peers = (peer for peer in sorted(state.files.replicas) if peer != nodeid)
+        return max(
+            peers, key=lambda peer: (state.files.get_tree(peer) != own_tree, state.nodes[peer].version), default=0
+        )
 
     def _draw_content(self, tree: FileTree, peer_tree: FileTree | None, rows: int) -> list[Line]:
         local, remote = tree.get(self.selected_path), (peer_tree or {}).get(self.selected_path)
