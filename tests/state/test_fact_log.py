@@ -11,6 +11,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_facts import read_membership_facts, read_network_facts
 from totemviz.state.fact_log import SLOW_EVENTS, FactLog
 from totemviz.state.facts import Component, Fact, Status, read_guest_fact, read_node_facts
+from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.membership_changes import MembershipChange
 from totemviz.totem.effects import MembershipInstalled, RingId, StateEntered
 from totemviz.trace import events as ev
@@ -113,6 +114,38 @@ def test_a_watchdog_starts_counting_down_without_an_event():
     assert cluster.get(A, Component.WATCHDOG).status is Status.ARMED
     cluster.wait(12)
     assert cluster.get(A, Component.WATCHDOG).status is Status.COUNTING_DOWN
+
+
+def test_a_late_update_is_shown_only_while_another_watchdog_counts_down():
+    cluster = Cluster(1, 1, 1)
+    cluster.add(A, ev.WatchdogChanged("armed", 82 * SECOND, 82 * SECOND))
+    cluster.wait(5)
+    cluster.add(B, ev.WatchdogChanged("armed", 87 * SECOND, 87 * SECOND))
+    cluster.wait(16)
+    assert cluster.get(B, Component.WATCHDOG).status is Status.ARMED
+    cluster.wait(2)
+    assert [forecast.node for forecast in forecast_fencing(cluster.log.state, cluster.now_ns)] == [A, B]
+    assert cluster.get(B, Component.WATCHDOG).status is Status.UPDATE_OVERDUE
+
+
+@pytest.mark.parametrize(
+    ("process", "after_s", "status"),
+    [("pmxcfs", 1, Status.NOT_UPDATED), ("pve-ha-lrm", 11, Status.ARMED), ("pve-ha-lrm", 13, Status.UPDATE_OVERDUE)],
+)
+def test_a_pause_shows_in_the_watchdog_lane_before_the_countdown(process, after_s, status):
+    cluster = Cluster(1)
+    cluster.add(A, ev.WatchdogChanged("armed", 82 * SECOND, 82 * SECOND), ev.ProcessBlocked((process,), "paused", ""))
+    cluster.wait(after_s)
+    assert cluster.get(A, Component.WATCHDOG).status is status
+
+
+def test_a_membership_is_not_complete_until_corosync_has_synchronized_its_services():
+    cluster = Cluster(1, 1, 1)
+    cluster.install(A, B, C)
+    cluster.wait(5)
+    assert cluster.get(0, Component.MEMBERSHIP).status is Status.SYNCHRONIZING
+    cluster.set_quorum(A, quorate=True)
+    assert cluster.get(0, Component.MEMBERSHIP).status is Status.COMPLETE
 
 
 @pytest.mark.parametrize(("alone_s", "is_split"), [(4.9, False), (5.1, True)])

@@ -61,6 +61,8 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     memberships = tuple(group.nodeids for group in rings)
     is_size_known = not any(nodes[group.witness].are_members_assumed for group in rings)
     if rings and not missing:
+        if state.is_simulated and all(node.quorum_ring_id != node.ring_id for node in nodes.values()):
+            return Fact(Status.SYNCHRONIZING)
         return Fact(Status.COMPLETE, memberships=memberships, is_size_known=is_size_known)
     if not settled and any(node.is_starting(now_ns) for node in nodes.values()):
         return Fact(Status.STARTING)
@@ -143,15 +145,19 @@ class _Network:
                     self._add_report(witness, peer, number, is_down=is_current)
 
     def _is_connecting(self, witness: int, peer: int) -> bool:
-        """Return whether the links between two simulated nodes haven't changed since one of them started.
+        """Return whether the links between two simulated nodes haven't changed since one of them started or resumed.
 
         With a long token timeout, the links of a node come up only after its normal startup has ended.
         """
         state = self._state
         if not state.is_simulated:
             return False
-        started_ns = max(state.nodes[nodeid].corosync_started_ns for nodeid in (witness, peer))
-        return all(event.time_ns <= started_ns for key, event in state.host_links.items() if key[:2] == (witness, peer))
+        times_ns = (event.time_ns for key, event in state.host_links.items() if key[:2] == (witness, peer))
+        last_ns = max(times_ns, default=-1)
+        return any(
+            last_ns <= node.corosync_started_ns or node.corosync_pause_ns[0] <= last_ns <= node.corosync_pause_ns[1]
+            for node in (state.nodes[witness], state.nodes[peer])
+        )
 
     def _add_report(self, witness: int, peer: int, number: int, *, is_down: bool) -> None:
         self._witnesses.add(witness)

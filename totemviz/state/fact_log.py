@@ -52,6 +52,7 @@ _READERS_BY_EVENT: dict[type, _Reader] = {
         (totem.StateEntered, totem.MembershipInstalled, corosync.QdeviceVoteRequested, ev.QdeviceVoted),
         read_membership_facts,
     ),
+    corosync.QuorumChanged: read_membership_facts,
 }
 """In a simulation, the facts of several nodes that each of these events can change without changing any other fact."""
 
@@ -74,7 +75,6 @@ SLOW_EVENTS = frozenset(
         *(ev.ProcessStarted, ev.ProcessKilled, ev.ProcessBlocked, ev.ProcessResumed),
         *(
             corosync.DaemonExited,
-            corosync.QuorumChanged,
             corosync.VotesChanged,
             pmxcfs.PmxcfsExited,
             pmxcfs.DfsmModeChanged,
@@ -102,6 +102,8 @@ _READERS_BY_COMPONENT: dict[Component, tuple[_Reader, ...]] = {
 }
 """The facts of several nodes that depend on each component of a node."""
 
+_COUNTDOWNS = (Status.COUNTING_DOWN, Status.EXPIRED)
+_MEMBERSHIP_CHANGES = (Status.FORMING, Status.SYNCHRONIZING)
 _NO_PROBLEM = (Status.UNKNOWN, Status.UNUSED, Status.RUNNING, Status.ARMED)
 _ROUTINE_IF_BRIEF = BLOCKED_STATUSES | {Status.RESYNCING, Status.KNET_LINK_DOWN, Status.AWAITING_VOTE}
 _INTERRUPTIBLE = (
@@ -158,6 +160,7 @@ class FactLog:
         self._node_facts: dict[int, dict[Component, Fact]] = {}
         self._guests: dict[str, GuestSnapshot] = {}
         self._frozen_nodes: set[int] = set()
+        self._counting_nodes: set[int] = set()
 
     def get_fact(self, owner: int | str, component: Component) -> Fact:
         """Return the latest recorded fact about a component. See `FactKey` for the arguments."""
@@ -268,6 +271,10 @@ class FactLog:
                 and component in _READERS_BY_COMPONENT
             ):
                 self._request_cluster_facts(now_ns, _READERS_BY_COMPONENT[component])
+        if (facts[Component.WATCHDOG].status in _COUNTDOWNS) != (nodeid in self._counting_nodes):
+            self._counting_nodes ^= {nodeid}
+            self._wake_ups_ns |= dict.fromkeys(self._wake_ups_ns, now_ns)  # This decides whether a late update counts.
+            self.due_ns = min(self.due_ns, now_ns)
 
     def _read_guests(self, event: ev.Event) -> None:
         for name, guest in self.state.guests.items():
@@ -302,8 +309,8 @@ class FactLog:
         node = self.state.nodes.get(change.key.owner) if isinstance(change.key.owner, int) else None
         if status is Status.NO_QUORUM and node is not None and node.is_starting(change.time_ns):
             return 0 if old_status is Status.QUORATE else node.startup_end_ns
-        is_interruption = status is Status.FORMING or (status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE)
-        if not (self.state.is_simulated and is_interruption):
+        is_interruption = status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE
+        if not (self.state.is_simulated and (is_interruption or status in _MEMBERSHIP_CHANGES)):
             return 0
         if old_status is Status.OTHER_LINKS_UP and change.fact.nodes == self.get_fact(*change.key).nodes:
             return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.

@@ -14,7 +14,7 @@ import msgspec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.node import GuestSnapshot, NodeSnapshot, ProcessWait
-from totemviz.state.watchdog import Watchdog, WatchdogState, read_watchdog
+from totemviz.state.watchdog import FenceCause, WatchdogState, explain_late_update, read_watchdog
 from totemviz.trace import events as ev
 
 CLEAN_EXIT_REASONS = ("signal", "stopped")
@@ -101,6 +101,7 @@ class Status(StrEnum):
     # Watchdogs
     ARMED = auto()
     CLOCK_SET_BACK = auto()
+    UPDATE_OVERDUE = auto()
     NOT_UPDATED = auto()
     COUNTING_DOWN = auto()
     EXPIRED = auto()
@@ -118,6 +119,7 @@ class Status(StrEnum):
     # The membership
     STARTING = auto()
     FORMING = auto()
+    SYNCHRONIZING = auto()
     COMPLETE = auto()
     INCOMPLETE = auto()
     SPLIT = auto()
@@ -212,7 +214,7 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
     """
     if node.is_powered_off:
         return dict.fromkeys(NODE_COMPONENTS[1:], read_power_off(state, node))
-    corosync, watchdog = read_corosync(state, node, now_ns), read_watchdog(node, now_ns)
+    corosync = read_corosync(state, node, now_ns)
     has_booted = node.booted_ns >= 0 and not node.state_text
     is_online = state.is_simulated or corosync.status is Status.RUNNING or has_booted
     host = _ONLINE if is_online else Fact(Status.SILENT) if node.is_missed_by_ha else UNKNOWN_FACT
@@ -222,14 +224,24 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
         Component.PMXCFS: _read_pmxcfs(state, node),
         Component.COROSYNC: corosync,
         Component.QUORUM: _read_quorum(state, node),
-        Component.WATCHDOG: _describe_watchdog(watchdog, is_clock_behind=now_ns < node.clock_catches_up_ns),
+        Component.WATCHDOG: read_watchdog_fact(state, node, now_ns),
     }
 
 
-def _describe_watchdog(watchdog: Watchdog, *, is_clock_behind: bool) -> Fact:
+def read_watchdog_fact(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
+    """Return the fact about the watchdog of a node that has power, at the virtual time `now_ns`.
+
+    A late update is normal. It is reported only if a pause prevents it, or if another watchdog is already counting
+    down, because a forecast can then name both nodes.
+    """
+    watchdog = read_watchdog(node, now_ns)
     if watchdog.risk:
         return Fact(Status.NOT_UPDATED, is_inferred=watchdog.is_inferred)
-    if is_clock_behind and watchdog.state is WatchdogState.ARMED:
+    if watchdog.state is WatchdogState.ARMED and watchdog.is_late(now_ns):
+        is_paused = explain_late_update(node, now_ns) in (FenceCause.PAUSED, FenceCause.CRM_PAUSED)
+        if is_paused or any(read_watchdog(peer, now_ns).is_counting_down for peer in state.nodes.values()):
+            return Fact(Status.UPDATE_OVERDUE)
+    if watchdog.state is WatchdogState.ARMED and now_ns < node.clock_catches_up_ns:
         return Fact(Status.CLOCK_SET_BACK)
     is_inferred = watchdog.is_inferred and watchdog.state is WatchdogState.COUNTING
     return Fact(_WATCHDOG_STATUSES[watchdog.state], is_inferred=is_inferred)

@@ -127,6 +127,8 @@ class NodeSnapshot(msgspec.Struct):
     corosync_started_ns: int = -1
     corosync_resumed_ns: int = -1
     """When a block of corosync last ended. Timers that expired during the block take effect only then."""
+    corosync_pause_ns: tuple[int, int] = (-1, -1)
+    """When the last completed pause of corosync began and ended. knet answers no pings during a pause."""
     pmxcfs_alive: bool = False
     pmxcfs_exit: str = ""
     """How pmxcfs ended (`killed` or `stopped`), or "" if it is running or hasn't run since the last boot."""
@@ -393,6 +395,8 @@ class NodeSnapshot(msgspec.Struct):
         resumed = body.processes if isinstance(body, ev.ProcessResumed) else (body.process,)
         if "corosync" in resumed:
             self.corosync_resumed_ns = event.time_ns
+            if (pause := self.waits.get("corosync")) is not None and not pause.is_for_disk:
+                self.corosync_pause_ns = pause.since_ns, event.time_ns
         self.waits = {process: wait for process, wait in self.waits.items() if process not in resumed}
         self.blocked_since_ns, self.blocked_reason, self.blocked_processes = -1, "", ()
         for daemon in ("pmxcfs", "corosync"):

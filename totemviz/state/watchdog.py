@@ -116,6 +116,10 @@ class Watchdog(msgspec.Struct, frozen=True, gc=False):
         """Whether a reset is pending, because the state is `COUNTING` or `EXPIRED`."""
         return self.cause is not None
 
+    def is_late(self, now_ns: int) -> bool:
+        """Return whether an update is known to have been missed by the virtual time `now_ns`."""
+        return _is_update_missed(self.reset_ns, now_ns) and not self.is_inferred
+
     def get_left_ns(self, now_ns: int) -> int:
         """Return the time from the virtual time `now_ns` until `reset_ns`, or 0 if there is no later reset."""
         return max(0, self.reset_ns - now_ns)
@@ -157,15 +161,15 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
         is_clock = cause is FenceCause.UNKNOWN and node.has_clock_jumped(now_ns)
         return Watchdog(WatchdogState.COUNTING, reset_ns, FenceCause.CLOCK_JUMPED if is_clock else cause, is_inferred)
     has_lost_lock = node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0
-    is_at_risk = (cause in _LASTING_CAUSES or has_lost_lock) and not is_inferred
+    is_pmxcfs_paused = cause is FenceCause.PAUSED and "pmxcfs" in node.waits and not node.waits["pmxcfs"].is_for_disk
+    is_at_risk = (cause in _LASTING_CAUSES or has_lost_lock or is_pmxcfs_paused) and not is_inferred
     return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred, cause if is_at_risk else None)
 
 
 def explain_late_update(node: NodeSnapshot, now_ns: int) -> FenceCause | None:
     """Return why a node's watchdog gets no updates or has missed one, even if that is no threat yet, or else None."""
     watchdog = read_watchdog(node, now_ns)
-    is_late = _is_update_missed(watchdog.reset_ns, now_ns) and not watchdog.is_inferred
-    return watchdog.cause or watchdog.risk or (_find_fence_cause(node, now_ns) if is_late else None)
+    return watchdog.cause or watchdog.risk or (_find_fence_cause(node, now_ns) if watchdog.is_late(now_ns) else None)
 
 
 def keep_countdown(node: NodeSnapshot, now_ns: int) -> None:
@@ -198,10 +202,10 @@ def find_next_watchdog_change_ns(node: NodeSnapshot, now_ns: int) -> int | None:
     if report is None or report.reset_ns < 0:
         return None
     times_ns = [report.reset_ns - URGENT_NS + 1, report.reset_ns + LATE_RESET_NS + 1, node.stalled_until_ns]
+    times_ns += [report.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS]
     times_ns += [wait.since_ns + STALL_NS + 1 for wait in node.waits.values()]
     if _find_fence_cause(node, now_ns) in _LASTING_CAUSES:
         times_ns += (
-            report.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
             report.lrm_reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
             report.lrm_reset_ns - URGENT_NS + 1,
         )

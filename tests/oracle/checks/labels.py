@@ -11,6 +11,7 @@ from tests.oracle.actual import Actual
 from tests.oracle.checks import data
 from tests.oracle.checks.ring_sentences import Span, expires_in, list_active_links
 from tests.oracle.sample import Sample, also_mid_step
+from totemviz.sim.interventions import SkewClock
 from totemviz.state.writes import REMOVING_OPERATIONS, WriteProgress, WriteStage
 from totemviz.totem.effects import TotemTimer
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
@@ -142,7 +143,15 @@ def cannot_write(node: Actual) -> bool:
 
 def is_not_updated(node: Actual) -> bool:
     """Return whether a node's watchdog is armed, but its LRM has lost its lock or can't renew it."""
-    return "armed" in node.watchdog_states and (cannot_write(node) or node.has_lost_ha_lock)
+    is_paused = node.is_blocked("pmxcfs") and bool(node.host.processes.threads["pmxcfs"].paused)
+    return "armed" in node.watchdog_states and (cannot_write(node) or node.has_lost_ha_lock or is_paused)
+
+
+def was_clock_set_back(node: Actual) -> bool:
+    """Return whether the node's clock shows an earlier time than it once did."""
+    applied = (each.intervention for each in node.world.applied)
+    offsets = [0, *(each.offset for each in applied if isinstance(each, SkewClock) and each.node == node.nodeid)]
+    return max(offsets) > offsets[-1]
 
 
 # Writes
@@ -328,6 +337,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "watchdog_idle": lambda shown: "idle" in shown.node.watchdog_states,
     "watchdog_armed feed_idle": lambda shown: "armed" in shown.node.watchdog_states,
     "watchdog_at_risk": lambda shown: is_not_updated(shown.node),
+    "watchdog_clock": lambda shown: "armed" in shown.node.watchdog_states and was_clock_set_back(shown.node),
     "watchdog_overdue": lambda shown: shown.node.watchdog_states == {"armed", "counting"},
     "watchdog_fences": shows_countdown,
     "feed_waits": lambda shown: "counting" in shown.node.watchdog_states,

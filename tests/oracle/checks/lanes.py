@@ -6,14 +6,15 @@ import re
 from collections.abc import Callable, Iterator
 
 from tests.oracle.actual import Actual
-from tests.oracle.checks.labels import is_not_updated
+from tests.oracle.checks.labels import is_not_updated, was_clock_set_back
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
-from totemviz.corosync.effects import QdeviceVoteRequested
+from totemviz.corosync.effects import QdeviceVoteRequested, SyncCompleted
 from totemviz.narration.formatting import format_guest
-from totemviz.sim.interventions import SkewClock
 from totemviz.state.facts import NODE_COMPONENTS, OFFLINE_STATUSES, Component, Fact, FactKey, Status
+from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.node import MAX_STARTUP_NS, STARTUP_NS
+from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace.events import HostLinkChanged, Intervened
 from totemviz.tui.views.timeline import scene_renderer
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
@@ -23,8 +24,14 @@ from totemviz.units import MS, SECOND
 BRIEF_NS = 300 * MS
 """A lane doesn't show a shorter block, resync, or membership change."""
 
-WITHOUT_UPDATES = LANE_TEMPLATES[Status.NOT_UPDATED], LANE_TEMPLATES[Status.COUNTING_DOWN]
-"""Both are true of any watchdog that gets no updates, so a row for several nodes can have either label."""
+WITHOUT_UPDATES = [LANE_TEMPLATES[each] for each in (Status.UPDATE_OVERDUE, Status.NOT_UPDATED, Status.COUNTING_DOWN)]
+"""These are true of any watchdog that gets no updates, so a row for several nodes can have any of their labels."""
+
+WATCHDOG_LABEL_KINDS = {
+    Status.CLOCK_SET_BACK: "watchdog_clock",
+    Status.UPDATE_OVERDUE: "watchdog_overdue",
+    Status.NOT_UPDATED: "watchdog_at_risk",
+}
 
 
 def list_disk_statuses(node: Actual) -> set[Status]:
@@ -62,16 +69,11 @@ def list_quorum_statuses(node: Actual) -> set[Status]:
     return statuses | {Status.UNUSED, Status.UNKNOWN} if is_new or Status.NO_QUORUM in statuses else statuses
 
 
-def was_clock_set_back(node: Actual) -> bool:
-    """Return whether the node's clock shows an earlier time than it once did."""
-    applied = (each.intervention for each in node.world.applied)
-    offsets = [0, *(each.offset for each in applied if isinstance(each, SkewClock) and each.node == node.nodeid)]
-    return max(offsets) > offsets[-1]
-
-
 def list_watchdog_statuses(node: Actual) -> set[Status]:
     names = {"idle": Status.UNUSED, "counting": Status.COUNTING_DOWN}
     statuses = {names.get(state) or Status(state) for state in node.watchdog_states}
+    if statuses == {Status.ARMED, Status.COUNTING_DOWN}:
+        statuses |= {Status.UPDATE_OVERDUE}
     if Status.ARMED in statuses and node.has_lost_ha_lock:
         return statuses - {Status.ARMED} | {Status.NOT_UPDATED}
     if Status.ARMED in statuses and was_clock_set_back(node):
@@ -131,17 +133,26 @@ def check_node_lanes(sample: Sample) -> Iterator[str]:
                 is_true = fact.status in STATUSES[component](node)
             if not is_true:
                 yield f"the {component} lane says {fact.status} {fact.nodes} for node {nodeid}"
-        is_not_updated_in_lane = (
-            sample.history.data.facts.get_fact(nodeid, Component.WATCHDOG).status is Status.NOT_UPDATED
-        )
-        if is_not_updated_in_lane != (sample.scene.nodes[nodeid].watchdog.kind == "watchdog_at_risk"):
-            yield f"the lane and the card disagree on whether the watchdog of node {nodeid} gets updates"
+
+
+def check_watchdog_lanes(sample: Sample) -> Iterator[str]:
+    """Check that the lane of each watchdog agrees with the node's card and with the forecasts."""
+    threatened = {forecast.node for forecast in forecast_fencing(sample.state, sample.now_ns)}
+    for nodeid in sample.actual:
+        status = sample.history.data.facts.get_fact(nodeid, Component.WATCHDOG).status
+        kind = sample.scene.nodes[nodeid].watchdog.kind
+        if any((status is each) != (kind == label) for each, label in WATCHDOG_LABEL_KINDS.items()):
+            yield f"the watchdog lane of node {nodeid} says {status}, but its card has the label {kind}"
+        if nodeid in threatened and status in (Status.ARMED, Status.CLOCK_SET_BACK):
+            yield f"the watchdog lane of node {nodeid} says {status}, but a forecast names the node"
 
 
 def check_sound_network(sample: Sample) -> Iterator[str]:
-    """Check that no lane blames the network as long as the only faults are those that stop or start a node."""
+    """Check that no lane blames the network as long as the only faults are those that stop, pause, or start a node."""
     actions = {event.body.action for event in sample.list_events(Intervened)}
-    for nodeid in sample.actual if actions <= {"power_loss", "kill", "restart", "shutdown", "set_timeout"} else ():
+    for nodeid in (
+        sample.actual if actions <= {"power_loss", "kill", "restart", "shutdown", "set_timeout", "pause"} else ()
+    ):
         fact = sample.history.data.facts.get_fact(nodeid, Component.NETWORK)
         if fact.status not in (Status.LINKS_UP, *OFFLINE_STATUSES):
             yield f"the network lane of node {nodeid} says {fact.status} {fact.nodes}, but no link has had a fault"
@@ -159,6 +170,12 @@ def check_guest_lanes(sample: Sample) -> Iterator[str]:
             yield f"the lane of {guest} says {fact.status} {fact.nodes}, but it runs on {nodeids}"
 
 
+def is_any_node_synchronized(sample: Sample) -> bool:
+    """Return whether any corosync has synchronized its services since it installed its latest membership."""
+    installed = {event.node: event.id for event in sample.list_events(MembershipInstalled)}
+    return any(event.id > installed[event.node] for event in sample.list_events(SyncCompleted))
+
+
 def check_membership_lane(sample: Sample) -> Iterator[str]:
     """Compare the memberships once they have been stable for long enough that no node is still starting."""
     running = [node for node in sample.actual.values() if node.ring is not None]
@@ -171,7 +188,12 @@ def check_membership_lane(sample: Sample) -> Iterator[str]:
         return
     fact = sample.history.data.facts.get_fact(0, Component.MEMBERSHIP)
     status = Status.COMPLETE if rings == {(*sample.actual,)} else Status.SPLIT if len(rings) > 1 else Status.INCOMPLETE
-    if (fact.status, {*fact.memberships}) != (status if rings else Status.NO_MEMBERS, rings):
+    if status is Status.COMPLETE and not is_any_node_synchronized(sample):
+        # The lane omits a brief synchronization, and the same nodes can form a new membership at any time.
+        is_brief = sample.now_ns - sample.list_events(MembershipInstalled)[-1].time_ns < BRIEF_NS
+        if fact.status is not Status.SYNCHRONIZING and not is_brief:
+            yield f"the membership lane says {fact.status}, but corosync is still synchronizing its services"
+    elif (fact.status, {*fact.memberships}) != (status if rings else Status.NO_MEMBERS, rings):
         yield f"the membership lane says {fact.status} {fact.memberships}, but the memberships are {rings}"
 
 
@@ -213,6 +235,7 @@ def check_drawn_lanes(sample: Sample) -> Iterator[str]:
         heading = row[:left].removesuffix(" ").rstrip().removesuffix(name).split()
         owners = [nodeid for nodeid, owner in data.names.items() if owner in heading] if heading else owners
         words = re.sub(r"[─╌┄┊│▏█▒░]", " ", row[stretch.region.x : stretch.region.right])
+        words = re.sub(r"◂ \S+(?: \S+)*", "", words)  # This label belongs to the previous stretch.
         keys = [FactKey(nodeid, Component(name)) for nodeid in owners] if name in NODE_COMPONENTS else []
         keys += [key for key in data.lanes if name == (key.component if key.owner == 0 else None)]
         keys += [key for key in data.lanes if key.component is Component.GUEST and name == format_guest(key.owner)]

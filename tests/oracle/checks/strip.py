@@ -115,11 +115,11 @@ def check_token_plot(sample: Sample) -> Iterator[str]:
 
 @sometimes(0.04)
 def check_healthy_row(sample: Sample) -> Iterator[str]:
-    """Check that all daemons work on the nodes whose row ends in “healthy”, and count the guests that it mentions."""
+    """Check that all daemons work on the nodes whose row says “no local fault”, and count the guests in that row."""
     scene = TimelineScene((DisplayedRun(sample.history),), sample.now_ns, is_compact=sample.rng.random() < 0.5)
     canvas = scene_renderer.draw_timeline(scene, 200, 9 if scene.is_compact else 60).canvas
     for line in map(canvas.get_text, range(canvas.height)):
-        if not (words := re.match(r" ([A-P](?: [A-P])*) +─* healthy(?: · (\d+) guests? running)?", line)):
+        if not (words := re.match(r" ([A-P](?: [A-P])*) +─* no local fault(?: · (\d+) guests? running)?", line)):
             continue
         nodes = [sample.actual[ord(letter) - 64] for letter in words[1].split()]
         for node in nodes:

@@ -14,7 +14,6 @@ from tests.tui.timeline.situations import HA, get_scene, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import build_causal_chain, find_last_event
 from totemviz.analysis.history import History
-from totemviz.corosync.effects import QuorumChanged
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec
@@ -94,18 +93,13 @@ def test_a_node_that_is_added_while_another_is_off_causes_the_loss_of_quorum():
     assert "new node added > A B no quorum" in list_arrows(history)
 
 
-def test_a_node_is_not_healthy_before_it_has_joined():
+def test_the_row_of_a_new_node_begins_when_it_is_added():
     history = simulate(25, do.CutPower(at=START, node=3), do.AddNode(at=seconds(15)))
     rows = LaneRows(history.data, [seconds(second) for second in range(26)], 8, set())
     summary = rows.list_node_rows(show_context=False, show_healthy=True, is_shown=lambda _: True)[-1]
     assert summary.owners == "D"
-    joined_ns = next(
-        event.time_ns
-        for event in history.timeline
-        if event.node == 4 and isinstance(event.body, QuorumChanged) and event.body.quorate
-    )
     shown = [(span.start, span.state.labels[-1]) for span in summary.spans if span.state.labels]
-    assert shown == [(15, "starting"), (joined_ns // seconds(1), "healthy")]
+    assert shown == [(15, "no local fault")]
 
 
 def test_a_paused_ha_daemon_is_not_marked_on_the_lane_of_corosync():
@@ -241,7 +235,7 @@ def test_the_healthy_row_does_not_leave_a_restarted_guest_out_of_its_count():
     history = simulate(30, do.CrashGuest(at=seconds(8), node=3), ha=HA)
     rows = LaneRows(history.data, [seconds(second) for second in range(31)], 8, set())
     summary = rows.list_node_rows(show_context=False, show_healthy=True, is_shown=lambda _: True)[-1]
-    assert summary.spans[-1].state.labels == ("healthy",)
+    assert summary.spans[-1].state.labels == ("no local fault",)
 
 
 def test_the_qnetd_host_is_not_counted_as_a_node():

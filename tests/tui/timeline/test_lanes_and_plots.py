@@ -187,3 +187,23 @@ def test_a_problem_that_began_and_ended_in_the_last_column_is_not_labeled_as_the
         rows = get_text(draw_timeline(show(history, can_grow=True), width, 35).canvas).splitlines()
         (row,) = (row for row in rows if " network " in row)
         assert re.findall("[a-z]+", row)[-1] in ("network", *state.labels), row
+
+
+@pytest.mark.slow
+def test_a_bar_that_is_too_short_for_its_label_is_labeled_from_the_right():
+    history = simulate(90, do.PauseProcess(at=START, node=2, duration=seconds(3)), do.CutPower(at=seconds(80), node=3))
+    assert re.search(r"membership .*◂ forming.* ─+ all 3 nodes", draw(history))
+    assert Status.KNET_LINK_DOWN not in [change.fact.status for change in history.data.facts.changes], "B was paused"
+
+
+@pytest.mark.slow
+def test_a_node_that_lost_changes_is_not_in_the_row_of_healthy_nodes():
+    history = run_demo(5)
+    assert "changes_lost" in [step.kind for step in history.steps]
+    assert "no local fault" not in draw(history, 200, 60)
+
+
+@pytest.mark.slow
+def test_the_lane_of_a_component_says_that_it_is_the_node_that_is_off():
+    history = simulate(60, do.CutLinks(at=START, nodes=(3,)), do.CutPower(at=seconds(20), node=3))
+    assert re.search(r"quorum .* node powered off", draw(history))

@@ -7,8 +7,7 @@ from functools import cached_property
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node, format_seconds
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Status, read_guest_fact
-from totemviz.state.forecasts import forecast_fencing
+from totemviz.state.facts import Status, read_guest_fact, read_watchdog_fact
 from totemviz.state.guest_recovery import classify_guest
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, find_process_stall
@@ -19,7 +18,6 @@ from totemviz.state.watchdog import (
     URGENT_NS,
     FenceCause,
     WatchdogState,
-    explain_late_update,
     read_watchdog,
 )
 from totemviz.state.watched_line import select_line
@@ -199,7 +197,11 @@ class HostLabels:
         share = max(0.0, 1 - left_ns / FULL_COUNTDOWN_NS) if watchdog.reset_ns >= 0 else 0.0
         if watchdog.risk:
             return create_label("watchdog_at_risk", Tone.PROBLEM, "gets no updates", "no updates", "at risk"), share
-        if not self._threat and self._is_fencing_forecast():
+        status = read_watchdog_fact(self._state, self._node, self._now_ns).status
+        if status is Status.CLOCK_SET_BACK:
+            wordings = ["armed, clock set back", "clock set back", "clock"]
+            return create_label("watchdog_clock", Tone.PROBLEM, *wordings), share
+        if status is Status.UPDATE_OVERDUE:
             return create_label("watchdog_overdue", Tone.PROBLEM, "update is overdue", "overdue"), share
         if not self._threat:
             wordings = ["armed, updates unknown"] if self._state.is_from_logs else []
@@ -207,11 +209,6 @@ class HostLabels:
         left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
         wordings = [f"fences {name} in {left}", f"fence in {left}", f"{left} left", left]
         return create_label("watchdog_fences", Tone.PROBLEM, *wordings, value=left_ns), share
-
-    def _is_fencing_forecast(self) -> bool:
-        if not explain_late_update(self._node, self._now_ns):
-            return False
-        return any(forecast.node == self._nodeid for forecast in forecast_fencing(self._state, self._now_ns))
 
     def label_feed(self) -> Label:
         """Return the label for the line from the watchdog to the HA lock, or `NO_LABEL` if the watchdog is idle."""

@@ -133,7 +133,11 @@ class LanePainter:
         The text avoids other text, so call this after the numbers of the incident's steps have been drawn.
         """
         surface, known = self._surface, len(self._surface.edges_ns) - 1
-        for span, y, choices, color in self._labels:
+        unlabeled: _Label | None = None
+        for label in self._labels:
+            span, y, choices, color = label
+            if unlabeled and (unlabeled.y, unlabeled.span.end) == (y, span.start) and not span.state.is_problem:
+                span = self._label_from_right(unlabeled, span)
             is_line = span.state.severity is LaneSeverity.HEALTHY
             room = surface.find_room(y, span.start + 1, span.end - 1)
             text = choose_label(choices, len(room) - is_line)
@@ -143,6 +147,7 @@ class LanePainter:
                 # The state has only just begun, so use the empty future.
                 room, is_line = surface.find_room(y, known + 1, surface.axis.width), False
                 text = choose_label(choices[-2:], len(room))
+            unlabeled = label if span.state.is_problem and not text else None
             if not text:
                 continue
             # A label keeps one more column of distance from the start of its span.
@@ -151,3 +156,16 @@ class LanePainter:
                 surface.put(column - 1, y, f" {text} ", color)
             else:
                 surface.put(column, y, text, color)
+
+    def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
+        """Label a bar that is too short for text at the start of the following span, and return the rest of that span.
+
+        The label has an arrow. It is omitted unless there is still room for the label of the following span.
+        """
+        room = self._surface.find_room(bar.y, following.start, following.end)
+        reserved = min(map(cell_len, following.state.labels), default=0) + 7
+        text = choose_label((f"◂ {choice} " for choice in bar.choices[-2:]), len(room) - reserved)
+        if not text or room.start > following.start + 1:
+            return following
+        self._surface.put(room.start, bar.y, text, bar.color)
+        return following._replace(start=room.start + cell_len(text) + 1)

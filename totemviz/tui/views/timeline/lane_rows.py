@@ -27,11 +27,16 @@ _STORAGE_STACK = frozenset({Component.DISK, Component.PMXCFS, Component.COROSYNC
 """If one of these has a problem, it is instructive to see whether the others have one too."""
 
 _HEALTHY_LABELS = {
-    TimelineSource.SIMULATION: "healthy",
+    TimelineSource.SIMULATION: "no local fault",
     TimelineSource.LOG: "no local fault logged",
 }
 
+_FAULTS_WITHOUT_LANE = ("skew_clock", "guest_start_failed", "changes_lost")
+_LOGGED_FAULTS_WITHOUT_LANE = ("finding:", "lock_expired", "removed")
+"""The kinds of the steps that keep a node out of the row of healthy nodes, although its lanes show no problem."""
+
 _COUNTDOWN = (SpecialLaneState.COUNTDOWN,)
+_BEFORE_COUNTDOWN = (LANE_TEMPLATES[Status.UPDATE_OVERDUE], LANE_TEMPLATES[Status.NOT_UPDATED])
 _ROUND_NS = ROUND_S * SECOND
 
 _PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",))
@@ -106,6 +111,14 @@ class _Group:
     rows: dict[Component, LaneRow] = field(default_factory=dict)
 
     @property
+    def has_storage_problem(self) -> bool:
+        """Whether the disk, pmxcfs, or corosync has a problem other than a resync, which follows a new membership."""
+        states = (
+            span.state for component in _STORAGE_STACK & self.shapes.keys() for span in self.rows[component].spans
+        )
+        return any(state.is_problem and state != LANE_TEMPLATES[Status.RESYNCING] for state in states)
+
+    @property
     def first_problem_column(self) -> int:
         return min((each.column for shape in self.shapes.values() for each in shape if each.problem), default=10**6)
 
@@ -126,7 +139,7 @@ def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
             end = min(count, bisect_right(edges_ns, next_ns) - 1)
         if spans and spans[-1].state == lane.states[index] and spans[-1].since_ns == lane.times_ns[index]:
             spans[-1] = spans[-1]._replace(end=end)
-        elif spans and spans[-1].state == LANE_TEMPLATES[Status.NOT_UPDATED] and lane.states[index].mark in _COUNTDOWN:
+        elif spans and spans[-1].state in _BEFORE_COUNTDOWN and lane.states[index].mark in _COUNTDOWN:
             spans[-1] = spans[-1]._replace(end=end, state=lane.states[index])  # It was the start of this countdown.
         else:
             spans.append(LaneSegment(column, end, lane.states[index], lane.times_ns[index]))
@@ -210,7 +223,7 @@ class LaneRows:
             wanted = set(group.shapes)
             if is_calm:
                 wanted = set(NODE_COMPONENTS)
-            elif show_context and wanted & _STORAGE_STACK:
+            elif show_context and group.has_storage_problem:
                 wanted |= _STORAGE_STACK | ({Component.WATCHDOG} if self._threatened_nodes & set(nodes) else set())
             rows = [replace(row, is_last=False) for component, row in group.rows.items() if component in wanted]
             if not (rows := list(filter(is_shown, rows))):
@@ -249,8 +262,7 @@ class LaneRows:
             return [replace(row, owners=owners) for row in lanes if row is not None]
         is_log = self._data.source is TimelineSource.LOG
         unlogged = [node for node in nodes if is_log and node not in self._data.logged_nodes]
-        # A fault can have a card but no lane.
-        kinds = ("finding:", "lock_expired", "removed") if is_log else ("skew_clock", "guest_start_failed")
+        kinds = _LOGGED_FAULTS_WITHOUT_LANE if is_log else _FAULTS_WITHOUT_LANE
         faults = (step for step in self._data.chain.steps if step.kind.startswith(kinds) or step.process in HA_DAEMONS)
         troubled = {node for step in faults for node in step.nodes}
         healthy = [node for node in nodes if node not in unlogged and node not in troubled]
@@ -273,11 +285,6 @@ class LaneRows:
         lane = Lane()
         start_ns = max(self._data.added_ns.get(node, 0) for node in nodes)
         lane.append(start_ns, state)
-        if start_ns and self._data.is_simulation:  # A new node isn't healthy until it has joined.
-            lane.append(start_ns, LANE_TEMPLATES[Status.STARTING])
-            quorum = self._data.lanes.get(FactKey(nodes[0], Component.QUORUM), Lane())
-            if (quorate := LANE_TEMPLATES[Status.QUORATE]) in quorum.states:
-                lane.append(quorum.times_ns[quorum.states.index(quorate)], state)
         spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
         return LaneRow([], spans, owners=self._format_owners(nodes, self._owner_width + 8))
 
