@@ -31,7 +31,7 @@ from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RING_STATES
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.state.votes import find_unreachable_peers
-from totemviz.state.watchdog import find_next_watchdog_change_ns
+from totemviz.state.watchdog import PASSING_CAUSES, find_next_watchdog_change_ns, read_watchdog
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
@@ -102,7 +102,6 @@ _READERS_BY_COMPONENT: dict[Component, tuple[_Reader, ...]] = {
 }
 """The facts of several nodes that depend on each component of a node."""
 
-_COUNTDOWNS = (Status.COUNTING_DOWN, Status.EXPIRED)
 _MEMBERSHIP_CHANGES = (Status.FORMING, Status.SYNCHRONIZING)
 _NO_PROBLEM = (Status.UNKNOWN, Status.UNUSED, Status.RUNNING, Status.ARMED)
 _ROUTINE_IF_BRIEF = BLOCKED_STATUSES | {Status.RESYNCING, Status.KNET_LINK_DOWN, Status.AWAITING_VOTE}
@@ -160,7 +159,8 @@ class FactLog:
         self._node_facts: dict[int, dict[Component, Fact]] = {}
         self._guests: dict[str, GuestSnapshot] = {}
         self._frozen_nodes: set[int] = set()
-        self._counting_nodes: set[int] = set()
+        self._delayed_nodes: set[int] = set()
+        """The nodes whose countdown makes `read_watchdog_fact` report the late updates of other nodes."""
 
     def get_fact(self, owner: int | str, component: Component) -> Fact:
         """Return the latest recorded fact about a component. See `FactKey` for the arguments."""
@@ -261,6 +261,11 @@ class FactLog:
         if node.is_frozen != (nodeid in self._frozen_nodes):
             self._frozen_nodes ^= {nodeid}
             self._guests = {}  # `add` then reads all guests again.
+        is_counting = facts[Component.WATCHDOG].status is Status.COUNTING_DOWN
+        if (is_counting and read_watchdog(node, now_ns).cause in PASSING_CAUSES) != (nodeid in self._delayed_nodes):
+            self._delayed_nodes ^= {nodeid}
+            self._wake_ups_ns |= dict.fromkeys(self._wake_ups_ns, now_ns)
+            self.due_ns = min(self.due_ns, now_ns)
         if facts == previous:
             return
         for component, fact in facts.items():
@@ -271,10 +276,6 @@ class FactLog:
                 and component in _READERS_BY_COMPONENT
             ):
                 self._request_cluster_facts(now_ns, _READERS_BY_COMPONENT[component])
-        if (facts[Component.WATCHDOG].status in _COUNTDOWNS) != (nodeid in self._counting_nodes):
-            self._counting_nodes ^= {nodeid}
-            self._wake_ups_ns |= dict.fromkeys(self._wake_ups_ns, now_ns)  # This decides whether a late update counts.
-            self.due_ns = min(self.due_ns, now_ns)
 
     def _read_guests(self, event: ev.Event) -> None:
         for name, guest in self.state.guests.items():

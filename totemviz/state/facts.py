@@ -14,7 +14,7 @@ import msgspec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.node import GuestSnapshot, NodeSnapshot, ProcessWait
-from totemviz.state.watchdog import FenceCause, WatchdogState, explain_late_update, read_watchdog
+from totemviz.state.watchdog import PASSING_CAUSES, WatchdogState, explain_late_update, read_watchdog
 from totemviz.trace import events as ev
 
 CLEAN_EXIT_REASONS = ("signal", "stopped")
@@ -231,15 +231,15 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
 def read_watchdog_fact(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
     """Return the fact about the watchdog of a node that has power, at the virtual time `now_ns`.
 
-    A late update is normal. It is reported only if a pause prevents it, or if another watchdog is already counting
-    down, because a forecast can then name both nodes.
+    A late update is normal. It is reported only if a fault of the node prevents it, or if a watchdog is already
+    counting down for a cause that the node might share, because a forecast can then name both nodes.
     """
     watchdog = read_watchdog(node, now_ns)
     if watchdog.risk:
         return Fact(Status.NOT_UPDATED, is_inferred=watchdog.is_inferred)
     if watchdog.state is WatchdogState.ARMED and watchdog.is_late(now_ns):
-        is_paused = explain_late_update(node, now_ns) in (FenceCause.PAUSED, FenceCause.CRM_PAUSED)
-        if is_paused or any(read_watchdog(peer, now_ns).is_counting_down for peer in state.nodes.values()):
+        has_own_fault = explain_late_update(node, now_ns) not in PASSING_CAUSES
+        if has_own_fault or any(read_watchdog(peer, now_ns).cause in PASSING_CAUSES for peer in state.nodes.values()):
             return Fact(Status.UPDATE_OVERDUE)
     if watchdog.state is WatchdogState.ARMED and now_ns < node.clock_catches_up_ns:
         return Fact(Status.CLOCK_SET_BACK)

@@ -93,6 +93,12 @@ class FenceCause(StrEnum):
 CAUSES_WITH_RENEWED_LOCK = (FenceCause.CRM_PAUSED, FenceCause.MUX_PAUSED, FenceCause.CLOCK_JUMPED)
 """The causes that make the watchdog count down, but don't stop the renewals of the node's HA lock."""
 
+PASSING_CAUSES = (
+    *(FenceCause.SLOW_DISK, FenceCause.NO_MEMBERSHIP, FenceCause.SYNCING),
+    *(FenceCause.NEXT_ROUND, FenceCause.CLOCK_JUMPED, FenceCause.UNKNOWN),
+)
+"""The causes that usually delay an update by only a few seconds, or that take each other's place."""
+
 
 class Watchdog(msgspec.Struct, frozen=True, gc=False):
     """The facts about a node's watchdog at one point in time.
