@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from totemviz.analysis.diff import compare_nodes, compare_runs, find_first_difference
+from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs, find_first_difference
 from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import CutPower, WriteFile
+from totemviz.sim.interventions import CutPower, PauseProcess, WriteFile
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import SECOND, Duration
 
 
 @pytest.fixture(scope="module")
@@ -36,7 +36,7 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation) 
     assert comparison.first_difference is not None
     assert isinstance(comparison.first_difference[1].body, ev.Intervened)  # type: ignore[union-attr]
     rows = {row.label: row for row in comparison.rows}
-    assert (rows["writes"].first, rows["writes"].second) == ("1 of 1 done", "1 of 2 done, 1 failed")
+    assert (rows["your writes"].first, rows["your writes"].second) == ("1 of 1 done", "1 of 2 done, 1 failed")
     rings = rows["memberships since startup"]
     assert (rings.first, rings.second) == ("0", "1"), "one ring, on however many nodes"
     assert rows["C"].differs and rows["C"].second == "down"
@@ -60,3 +60,11 @@ def test_compare_nodes_reports_state_members_and_disk(session: Simulation) -> No
     assert (rows["state"].first, rows["state"].second) == ("operational", "down")
     assert rows["members"].first == "A and B"
     assert rows["disk"].first == rows["disk"].second
+
+
+def test_compare_nodes_says_first_that_a_node_is_blocked() -> None:
+    session = Simulation(Scenario(), build_cluster_conf(Scenario()))
+    session.advance(SECOND)
+    session.intervene(PauseProcess(node=2, duration=Duration(9 * SECOND)))
+    session.advance(SECOND)
+    assert compare_nodes(session.cursor.state, 1, 2)[0] == DiffRow("blocked", "–", "corosync")

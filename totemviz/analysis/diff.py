@@ -151,7 +151,7 @@ def _format_write_latency(state: ClusterState, timeline: Timeline) -> str:
 _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline], str]] = {
     "memberships since startup": _format_membership_count,
     "longest time in which no node received a token": _format_longest_token_gap,
-    "writes": _format_write_counts,
+    "your writes": _format_write_counts,
     "median write latency": _format_write_latency,
 }
 
@@ -166,7 +166,9 @@ def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow
     """
     nodes = (state.nodes[first], state.nodes[second])
     members = DiffRow("members", *(format_nodes(state, node.ring_members) for node in nodes))
+    blocked = DiffRow("blocked", *(", ".join(node.waits) or "–" for node in nodes))
     return (
+        *([blocked] if any(node.waits for node in nodes) else []),  # A blocked corosync still has its old values.
         members,
         *(DiffRow(label, *map(format_value, nodes)) for label, format_value in NODE_VALUE_FORMATTERS.items()),
     )

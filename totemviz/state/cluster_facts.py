@@ -55,6 +55,8 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     rings = [group for group in settled or groups if nodes[group.witness].state == "OPERATIONAL"]
     rings = [group for group in rings if state.is_simulated or nodes[group.witness].members]
     rings.sort(key=lambda group: -count_votes(state, group.nodeids))
+    if state.is_simulated and rings and _has_forming_member(state, rings[0], groups):
+        return Fact(Status.FORMING)
     missing = tuple(nodeid for nodeid in nodes if not rings or nodeid not in rings[0].nodeids)
     if rings:  # A host that a log knows only by name might be one of the members.
         missing = tuple(nodeid for nodeid in missing if not {*nodes[nodeid].info.might_be} & {*rings[0].nodeids})
@@ -72,6 +74,12 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     lacks_quorum = all(nodes[group.witness].quorate is False for group in rings)
     status = Status.SPLIT if rings[1:] else Status.INCOMPLETE
     return Fact(status, missing, memberships=memberships, lacks_quorum=lacks_quorum, is_size_known=is_size_known)
+
+
+def _has_forming_member(state: ClusterState, ring: RingGroup, groups: list[RingGroup]) -> bool:
+    """Return whether another group is forming a membership with a node that is still a member of `ring`."""
+    forming = (group for group in groups if state.nodes[group.witness].state in FORMING_STATES)
+    return any({*group.nodeids} & {*state.nodes[ring.witness].members} for group in forming)
 
 
 def _is_forming(state: ClusterState, groups: list[RingGroup]) -> bool:

@@ -199,8 +199,16 @@ def test_a_bar_that_is_too_short_for_its_label_is_labeled_from_the_right():
 @pytest.mark.slow
 def test_a_node_that_lost_changes_is_not_in_the_row_of_healthy_nodes():
     history = run_demo(5)
-    assert "changes_lost" in [step.kind for step in history.steps]
-    assert "no local fault" not in draw(history, 200, 60)
+    (lost,) = (step for step in history.steps if step.kind == "write_lost")
+    assert lost.nodes == [1]
+    assert re.search(r"^ B +─ no local fault", draw(history, 200, 60), re.MULTILINE)
+
+
+@pytest.mark.slow
+def test_no_member_seems_to_leave_when_a_node_joins():
+    history = simulate(12, do.AddNode(at=START))
+    changes = (change for change in history.data.facts.changes if change.time_ns >= START)
+    assert {change.fact.memberships[0] for change in changes if change.fact.memberships} == {(1, 2, 3), (1, 2, 3, 4)}
 
 
 @pytest.mark.slow

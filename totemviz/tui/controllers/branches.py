@@ -24,8 +24,8 @@ HOST_MODEL_DESCRIPTIONS = {
     HostModel.MEASURED: "As on a real node, the processes are separate, so the token doesn't wait for a disk.",
 }
 HOST_MODEL_REMARK = (
-    "In both models, a hung disk gets an HA node fenced. On a real node, the cause is that pmxcfs blocks, the HA lock "
-    "isn't renewed, and the watchdog expires. The token doesn't wait for the disk."
+    "In both models, a disk that keeps hanging gets an HA node fenced. On a real node, the cause is that pmxcfs "
+    "blocks, the HA lock isn't renewed, and the watchdog expires."
 )
 MAX_LABEL_WIDTH = 28
 MAX_CELL_ROWS = 4
@@ -107,7 +107,7 @@ class BranchController:
             workspace.show_notice(f"This is the same run in the {other.value} model. {HOST_MODEL_DESCRIPTIONS[other]}")
             if has_interventions:
                 names = f"{current.value} model", f"{other.value} model"
-                self._compare_branches(original, branch, names, HOST_MODEL_REMARK)
+                self._compare_branches(original, branch, names, HOST_MODEL_REMARK if session.has_disk_fault else "")
 
         workspace.run_job(session.switch_host_model_job(other), on_branched)
 

@@ -75,7 +75,8 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
         return run.title, "live capture" if context.session.is_live else "recording"
     if context.in_lesson:  # A beginner needs to know the model only if it isn't realistic.
         return "", "article model" if run.host_model == "article" else ""
-    return context.branch_name or run.display_title, f"{run.host_model} model" if run.host_model else ""
+    kind = f"{run.host_model} model" if run.host_model else ""
+    return run.display_title if context.branch_name in ("", kind) else context.branch_name, kind
 
 
 def _explain_model(name: str, title: str, width: int) -> str:
@@ -131,7 +132,7 @@ class Header(CanvasWidget):
         right -= len(kind)
         canvas.put_line(right, 0, [(kind, Tone.HEAD if is_unrealistic else Tone.DIM)])
         canvas.explain(right, 0, len(kind), term)
-        if title and (room := right - left - 3) >= MIN_TITLE_WIDTH:
+        if title and (room := right - left - 3) >= min(MIN_TITLE_WIDTH, len(title)):
             canvas.put_right(right - 2, 0, truncate(title, room), Tone.DATA if context.branch_name else Tone.DIM)
         return canvas
 

@@ -31,7 +31,7 @@ _HEALTHY_LABELS = {
     TimelineSource.LOG: "no local fault logged",
 }
 
-_FAULTS_WITHOUT_LANE = ("skew_clock", "guest_start_failed", "changes_lost")
+_FAULTS_WITHOUT_LANE = ("skew_clock", "guest_start_failed", "write_lost")
 _LOGGED_FAULTS_WITHOUT_LANE = ("finding:", "lock_expired", "removed")
 """The kinds of the steps that keep a node out of the row of healthy nodes, although its lanes show no problem."""
 
