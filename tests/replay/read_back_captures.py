@@ -114,11 +114,6 @@ def _are_links_up(judge: Judge, change: FactChange) -> bool:
     return not any(start < since_s and until_s < end for start, end in downs)
 
 
-def _do_some_have_the_vote(judge: Judge, change: FactChange) -> bool:
-    is_timing_out = judge.each([0], "QDevice qnetd_offline") and judge.each([0], _VOTES, _QNETD_TIMEOUT_S)
-    return is_timing_out or judge.each([0], "QDevice votes_for_some, QDevice awaiting_vote")
-
-
 def _is_vote_missing(judge: Judge, claim: object) -> bool:
     return judge.each([0], "QDevice votes_for_some, QDevice votes_for_none, QDevice qnetd_offline")
 
@@ -148,8 +143,7 @@ LANES: dict[str, Check] = {
     "QDevice votes_for_all": lambda judge, change: judge.each(
         [0], f"{_VOTES}, QDevice awaiting_vote", _QNETD_TIMEOUT_S
     ),
-    "QDevice votes_for_some": _do_some_have_the_vote,
-    "QDevice votes_for_none": lambda judge, change: judge.each([0], "QDevice votes_for_none, QDevice qnetd_offline"),
+    "QDevice vote_missing": _is_vote_missing,
 }
 """The claim of each status of a lane."""
 
@@ -186,7 +180,9 @@ STATEMENTS: dict[str, Check] = {
     "AllNodesDown": lambda judge, said: judge.each(judge.truth.nodes, NOT_RUNNING),
     "ClusterPartitioned": lambda judge, said: all(judge.each(side, "corosync running") for side in said.partitions),
     "NodesWithoutQuorum": _all("quorum no_quorum"),
-    "HalfOfNodesRemain": lambda judge, said: judge.is_membership(said.nodes),
+    "HalfOfNodesRemain": lambda judge, said: (
+        judge.is_membership(said.nodes) and 2 * len(said.nodes) <= len(judge.truth.nodes)
+    ),
     "KnetLinkDown": lambda judge, said: judge.each([(said.node, said.host)], "link is down: True", 1),
 }
 """The claim of each statement in the headline, apart from those that only repeat the fields of a packet."""

@@ -433,7 +433,7 @@ def test_capture_warns_about_quorum_if_half_of_the_nodes_remain(tmp_path: Path) 
     run_totemviz("run", "--nodes", "4", *faults, "--headless", "--for", "20s", "--pcap", str(tmp_path / "all.pcap"))
     timeline = open_files(tmp_path / "all.pcap").timeline
     assert "enough for quorum" not in draw_cluster(timeline, 5)
-    assert "only half of the nodes, which by default isn't enough for quorum" in draw_cluster(timeline, 18)
+    assert "more than half of the nodes, which quorum needs by default" in draw_cluster(timeline, 18)
 
 
 @pytest.mark.slow

@@ -204,7 +204,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         return warnings + losses + ring_problems if is_urgent else ring_problems + warnings + losses
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
     partitions = [*nodes.report_partitions(state, now_ns)]
-    inquorate = [*nodes.report_nodes_without_quorum(state, now_ns)] or [*nodes.report_half_of_nodes(state)]
+    inquorate = [*nodes.report_nodes_without_quorum(state, now_ns)] or [*nodes.report_half_of_nodes(state, now_ns)]
     # These statements already say which nodes have no quorum.
     if warnings or any(each.quorate_partitions is not None for each in partitions):
         inquorate = [statement for statement in inquorate if isinstance(statement, nodes.NodesToStart)]

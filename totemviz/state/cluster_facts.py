@@ -8,17 +8,19 @@ from typing import TypeAlias
 from msgspec.structs import replace
 
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import REMOVED
+from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.facts import UNKNOWN_FACT, Component, Fact, FactKey, Status, read_corosync, read_power_off
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import FORMING_STATES, RingGroup, find_rings
+from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_rings
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import count_votes
 from totemviz.trace import events as ev
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 HIGH_LATENCY_NS = 5 * MS
 """The latency that Proxmox VE requires a cluster network to stay below."""
+RECONNECT_NS = 3 * SECOND
+"""After a repair, the knet links of a node usually come up within this time of each other."""
 
 MEMBERSHIP_KEY = FactKey(ev.WORLD, Component.MEMBERSHIP)
 QDEVICE_KEY = FactKey(ev.WORLD, Component.QDEVICE)
@@ -100,12 +102,13 @@ def _read_qdevice(state: ClusterState, now_ns: int) -> Fact:
         return Fact(Status.QNETD_OFFLINE)
     nodes = [node for node in state.nodes.values() if node.qdevice_vote]
     voters = [node for node in nodes if node.qdevice_votes or not node.is_starting(now_ns)]
-    is_unseen = not state.is_simulated and any(
-        node.state in ("", "SILENT") or not node.qdevice_vote for node in state.nodes.values() if node.state != "DOWN"
-    )
-    # A log shows too few of the votes, and a capture shows only those of the nodes that it hears.
-    if not voters or state.is_from_logs or (is_unseen and not all(node.qdevice_votes for node in voters)):
+    if not voters or state.is_from_logs:  # A log shows too few of the votes.
         return UNKNOWN_FACT
+    if not state.is_simulated:  # A capture shows only the votes that the nodes in a ring still count.
+        heard = [node for node in state.nodes.values() if node.state in RING_STATES]
+        if missing := tuple(node.info.nodeid for node in heard if node in voters and not node.qdevice_votes):
+            return Fact(Status.VOTE_MISSING, missing)
+        return Fact(Status.VOTES_FOR_ALL) if heard and all(node.qdevice_votes for node in heard) else UNKNOWN_FACT
     # A node that has already given up on an unreachable QNetd host asks for each membership, but expects no answer.
     connected = state.nodes if state.qdevice is None else state.qdevice.nodes
     hopeful = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)
@@ -185,6 +188,9 @@ class _Network:
         """Return whether knet runs on a node. If it doesn't, its links are down however good the network is."""
         is_paused = self._state.is_simulated and "corosync" in node.waits and not node.waits["corosync"].is_for_disk
         is_paused |= node.get_silence(self._now_ns) in (ev.STALLED, "ended")
+        if not (self._state.is_simulated or self._state.is_from_logs):
+            # A capture can't tell why pings go unanswered during a silence, and the links need a while to recover.
+            is_paused |= bool(node.get_silence(self._now_ns - RECONNECT_NS)) or node.state_text == LEFT_CLEANLY
         return node.state != "DOWN" and not is_paused and not node.is_starting(self._now_ns)
 
     def read(self, node: NodeSnapshot) -> Fact:

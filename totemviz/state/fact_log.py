@@ -15,7 +15,7 @@ from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_facts import MEMBERSHIP_KEY, read_membership_facts, read_network_facts
+from totemviz.state.cluster_facts import MEMBERSHIP_KEY, RECONNECT_NS, read_membership_facts, read_network_facts
 from totemviz.state.facts import (
     BLOCKED_STATUSES,
     UNKNOWN_FACT,
@@ -39,8 +39,6 @@ from totemviz.units import MS, SECOND
 BRIEF_NS = 250 * MS
 """In a simulation, an interruption that is shorter than this is routine, such as a block or a membership change."""
 
-RECONNECT_NS = 3 * SECOND
-"""After a repair, the knet links of a node usually come up within this time of each other."""
 
 NEVER_NS = 2**62
 

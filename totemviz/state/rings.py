@@ -19,6 +19,8 @@ FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
 RING_STATES = ("OPERATIONAL", *FORMING_STATES)
 """The states of a node that belongs to a ring or is forming one."""
 
+_DEPARTED = (LEFT_CLEANLY, REMOVED)
+
 
 class RingStatus(StrEnum):
     """Whether a group of nodes has a working ring (`OPERATIONAL`), is `FORMING` one, or belongs to no ring (`NONE`)."""
@@ -75,7 +77,7 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
         if (nodeid := node.info.nodeid) not in unassigned:
             continue
         members = set(node.proc) - set(node.failed) if node.state in FORMING_STATES else set(node.members)
-        members = (members or set(node.members) or set(state.nodes)) & state.nodes.keys()
+        members = (members or set(node.members) or _find_possible_members(state, node)) & state.nodes.keys()
         if node.state == "GATHER" and state.is_simulated:  # After a pause, the others don't hear the node at first.
             members -= {peer for peer in node.members if has_removed(state.nodes[peer], nodeid)}
         if not (nodeid in stalled and members - unassigned):
@@ -84,6 +86,12 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
             is_forming = any(state.nodes[member].state in FORMING_STATES for member in nodeids)
             groups.append(RingGroup(nodeids, RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL, nodeid))
     return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
+    """Return the nodes that might share a ring with `node`, if a recording doesn't show its members."""
+    absent = (peer for peer in state.nodes.values() if peer.state in ("SILENT", "DOWN") or peer.state_text in _DEPARTED)
+    return state.nodes.keys() - {peer.info.nodeid for peer in absent if peer.ring_id != node.ring_id}
 
 
 def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
@@ -99,7 +107,7 @@ def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     if node.state != "OPERATIONAL" or len(node.members) != 1 or node.is_starting(now_ns) or node.are_members_assumed:
         return False
     # In a recording, a node that was removed and isn't heard from again might be offline.
-    gone = (LEFT_CLEANLY,) if state.is_simulated else (LEFT_CLEANLY, REMOVED)
+    gone = (LEFT_CLEANLY,) if state.is_simulated else _DEPARTED
     peers = (peer for peer in state.nodes.values() if peer is not node and peer.state_text not in gone)
     running = (peer for peer in peers if peer.state != "DOWN" and not find_process_stall(peer, "corosync", now_ns))
     return any(not peer.is_booting and not peer.is_starting(now_ns) for peer in running)

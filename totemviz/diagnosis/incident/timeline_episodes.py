@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
-from totemviz.diagnosis.incident.summary import describe_finding
+from totemviz.diagnosis.incident.templates import get_finding_templates, render_finding
 from totemviz.diagnosis.incident.time_windows import (
     FAILOVER_S,
     HA_ROUND_S,
@@ -246,7 +246,9 @@ class EpisodeBuilder:
         logged_ns, position = self.events.locate(finding.first_entry)
         since_ns, until_ns = logged_ns - round(finding.earlier_ms * MS), ev.UNKNOWN
         alive_ns = 0 if kind == ev.STALLED else self._find_last_sign_of_life_ns(nodes, kind, logged_ns)
-        if not finding.earlier_ms or since_ns < alive_ns - SECOND:  # Another node might have caused the token loss.
+        is_captured = finding.first_entry is not None and finding.first_entry.channel == CAPTURE_CHANNEL
+        is_dated = finding.earlier_ms or (kind == ev.STALLED and is_captured)
+        if not is_dated or since_ns < alive_ns - SECOND:  # Another node might have caused the token loss.
             symptom = self._find_first_symptom(nodes, alive_ns, logged_ns)
             since_ns, position = min((logged_ns, position), symptom.order if symptom else (logged_ns, position))
         if kind == ev.STALLED and finding.earlier_ms:
@@ -341,9 +343,8 @@ class EpisodeBuilder:
         nodes, cards = self.find_node_ids(finding) or (ev.WORLD,), []
         guests = _get_guests(finding) if "{guest}" in card.subject else []
         subject = card.subject if guests else card.subject.replace("{guest}", "a guest")
-        description = (
-            describe_finding(self.diagnosis.history, finding).partition(". ")[0].removesuffix(".").replace("`", "")
-        )
+        text = render_finding(get_finding_templates(finding).template, finding, self.history)
+        description = text.partition(". ")[0].removesuffix(".").replace("`", "")
         for guest in guests or [""]:
             body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, guest, description)
             own_lines = (line for line in finding.evidence if guest and guest in line.values)

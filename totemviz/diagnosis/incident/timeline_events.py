@@ -63,7 +63,7 @@ _ISOLATION_SYMPTOMS = (
     *catalog.NOT_QUORATE,
 )
 _HA_DAEMON_DIED = ev.ProblemReported(
-    "ha_daemon_died", "{node} HA daemon", "exits", "watchdog", description="An HA daemon on {node} exited unexpectedly"
+    "ha_daemon_died", "{node} HA daemon", "exits", "watchdog", description="an HA daemon on {node} exited unexpectedly"
 )
 
 

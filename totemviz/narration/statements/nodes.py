@@ -336,7 +336,7 @@ class NodesWithoutQuorum(Statement, frozen=True):
 
 
 class HalfOfNodesRemain(Statement, frozen=True):
-    """A statement that the membership of `nodes` has half of the nodes, in a capture that doesn't show its quorum."""
+    """A statement that the membership of `nodes` has at most half of the nodes, and an unknown quorum."""
 
     nodes: tuple[int, ...]
 
@@ -449,15 +449,15 @@ def report_nodes_without_quorum(state: ClusterState, now_ns: int) -> Iterator[St
             yield from suggest_nodes_to_start(state, inquorate, now_ns)
 
 
-def report_half_of_nodes(state: ClusterState) -> Iterator[Statement]:
+def report_half_of_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement if quorum in a capture depends on a tie breaker, which only corosync.conf would show."""
     has_other_rules = any(node.qdevice_vote or node.info.is_configured for node in state.nodes.values())
     if state.is_simulated or state.is_from_logs or has_other_rules:
         return
-    for node in state.nodes.values():
-        if node.state == "OPERATIONAL" and node.quorate is None and 2 * len(node.members) == len(state.nodes):
-            yield HalfOfNodesRemain(node.members)
-            return
+    settled = (node for node in state.nodes.values() if node.state == "OPERATIONAL" and not node.is_starting(now_ns))
+    node = max(settled, key=lambda node: len(node.members), default=None)
+    if node is not None and node.quorate is None and 0 < 2 * len(node.members) <= len(state.nodes):
+        yield HalfOfNodesRemain(node.members)
 
 
 def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: int) -> Iterator[Statement]:

@@ -243,6 +243,14 @@ class RingFacts:
         listed = self._find_seen_nodes(self._rings[ring_id]).union([ring_id.rep], *self._join_sets[ring_id.seq])
         return [node for node in nodes if node in listed] or nodes
 
+    def list_members_between(self, since_ns: int, until_ns: int) -> list[set[int]]:
+        """Return the known members of each ring whose first message was captured between two Unix times."""
+        return [
+            {ring_id.rep, *self._find_seen_nodes(ring), *(node for node, left in self._ends_ns if left == ring_id)}
+            for ring_id, ring in self._rings.items()
+            if since_ns < ring.first_ns < until_ns
+        ]
+
     def _find_seen_nodes(self, ring: ObservedRing) -> set[int]:
         return {self.node_at(address, ring.first_ns) for address in ring.addresses} - {UNKNOWN}
 

@@ -426,11 +426,9 @@ class TokenDelayDetector:
             silent = {other: period for other, period in silent.items() if not is_known(other, period)}
             if are_isolated and not silent:  # The node stays silent after the known isolation of another node.
                 silent, are_isolated = {node: quiet}, False
-            if node in members and silent:
-                kind, silenced, period = self._blame(silent, are_isolated, members, ring_id, facts)
-                if (
-                    kind == "cut off" and not are_isolated
-                ):  # The token didn't stop there, so one link might be to blame.
+            if node in members and silent and (blame := self._blame(silent, are_isolated, members, ring_id, facts)):
+                kind, silenced, period = blame
+                if kind == "cut off" and not are_isolated:  # The token didn't stop there, so it might be one link.
                     kind, silenced, period = "silent", (node,), quiet
                 body = _describe_silence(silenced, kind, period._replace(asked_ns=quiet.asked_ns), epoch_ns)
                 found.append(CaptureAnomaly(quiet.asked_ns, wait.until_ns, body))
@@ -477,7 +475,8 @@ class TokenDelayDetector:
             suspects = holders if wait.hops else dict.fromkeys((*holders, *members))
             suspected = {node: silent[node] for node in suspects if node in silent and not are_isolated}
             dated = {node: quiet.date_from(since_ns) for node, quiet in (suspected or silent).items()}
-            kind, nodes, (heard_ns, since_ns, until_ns) = self._blame(dated, are_isolated, members, ring_id, facts)
+            if blame := self._blame(dated, are_isolated, members, ring_id, facts):
+                kind, nodes, (heard_ns, since_ns, until_ns) = blame
         elif restarted:
             nodes, kind, until_ns = restarted, "ended", wait.until_ns
         elif wait.hops and facts.predates_capture(ring_id) and wait.last in self._first_hops:
@@ -495,17 +494,31 @@ class TokenDelayDetector:
         members: Sequence[int],
         ring_id: RingId,
         facts: RingFacts,
-    ) -> tuple[SilenceKind, tuple[int, ...], _SilentPeriod]:
-        """Return the kind, the nodes, and the period of the earliest failure among the `silent` members of a ring."""
+    ) -> tuple[SilenceKind, tuple[int, ...], _SilentPeriod] | None:
+        """Return the kind, the nodes, and the period of the earliest failure among the `silent` members of a ring.
+
+        The result is None if those nodes kept running and some of their links might have worked.
+        """
         first_ns = min(quiet.asked_ns for quiet in silent.values())
         nodes = tuple(node for node, quiet in silent.items() if quiet.asked_ns - first_ns < self._same_failure_ns)
         quiet = silent[nodes[0]]
-        kind = "cut off" if are_isolated else self._classify_silence(nodes[0], quiet, ring_id, facts)
+        if are_isolated:
+            return "cut off", nodes, quiet
+        kinds = {node: self._classify_silence(node, silent[node], ring_id, facts) for node in nodes}
+        kind, others = kinds[nodes[0]], tuple(node for node in members if node not in nodes)
+        if isolated := [node for node in nodes if kinds[node] == "cut off"]:  # The first one might have failed later.
+            kind, quiet = "cut off", quiet._replace(until_ns=silent[isolated[0]].until_ns)
         if kind in ("stalled", "ended"):  # Evidence of a stall or an exit applies only to the node that shows it.
-            nodes = tuple(node for node in nodes if self._classify_silence(node, silent[node], ring_id, facts) == kind)
-        if kind == "cut off" and not are_isolated and 2 * len(nodes) > len(members) > len(nodes):
-            nodes = tuple(node for node in members if node not in nodes)  # The capture was made in the minority.
-        return kind, nodes, quiet
+            return kind, tuple(node for node in nodes if kinds[node] == kind), quiet
+        rings = facts.list_members_between(quiet.asked_ns + self._token_ns // 2, quiet.until_ns)
+        if any(ring & {*nodes} and ring - silent.keys() for ring in rings):
+            return None
+        if kind == "cut off" and len({*members} - silent.keys()) > 1 and not any(len(ring) > 1 for ring in rings):
+            return None  # If the nodes were isolated, the others would have agreed on a ring without them.
+        if kind == "cut off" and len(members) == 2:
+            return kind, tuple(members), quiet  # Neither node is more isolated than the other.
+        is_seen_from_minority = kind == "cut off" and 0 < len(others) < len(nodes)
+        return kind, others if is_seen_from_minority else nodes, quiet
 
     def _find_silent_nodes(self, wait: _TokenWait, members: Sequence[int]) -> tuple[dict[int, _SilentPeriod], bool]:
         """Return the silent members during a wait, and whether their own captures show that they heard nothing."""

@@ -152,9 +152,11 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
         if are_timeouts_assumed and has_known_timeouts(events.history):
             started = replace(started, timeouts_ms=infer_timeouts_ms(events.history, len(started.nodes)))
             are_timeouts_assumed = False
-    twins = _match_captured_events(notable_events, events.drafts, begin_ns)
+    refuted_ids = _find_refuted_silences(notable_events, events.drafts, begin_ns)
+    credible = [event for event in notable_events if event.id not in refuted_ids]
+    twins = _match_captured_events(credible, events.drafts, begin_ns)
     logged = [draft for draft, twin in twins.items() if _is_log_more_precise(draft, twin, begin_ns)]
-    superseded_ids = {twins.pop(draft).id for draft in logged}
+    superseded_ids = refuted_ids | {twins.pop(draft).id for draft in logged}
     pending = _select_uncaptured_drafts(events.drafts, twins, begin_ns, end_ns)[::-1]
     if not pending:
         return capture
@@ -176,6 +178,24 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
     for draft in reversed(pending):
         merger.writer.write(draft)
     return merged
+
+
+def _find_refuted_silences(captured: Sequence[ev.Event], drafts: Iterable[DraftEvent], begin_ns: int) -> set[int]:
+    """Return the IDs of the unexplained silences in a capture during which a silent node logged a new membership.
+
+    Such a node kept running, and only the capturing node couldn't hear it.
+    """
+    signs = (draft for draft in drafts if isinstance(draft.body, (*_MEMBERSHIP_EVIDENCE, ev.ProcessResumed)))
+    logged = sorted((draft for draft in signs if not (draft.inferred or draft.is_captured)), key=attrgetter("order"))
+    refuted = set()
+    for event in captured:
+        if isinstance(body := event.body, ev.NodeSilent) and body.silence_kind in ("gone", "silent"):
+            later = logged[bisect_left(logged, begin_ns + event.time_ns + SECOND, key=attrgetter("time_ns")) :]
+            firsts = filter(None, (next((draft for draft in later if draft.node == node), None) for node in body.nodes))
+            rings = (draft for draft in firsts if isinstance(draft.body, MembershipInstalled) and not draft.body.joined)
+            if any(body.is_ongoing_at(ring.time_ns - begin_ns) for ring in rings):
+                refuted.add(event.id)
+    return refuted
 
 
 def _is_log_more_precise(draft: DraftEvent, captured: ev.Event, begin_ns: int) -> bool:

@@ -90,7 +90,8 @@ class CorosyncLabels:
             return create_label("corosync_logged", Tone.DIM, "running"), NO_LABEL
         if not node.state or node.is_missed_by_ha:
             not_started = create_label("corosync_down", Tone.FAINT, "not running yet", "off")
-            return not_started if self._state.is_simulated else create_not_recorded_label(self._state), NO_LABEL
+            unknown = create_label("unrecorded", Tone.FAINT, "unknown", "?")  # A capture might show the node later.
+            return not_started if self._state.is_simulated else unknown, NO_LABEL
         if stall:
             duration = format_countdown(self._now_ns - stall.since_ns)
             word = "paused" if self._state.is_simulated and not stall.is_for_disk else "blocked"

@@ -1,0 +1,83 @@
+"""Tests that a capture's position in the network doesn't put the blame on the wrong node or component."""
+
+from itertools import takewhile
+
+import pytest
+
+from tests.diagnosis.incident.test_timeline_events import open_files
+from tests.replay.captured_runs import Viewpoint, capture_run
+from tests.replay.recordings import TRACES, needs_lab_recordings
+from tests.replay.test_shown_facts import draw_cluster, draw_lanes
+from tests.replay.test_unknown_to_captures import list_silences
+from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.session.input_loading import Inputs
+from totemviz.state.cluster import ClusterState
+from totemviz.state.rings import find_rings
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+pytestmark = pytest.mark.slow
+
+
+def capture(count: int, node: int, *faults: str, has_logs: bool = False, after_s: float = 10) -> Inputs:
+    run = capture_run(ClusterOptions(nodes=count, ha=False, fault=faults, seed=1), after_s)
+    inputs = run.open(Viewpoint((node,), 2, run.end_s, has_logs))
+    assert inputs is not None
+    return inputs
+
+
+def list_blamed(inputs: Inputs) -> list[tuple[tuple[int, ...], str]]:
+    return [(each.nodes, each.silence_kind) for each in list_silences(inputs) if each.is_attributed]
+
+
+def test_node_behind_one_failed_link_is_not_called_isolated() -> None:
+    assert list_blamed(capture(3, 1, "partition_one_way source=2 target=1 at=5s", "heal at=25s")) == []
+
+
+def test_neither_of_two_nodes_is_blamed_for_their_split() -> None:
+    assert list_blamed(capture(2, 2, "partition nodes=2 at=5s", "heal at=18s")) == [((1, 2), "cut off")]
+
+
+def test_nodes_that_log_a_new_membership_are_not_called_silent() -> None:
+    inputs = capture(5, 5, "partition nodes=4,5 at=5s", has_logs=True)
+    assert list_blamed(inputs) == [((4, 5), "cut off")]
+
+
+def test_captured_pause_is_not_dated_by_an_earlier_failure() -> None:
+    inputs = capture(4, 1, "power_loss node=2 at=5s", "pause node=4 duration=9s at=25s", has_logs=True, after_s=14)
+    assert list_blamed(inputs) == [((2,), "gone"), ((4,), "stalled")]
+
+
+@pytest.mark.parametrize("fault", ["power_loss node=3 at=5s", "shutdown node=3 at=5s"])
+def test_node_that_is_down_has_no_network_fault(fault: str) -> None:
+    lanes = draw_lanes(capture(3, 1, fault).timeline)
+    assert "without node 3" in lanes
+    assert "knet link" not in lanes
+
+
+def test_minority_with_unknown_quorum_is_pointed_out() -> None:
+    inputs = capture(5, 5, "shutdown node=1 at=5s", "shutdown node=2 at=7s", "shutdown node=3 at=9s")
+    assert "more than half of the nodes" in draw_cluster(inputs.timeline, 12)
+
+
+@needs_lab_recordings
+def test_silent_node_is_not_in_a_later_ring_with_unknown_members() -> None:
+    state = ClusterState()
+    for event in takewhile(
+        lambda event: event.time_ns < 21 * SECOND, open_files(TRACES / "c-kill/pve3.pcap.gz").timeline
+    ):
+        state.apply(event)
+    assert [ring.nodeids for ring in find_rings(state, 21 * SECOND)] == [(1, 2)]
+
+
+@needs_lab_recordings
+def test_node_that_forms_rings_with_another_node_is_not_called_silent() -> None:
+    inputs = open_files(TRACES / "n-one-way-loss/pve3.pcap.gz")
+    assert list_blamed(inputs) == []
+    descriptions = [event.body.description for event in inputs.timeline if isinstance(event.body, ev.ProblemReported)]
+    assert any(text.startswith("node 3 kept") for text in descriptions)
+
+
+@needs_lab_recordings
+def test_qdevice_vote_stays_missing_after_a_node_goes_silent() -> None:
+    assert "no vote for node 1" in draw_lanes(open_files(TRACES / "n-quorum-device/pve1.pcap.gz").timeline)
