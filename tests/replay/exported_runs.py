@@ -273,6 +273,8 @@ def _collect_state_periods(history: History) -> dict[tuple[Hashable, str], list[
             state.apply(event)
             facts, now_s = collect_facts(state, event.time_ns), event.time_ns / SECOND
             current = {(owner, name_fact(name, value)) for (owner, name), value in facts.items()}
+            current |= {(guest.name, name_fact("HA state", guest.state)) for guest in state.guests.values()}
+            current |= {(nodeid, "shuts down") for nodeid, node in state.nodes.items() if node.is_shutting_down}
             for key in starts_s.keys() - current:
                 periods[key].append((starts_s.pop(key), now_s))
             starts_s = dict.fromkeys(current, now_s) | starts_s
@@ -296,6 +298,8 @@ def _name_moments(event: ev.Event) -> Iterable[tuple[int | str, str]]:
                 yield event.node, "loses peers"
         case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
             yield event.node, "times out"
+        case ev.QdeviceVoted(votes=0):
+            yield event.node, "loses the QDevice"
         case ev.ProcessStarted(process="corosync"):
             yield event.node, "starts"
         case DaemonExited(reason="signal" | "stopped"):

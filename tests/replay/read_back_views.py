@@ -34,6 +34,7 @@ from totemviz.narration.statements import EventOccurred, Statement, guests, node
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import Component, Status
+from totemviz.state.guest_recovery import RecoveryObstacle
 from totemviz.units import SECOND
 
 NOT_RUNNING = "corosync runs: False"
@@ -79,6 +80,19 @@ _LANES = {
     (Component.DISK, Status.DISK_FAILS): "disk disk_fails",
 }
 """The conditions for a node's lane, if the simulation's own lane needn't have the same status."""
+_NODE_STATEMENTS: dict[type, str] = {
+    nodes.NodesWithoutQuorum: NO_QUORUM,
+    nodes.QdeviceLossLogged: "loses the QDevice",
+    watchdog.WatchdogsAtRisk: NOT_UPDATED,
+}
+"""The conditions for each node of a statement."""
+_HA_STATES = {
+    RecoveryObstacle.UNMANAGED: "ignored",
+    RecoveryObstacle.GIVEN_UP: "error",
+    RecoveryObstacle.FROZEN: "freeze",
+    RecoveryObstacle.MASTER_ROUND: "fence",
+}
+"""The state that a guest must have if it is said to wait for an obstacle."""
 
 
 def find_false_statements(run: ExportedRun, history: History, offset_s: float) -> Iterator[str]:
@@ -151,6 +165,8 @@ def _list_lane_claims(change: FactChange, ids: dict[int, int]) -> Iterator[Claim
         yield Claim(ids[owner], OFF, 0)
     elif fact.status is Status.FENCED:
         yield Claim(ids[owner], "host fenced", 0)
+    elif fact.status is Status.LINKS_CUT:  # knet notices a cut only after its pings have timed out.
+        yield from (Claim((ids[owner], ids[peer]), "has a link down", 0, DETECTION_S) for peer in fact.nodes)
     elif fact.status is Status.KNET_LINK_DOWN:
         yield from (Claim((ids[owner], ids[peer]), "has a link down") for peer in fact.nodes)
     elif fact.status in (Status.LINKS_UP, Status.OTHER_LINKS_UP):
@@ -166,6 +182,8 @@ def _list_lane_claims(change: FactChange, ids: dict[int, int]) -> Iterator[Claim
 def _list_statement_claims(statement: Statement, state: ClusterState, ids: dict[int, int]) -> list[Claim]:
     """Return what a statement claims. A kind of statement that isn't listed here claims something that never holds."""
     named = [ids[node] for node in getattr(statement, "nodes", ())]
+    if conditions := _NODE_STATEMENTS.get(type(statement)):
+        return [Claim(node, conditions) for node in named]
     match statement:
         case EventOccurred() | ring.TokenLocated():
             return []  # The facts and cards that follow from the event are checked.
@@ -184,8 +202,6 @@ def _list_statement_claims(statement: Statement, state: ClusterState, ids: dict[
             return [Claim(node, conditions) for node in named]
         case nodes.NodesOffline():
             return _list_offline_claims(statement, named)
-        case nodes.NodesWithoutQuorum():
-            return [Claim(node, NO_QUORUM) for node in named]
         case nodes.ClusterPartitioned(partitions=partitions, quorate_partitions=quorate):
             return [
                 *(Claim(ids[each[0]], f"lacks {ids[other[0]]}") for each, other in permutations(partitions, 2)),
@@ -202,6 +218,14 @@ def _list_offline_claims(statement: nodes.NodesOffline, named: list[int]) -> lis
         ago_s = statement.ago_ns / SECOND
         return [Claim(node, conditions, *((ago_s, -ago_s) if ago_s >= 0 else (10 * LOCK_S, 0))) for node in named]
     return [Claim(node, conditions) for node in named]
+
+
+def _list_obstacle_claims(statement: guests.GuestsWaiting, named: list[int], ids: dict[int, int]) -> list[Claim]:
+    if statement.obstacle is RecoveryObstacle.NO_QUORUM:
+        return [Claim(node, NO_QUORUM) for node in ids.values()]
+    if statement.obstacle is RecoveryObstacle.SHUTDOWN:
+        return [Claim(node, "shuts down") for node in named]
+    return [Claim(guest, name_fact("HA state", _HA_STATES.get(statement.obstacle))) for guest in statement.guests]
 
 
 def _list_host_claims(statement: Statement, named: list[int], ids: dict[int, int]) -> list[Claim]:
@@ -224,8 +248,8 @@ def _list_host_claims(statement: Statement, named: list[int], ids: dict[int, int
                 else Claim(node, NOT_UPDATED)
                 for node in named
             ]
-        case watchdog.WatchdogsAtRisk():
-            return [Claim(node, NOT_UPDATED) for node in named]
+        case guests.GuestsWaiting():
+            return _list_obstacle_claims(statement, named, ids)
         case guests.GuestsDown():
             return [Claim(guest, GUEST_DOWN) for guest in statement.guests]
         case guests.GuestsRecovered():

@@ -488,14 +488,15 @@ def test_summary_names_a_shutdown_even_if_the_node_is_part_of_a_later_failure(tm
 
 
 @pytest.mark.slow
-def test_headline_reports_no_recovery_while_it_omits_a_guest_that_is_down(tmp_path: Path) -> None:
+def test_headline_names_a_guest_that_is_down_beside_one_that_has_recovered(tmp_path: Path) -> None:
     lasting = act.CrashGuest(at=seconds(20), node=3, can_start="nowhere")
     world = simulate(3, 60, act.CrashGuest(at=seconds(20), node=2), lasting, has_ha=True)
     timeline = open_logs(world, tmp_path).timeline
     guests = fold(timeline, seconds(45)).guests
     assert guests["vm:120"].runs_on
     assert not guests["vm:130"].runs_on
-    assert "after an outage" not in draw_cluster(timeline, 45)
+    headline = render_headline(fold(timeline, seconds(45)), seconds(45))
+    assert "VM 130 has been down" in headline, headline
 
 
 def test_node_that_logs_its_stop_left_cleanly_even_if_the_next_change_interrupts_the_sync(tmp_path: Path) -> None:

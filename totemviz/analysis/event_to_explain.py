@@ -8,6 +8,7 @@ from totemviz.corosync.effects import ConfigReloaded
 from totemviz.narration.statements.guests import SHOW_RECOVERY_NS
 from totemviz.narration.statements.nodes import SHOW_LOST_WRITE_NS
 from totemviz.state.facts import DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status
+from totemviz.totem.effects import Log
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -60,7 +61,7 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
 
     if isinstance(latest.body, ev.NodeFenced) and current.time_ns == latest.time_ns:
         return latest_id  # If no node is left, the processes that the reset has ended remain the last events.
-    if current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and follows(current):
+    if current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and not isinstance(current.body, Log) and follows(current):
         return current_id
     recurring = [
         step.event_id

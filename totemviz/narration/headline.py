@@ -230,7 +230,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *watchdog.report_clocks_set_back(state, now_ns),
         *nodes.report_qdevice_keeps_quorum(state),
         *nodes.report_link_down(state),
-        *nodes.report_unreachable_qdevice(state),
+        *nodes.report_unreachable_qdevice(state, now_ns),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
     ]
 

@@ -17,6 +17,8 @@ REMOVED, LEFT_CLEANLY = "removed", "left cleanly"
 """The `state_text` values of a recorded node that left the membership. A removed node might be down or isolated."""
 START_FAILED_FINDING = "guest_start_failed"
 """The `finding` of the `ProblemReported` event for a logged failure to start a guest."""
+QDEVICE_LOST_FINDING = "qdevice_unreachable"
+"""The `finding` of the `ProblemReported` event for a logged loss of the QDevice."""
 PLANNED_STOP_FINDING = "node_left_in_order"
 """The `finding` of the `ProblemReported` event that says that a recorded node was stopped on purpose."""
 

@@ -190,8 +190,10 @@ class _Network:
         is_paused |= node.get_silence(self._now_ns) in (ev.STALLED, "ended")
         if not (self._state.is_simulated or self._state.is_from_logs):
             # A capture can't tell why pings go unanswered during a silence, and the links need a while to recover.
-            is_paused |= bool(node.get_silence(self._now_ns - RECONNECT_NS)) or node.state_text == LEFT_CLEANLY
-        return node.state != "DOWN" and not is_paused and not node.is_starting(self._now_ns)
+            is_paused |= bool(node.get_silence(self._now_ns - RECONNECT_NS))
+        is_stopped = node.state == "DOWN" or node.state_text == LEFT_CLEANLY
+        is_stopped |= not node.state and node.booted_ns > node.corosync_started_ns
+        return not is_stopped and not is_paused and not node.is_starting(self._now_ns)
 
     def read(self, node: NodeSnapshot) -> Fact:
         state, nodeid = self._state, node.info.nodeid
@@ -200,6 +202,8 @@ class _Network:
         if node.failed_nics:
             names = ", ".join(name for name in node.failed_nics if name != "?")  # A log might not name the NIC.
             return Fact(Status.NIC_HUNG if "hung" in node.failed_nics.values() else Status.NIC_DOWN, name=names)
+        if (group := node.get_split_group(self._now_ns)) and state.nodes.keys() - group:
+            return Fact(Status.LINKS_CUT, tuple(peer for peer in state.nodes if peer not in group))
         if self._is_isolated(node):  # In a recording, some of its links might still work.
             return Fact(Status.ISOLATED, name="no link works" if state.is_simulated else "")
         if not (state.is_simulated or nodeid in self._witnesses):

@@ -308,6 +308,8 @@ class FactLog:
         node = self.state.nodes.get(change.key.owner) if isinstance(change.key.owner, int) else None
         if status is Status.NO_QUORUM and node is not None and node.is_starting(change.time_ns):
             return 0 if old_status is Status.QUORATE else node.startup_end_ns
+        if status is Status.KNET_LINK_DOWN and self.state.is_from_logs and self._is_reconnecting(change):
+            return change.time_ns + RECONNECT_NS
         is_interruption = status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE
         if not (self.state.is_simulated and (is_interruption or status in _MEMBERSHIP_CHANGES)):
             return 0
@@ -320,6 +322,12 @@ class FactLog:
             if named not in ((), change.fact.nodes) or find_unreachable_peers(self.state, node.info.nodeid):
                 return 0  # The lane would keep naming the wrong peers.
         return change.time_ns + BRIEF_NS
+
+    def _is_reconnecting(self, change: FactChange) -> bool:
+        """Return whether a log's report of failed links only repeats what a lane shows, while the links return."""
+        old = self.get_fact(*change.key)
+        is_named = old.status in (Status.LINKS_CUT, Status.OTHER_LINKS_UP) and {*change.fact.nodes} <= {*old.nodes}
+        return is_named or old.status is Status.ISOLATED
 
     def _record(self, change: FactChange) -> None:
         if (old := self._latest.get(change.key)) is not None:

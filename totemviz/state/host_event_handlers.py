@@ -10,7 +10,7 @@ from totemviz.corosync import effects as corosync
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, RESET_AFTER_EXPIRY_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state import outdated_facts
-from totemviz.state.cluster_data import PLANNED_STOP_FINDING, START_FAILED_FINDING, ClusterData
+from totemviz.state.cluster_data import PLANNED_STOP_FINDING, QDEVICE_LOST_FINDING, START_FAILED_FINDING, ClusterData
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import MIGRATING_STATES, STATES_THAT_KEEP_STOPPED, STOPPED_STATES, GuestSnapshot, NodeSnapshot
 from totemviz.state.token import TokenPosition
@@ -435,9 +435,11 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
 
 
 def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
-    """Record why a guest can't run, or that a node was stopped, if that is what the diagnosis of a log has found."""
+    """Record why a guest can't run, that a node was stopped, or that it lost the QDevice, as found in a log."""
     if body.finding == PLANNED_STOP_FINDING and event.node in state.nodes:
         outdated_facts.apply_planned_stop(state, event)
+    if body.finding == QDEVICE_LOST_FINDING and event.node in state.nodes:
+        on_qdevice_voted(state, event, ev.QdeviceVoted("silent", 0))
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
     # A guest can keep running if it is frozen, can't migrate, or is in the error state.
     is_down = body.finding == START_FAILED_FINDING or guest.stop_reason or guest.problem or guest.is_being_recovered
@@ -461,7 +463,7 @@ def on_qdevice_voted(state: ClusterData, event: ev.Event, body: ev.QdeviceVoted)
     node = state.get_or_add_node(event)
     if not state.is_simulated and node.votes != ev.UNKNOWN:
         node.votes += body.votes - node.qdevice_votes
-    node.qdevice_vote, node.qdevice_votes = body.vote, body.votes
+    node.qdevice_vote, node.qdevice_votes, node.qdevice_voted_ns = body.vote, body.votes, event.time_ns
     state.granted_qdevice_votes = body.votes or state.granted_qdevice_votes
 
 

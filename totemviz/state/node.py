@@ -112,6 +112,7 @@ class NodeSnapshot(msgspec.Struct):
         quorum: The number of votes that quorum requires.
         qdevice_vote: The QDevice's latest answer: `granted`, `withheld`, `silent`, or `asked` (no answer for this ring
             yet).
+        qdevice_voted_ns: The virtual time of the latest answer, or -1 if there has been none.
         version: The version of /etc/pve in memory.
         committed_version: The version of /etc/pve that pmxcfs has written to config.db, if only in the page cache.
         durable_version: The version of /etc/pve that is safely on disk.
@@ -220,6 +221,7 @@ class NodeSnapshot(msgspec.Struct):
     quorum: int = ev.UNKNOWN
     qdevice_vote: str = ""
     qdevice_votes: int = 0
+    qdevice_voted_ns: int = -1
     """The number of votes that the node currently gets from the QDevice."""
     version: int = ev.UNKNOWN
     committed_version: int = ev.UNKNOWN
@@ -313,6 +315,14 @@ class NodeSnapshot(msgspec.Struct):
     def get_silence(self, now_ns: int) -> str:
         """Return the `silence_kind` if a recording doesn't hear the node at the virtual time `now_ns`, or else ""."""
         return self.silence.silence_kind if self.silence is not None and self.silence.is_ongoing_at(now_ns) else ""
+
+    def get_split_group(self, now_ns: int) -> tuple[int, ...]:
+        """Return the IDs of the nodes that a recording shows as cut off together, if this is one of several."""
+        return (
+            self.silence.nodes
+            if self.silence and self.silence.nodes[1:] and self.get_silence(now_ns) == "cut off"
+            else ()
+        )
 
     def is_disk_hung(self, now_ns: int) -> bool:
         """Return whether the node's disk is stuck, or is in a stall that lasts beyond the virtual time `now_ns`."""

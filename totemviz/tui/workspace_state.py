@@ -41,7 +41,6 @@ MAX_EVENTS_PER_PLAY = 2_000_000
 
 BOOTING_NOTICE = "The cluster is starting."
 BOOT_BUDGET_S, BOOT_PAUSE_S = 0.12, 0.005
-MAX_TEXT_WIDTH = 100
 
 NOTICE_MARGIN = 4
 """The columns of the screen that a notice can't use."""
@@ -340,7 +339,7 @@ class Workspace:
         if self.session.build_report is not None:
             from totemviz.tui.screens.report_dialog import ReportDialog  # noqa: PLC0415 - only for recordings
 
-            self.show_dialog(ReportDialog(self.session.build_report(), self.text_width, docked=docked))
+            self.show_dialog(ReportDialog(self.session.build_report(), docked=docked))
 
     def copy_to_clipboard(self, text: str) -> None:
         self._screen.app.copy_to_clipboard(text)
@@ -348,7 +347,7 @@ class Workspace:
     @property
     def text_width(self) -> int:
         """The maximum width of a line in a text dialog, in cells."""
-        return max(24, min(MAX_TEXT_WIDTH, self._screen.size.width - TextDialog.CHROME_WIDTH))
+        return TextDialog.get_text_width(self._screen.size.width)
 
     def describe_pause(self) -> str:
         """Return a notice that says why a lesson, demo, or breakpoint paused the session, or "" if none is needed."""

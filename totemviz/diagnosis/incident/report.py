@@ -427,8 +427,9 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
         yield from (
             f"In corosync.conf: {advice.text}" for advice in lint_conf(conf) if advice.severity is LintSeverity.DANGER
         )
-    for finding in select_actionable(diagnosis):
-        yield _render_paragraphs(diagnosis, get_finding_templates(finding).advice, finding)
+    findings = select_actionable(diagnosis)
+    for finding in findings:
+        yield _render_paragraphs(diagnosis, get_finding_templates(finding).advice, finding, len(findings) > 1)
     for gap in diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)[:1]:
         if advice_text := _render_paragraphs(diagnosis, get_finding_templates(gap).advice, gap):
             yield advice_text
@@ -445,18 +446,20 @@ def _collect_inferences(diagnosis: Diagnosis) -> Iterator[str]:
             yield text
 
 
-def _render_paragraphs(diagnosis: Diagnosis, source: str, finding: Finding) -> str:
-    """Render a template that consists of complete sentences. Steps at its start get an introduction."""
+def _render_paragraphs(diagnosis: Diagnosis, source: str, finding: Finding, is_one_of_many: bool = False) -> str:
+    """Render a template of complete sentences. Before steps, or with `is_one_of_many`, say what it is about."""
     text = render_finding(source, finding, diagnosis.history)
+    subject = finish_sentence(diagnosis.history, describe_briefly(diagnosis, [finding]))
     if text.startswith("1. "):
-        return f"{finish_sentence(diagnosis.history, describe_briefly(diagnosis, [finding]))} Do the following:\n{text}"
-    return f"{text[0].upper()}{text[1:]}" if re.match(r"this node|nodes? \d", text) else text
+        return f"{subject} Do the following:\n{text}"
+    text = f"{text[0].upper()}{text[1:]}" if re.match(r"this node|nodes? \d", text) else text
+    return f"{subject} {text}" if text and is_one_of_many else text
 
 
 def select_actionable(diagnosis: Diagnosis) -> list[Finding]:
     """Return the findings to give advice about: current problems, then causes, then failures by rank.
 
-    Findings that are resolved, superseded, or explained by another finding are left out.
+    Findings that are resolved, superseded, or explained by another finding are left out, as is repeated advice.
     """
     events = [
         finding
@@ -483,12 +486,10 @@ def select_actionable(diagnosis: Diagnosis) -> list[Finding]:
         return not is_current, 0 if is_current else _CATEGORY_ORDER[kind.category], kind.rank
 
     ordered = sorted(groups.values(), key=get_priority)
-    combined = (merge_for_template(diagnosis, group, _join_advice) for group in ordered)
-    return [
-        finding
-        for finding in combined
-        if render_finding(get_finding_templates(finding).advice, finding, diagnosis.history)
-    ][:MAX_ADVICE_ITEMS]
+    by_advice: dict[str, Finding] = {}
+    for finding in (merge_for_template(diagnosis, group, _join_advice) for group in ordered):
+        by_advice.setdefault(render_finding(get_finding_templates(finding).advice, finding, diagnosis.history), finding)
+    return [finding for advice, finding in by_advice.items() if advice][:MAX_ADVICE_ITEMS]
 
 
 def _has_recovered(history: LogHistory, finding: Finding) -> bool:

@@ -16,6 +16,7 @@ from totemviz.diagnosis.incident.diagnosis import (
 from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutdown, is_deliberate_excerpt
 from totemviz.diagnosis.incident.failure_chain import IncidentChain, build_incident_chain
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
+from totemviz.diagnosis.incident.rules.membership import HOST_SHUTDOWN_CASES
 from totemviz.diagnosis.incident.templates import (
     DAY_NS,
     format_date,
@@ -43,6 +44,7 @@ from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.units import MS, SECOND
 
 _MAX_CLAUSES = 3
+_MAX_MINOR_EVENTS = 5
 OTHER_STACK_NOTICE = (
     "This looks like a Pacemaker cluster rather than Proxmox VE, so only the messages about corosync, quorum, and "
     "self-fencing were analyzed."
@@ -280,8 +282,8 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
     groups: dict[tuple[str, bool], list[Finding]] = {}
     notable = [each for each in minor if not each.type.is_symptom or each.kind in ("link_down", "link_flapping")]
     for finding in minor if all(each.type.is_symptom for each in minor) else notable:
-        groups.setdefault((finding.kind, finding.case == "reboot"), []).append(finding)
-    text = _describe_in_sequence(diagnosis, [*groups.values()][:3])
+        groups.setdefault((finding.kind, finding.case in HOST_SHUTDOWN_CASES), []).append(finding)
+    text = _describe_in_sequence(diagnosis, [*groups.values()][:_MAX_MINOR_EVENTS])
     gaps = diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)
     if diagnosis.verdict == CANNOT_TELL and gaps:
         is_calm = bool(minor) or all(entry.template in HARMLESS_TEMPLATES for entry in history.logs.entries)

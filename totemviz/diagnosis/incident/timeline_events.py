@@ -13,6 +13,7 @@ from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence, was_shutdown_planned
 from totemviz.diagnosis.incident.rules.membership import (
+    HOST_SHUTDOWN_CASES,
     find_clean_leavers,
     find_unclean_leavers,
     has_only_unannounced_stops,
@@ -166,9 +167,10 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     node, stops = episodes.events.node_ids[host.name], sorted(finding.evidence, key=episodes.events.locate)
     card = episodes.note_onset(episodes.create_cards(replace(finding, nodes=(host.name,)), stops[0])[0])
     assert isinstance(card.body, ev.ProblemReported)
-    is_host = finding.case in ("reboot", "power_key", "command") and "command" not in finding.values
+    is_host = finding.case in HOST_SHUTDOWN_CASES and "command" not in finding.values
     text = "{node} is shutting down cleanly" if is_host else "corosync on {node} is being stopped cleanly"
-    card.body = replace(card.body, description=text)  # The finding's own text would reveal how the stop ended.
+    words = {"subject": "{node}", "summary": "shuts down"} if is_host else {}
+    card.body = replace(card.body, description=text, **words)  # The finding's own text would reveal how the stop ended.
     episodes.add_episode(finding, [card])
     for entry in stops:
         if entry.template in catalog.JOURNAL_STOPPED:

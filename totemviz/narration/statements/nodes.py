@@ -35,6 +35,9 @@ MIN_REPORTED_WAIT_NS = 20 * MS
 SHOW_LOST_WRITE_NS = 60 * SECOND
 """How long a lost write is reported."""
 
+SHOW_QDEVICE_LOSS_NS = 600 * SECOND
+"""How long a logged loss of the QDevice is reported. corosync-qdevice doesn't log that it has reconnected."""
+
 SHOW_REFUSAL_NS = 5 * SECOND
 """How long a failed command or write is reported."""
 
@@ -608,6 +611,12 @@ class QdeviceUnreachable(Statement, frozen=True):
     nodes: tuple[int, ...]
 
 
+class QdeviceLossLogged(Statement, frozen=True):
+    """A statement that the logs of the nodes with the IDs `nodes` have reported the loss of the QDevice."""
+
+    nodes: tuple[int, ...]
+
+
 class QdeviceKeepsQuorum(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` have quorum only because of the QDevice's vote."""
 
@@ -626,8 +635,11 @@ def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
         yield QdeviceKeepsQuorum(dependent)
 
 
-def report_unreachable_qdevice(state: ClusterState) -> Iterator[Statement]:
-    """Yield a warning if quorate nodes have lost the QDevice and can't tolerate another failure."""
+def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a warning if quorate nodes have lost the QDevice and have no spare vote, or a log has reported its loss."""
+    lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")
+    if logged := tuple(node.info.nodeid for node in lost if 0 < now_ns - node.qdevice_voted_ns < SHOW_QDEVICE_LOSS_NS):
+        yield QdeviceLossLogged(logged)
     connected = state.qdevice.nodes if state.qdevice is not None else (*state.nodes,)
     disconnected = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and nodeid not in connected]
     if disconnected and all(count_reachable_votes(state, nodeid) == node.quorum for nodeid, node in disconnected):

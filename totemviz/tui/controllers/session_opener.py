@@ -199,7 +199,7 @@ class SessionOpener:
             with InputOpener() as opener:
                 inputs = opener.open_inputs(_parse_inputs(text))
                 if inputs.primary_type is FileType.STATUS:  # Status output has no timeline to step through.
-                    report = ReportDialog(inputs.build_report(), self.workspace.text_width)
+                    report = ReportDialog(inputs.build_report())
                     return partial(self.workspace.show_dialog, report)
                 if inputs.primary_type is FileType.LESSON:
                     return partial(open_lesson, Path(inputs.sources[FileType.LESSON][0].path))

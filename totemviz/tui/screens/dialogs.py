@@ -275,6 +275,13 @@ class TextDialog(Dialog[None]):
     CHROME_WIDTH = 7
     """The columns that the border, the padding, and the scrollbar need."""
 
+    MAX_TEXT_WIDTH = 100
+
+    @classmethod
+    def get_text_width(cls, screen_width: int) -> int:
+        """Return the maximum width of a line on a screen with `screen_width` columns."""
+        return max(24, min(cls.MAX_TEXT_WIDTH, screen_width - cls.CHROME_WIDTH))
+
     def __init__(self, heading: str, lines: Iterable[str]) -> None:
         super().__init__(heading, {"escape": "close"})
         self._lines = tuple(lines)

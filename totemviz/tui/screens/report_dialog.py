@@ -9,11 +9,12 @@ from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import VerticalScroll
 from textual.content import Content
+from textual.events import Resize
 from textual.widgets import Static
 
 from totemviz.diagnosis.report import Report, ReportLineType, render_lines_with_roles
 from totemviz.tui.commands.key_actions import format_action
-from totemviz.tui.screens.dialogs import Dialog
+from totemviz.tui.screens.dialogs import Dialog, TextDialog
 
 _LINE_STYLES = {
     ReportLineType.HEADLINE: "bold",
@@ -28,7 +29,6 @@ class ReportDialog(Dialog[None]):
 
     Args:
         report: The report to show.
-        text_width: The number of columns at which lines are wrapped.
         docked: Whether the dialog covers only the lower half of the screen, so that the Timeline view stays visible.
     """
 
@@ -42,18 +42,22 @@ class ReportDialog(Dialog[None]):
         Binding("z", format_action(action_toggle_size), "Resize", show=False),
     ]
 
-    def __init__(self, report: Report, text_width: int, *, docked: bool = False) -> None:
+    def __init__(self, report: Report, *, docked: bool = False) -> None:
         super().__init__("Diagnosis", {"escape": "close", "down": "scroll", "z": "resize"})
-        self._report, self._text_width = report, text_width
+        self._report = report
         self.set_class(docked, "docked")
 
     def compose_content(self) -> ComposeResult:
-        lines = []
-        for line_type, text in render_lines_with_roles(self._report, self._text_width):
-            is_long_quote = line_type is ReportLineType.EVIDENCE and len(text) > self._text_width
-            parts = (
-                textwrap.wrap(text, self._text_width, subsequent_indent=_EVIDENCE_INDENT) if is_long_quote else [text]
-            )
-            lines += [Content.styled(part, _LINE_STYLES.get(line_type, "")) for part in parts]
         with VerticalScroll(classes="scrolling"):
-            yield Static(Content("\n").join(lines))
+            yield Static(self._wrap(self.app.size.width), id="report")
+
+    def on_resize(self, event: Resize) -> None:
+        self.query_one("#report", Static).update(self._wrap(event.size.width))
+
+    def _wrap(self, screen_width: int) -> Content:
+        lines, width = [], TextDialog.get_text_width(screen_width)
+        for line_type, text in render_lines_with_roles(self._report, width):
+            is_long_quote = line_type is ReportLineType.EVIDENCE and len(text) > width
+            parts = textwrap.wrap(text, width, subsequent_indent=_EVIDENCE_INDENT) if is_long_quote else [text]
+            lines += [Content.styled(part, _LINE_STYLES.get(line_type, "")) for part in parts]
+        return Content("\n").join(lines)

@@ -50,6 +50,7 @@ from totemviz.trace.events import STALLED
 from totemviz.units import MS, SECOND
 
 MIN_FAILED_COMMITS = 2
+HOST_SHUTDOWN_CASES = ("reboot", "power_key", "command")
 _SILENCE_CASES = {"ended": "new_process", "silent": "answered_again", "gone": "went_silent", "cut off": "heard_nothing"}
 
 
@@ -444,7 +445,6 @@ def _make_vanished_finding(
         cases = {"only_peer"}  # Two nodes look the same to each other, whichever of them has the fault.
     if not _is_unannounced(history, host, ring) or _is_immediate(history, host, ring):
         cases = {"reason_unknown"}
-    others = (ring.size or 0) > 1 and ring.size == len(history.ids) - len(dead)
     return make_finding(
         sorted(dead),
         ring.entries,
@@ -452,7 +452,6 @@ def _make_vanished_finding(
         outcomes[0][1] if len(outcomes) == 1 else {},
         observer=[host.name],
         earlier_ms=earlier_ms,
-        others_stayed_connected=(len(dead) == 1 and others) or None,
     )
 
 

@@ -195,6 +195,7 @@ class _SceneBuilder:
             return create_label("nic_failed", Tone.PROBLEM, f"NIC {word}", "NIC", solid=True)
         if measure_silence_ns(self._state, node, self._now_ns):
             word = "isolated" if node.get_silence(self._now_ns) == "cut off" else "silent"
+            word = "split off" if node.get_split_group(self._now_ns) else word
             return create_label("silent", Tone.PROBLEM, f"{word} (inferred)", f"≈ {word}")
         if node.state_text == LEFT_CLEANLY:
             return create_label("left", Tone.TEXT, "left the membership", "left")

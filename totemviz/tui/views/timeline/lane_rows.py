@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from math import inf
+from string import digits
 from typing import Any, NamedTuple, TypeAlias
 
 from rich.cells import cell_len
@@ -244,7 +245,13 @@ class LaneRows:
         """Format nodes in at most `width` columns. A long name keeps its end, where host names usually differ."""
         text = self._data.format_nodes(nodes, width)
         # A lane has no other place for the names, so give as many as fit.
-        if text == f"{len(nodes)} nodes" and len(nodes) < len(self._data.names):
+        is_count = text == f"{len(nodes)} nodes" and len(nodes) < len(self._data.names)
+        if is_count and not self._data.is_simulation:
+            names = [self._data.names[node] for node in sorted(nodes)]
+            stem, *others = {name.rstrip(digits) for name in names}
+            numbers = ",".join(name.removeprefix(stem) for name in names)
+            text = text if others else choose_label([stem + numbers], width) or text  # Such as `pve2,3,5`.
+        elif is_count:
             starts = (sorted(nodes)[:-rest] for rest in range(1, len(nodes)))
             partial = (f"{self._data.format_nodes(start, 10 * width)} +{len(nodes) - len(start)}" for start in starts)
             text = choose_label(partial, width) or text

@@ -1,0 +1,57 @@
+"""Tests that the views and the report of exported logs name what happened in the simulation, and no more."""
+
+import pytest
+
+from tests.replay.exported_runs import ExportedRun, export_run
+from tests.replay.test_read_back import fold
+from tests.replay.test_shown_facts import draw_cluster, draw_lanes
+from tests.sim.runs import seconds
+from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.diagnosis.report import render_text
+from totemviz.narration.headline import render_headline
+
+pytestmark = pytest.mark.slow
+
+
+def simulate(nodes: int, after_s: float, *faults: str, ha: bool = False, qdevice: bool = False) -> ExportedRun:
+    return export_run(ClusterOptions(nodes=nodes, ha=ha, qdevice=qdevice, fault=faults, seed=1), after_s)
+
+
+def explain(run: ExportedRun) -> tuple[str, str]:
+    """Return the summary and the advice of the report about all logs of a run."""
+    build_report = run.open_logs(run.nodes).build_report
+    text = " ".join(" ".join(render_text(build_report())).split())
+    summary, _, advice = text.partition(" Evidence ")[0].partition(" What to do ")
+    return summary, advice
+
+
+def test_nodes_that_are_cut_off_together_are_not_called_isolated() -> None:
+    run = simulate(5, 15, "partition nodes=4,5 at=20s")
+    assert run.holds(4, "members: 4 5", 30, 30)
+    timeline = run.open_logs(run.nodes).timeline
+    for picture in (draw_lanes(timeline), draw_cluster(timeline, 24, 200)):
+        assert "split off" in picture, picture
+        assert "isolated" not in picture, picture
+
+
+@pytest.mark.parametrize(("fault", "is_host"), [("shutdown", True), ("stop_services", False)])
+def test_card_tells_a_shutdown_from_a_stop_of_corosync(fault: str, is_host: bool) -> None:
+    run = simulate(3, 20, f"{fault} node=2 at=20s", ha=is_host)
+    cards = draw_lanes(run.open_logs(run.nodes).timeline)
+    assert ("shuts down" in cards, "clean stop" in cards) == (is_host, not is_host), cards
+
+
+def test_each_piece_of_advice_names_its_finding() -> None:
+    faults = "pause node=2 duration=14s at=20s", "partition nodes=3 at=60s"
+    _, advice = explain(simulate(4, 15, *faults))
+    assert "- corosync on pve2 was paused" in advice
+    assert "- pve3 was isolated from the other nodes. Check" in advice
+
+
+def test_headline_names_a_lost_qdevice() -> None:
+    run = simulate(2, 25, "qdevice_power at=20s", qdevice=True)
+    assert all(run.holds(node, "loses the QDevice", 20, 40) for node in run.nodes)
+    timeline = run.open_logs(run.nodes).timeline
+    before, after = (render_headline(fold(timeline, seconds(at_s)), seconds(at_s)) for at_s in (15, 44))
+    assert "QDevice" not in before
+    assert "pve1 and pve2 lost contact with the QDevice" in after
