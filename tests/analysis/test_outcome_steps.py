@@ -7,7 +7,7 @@ import pytest
 from tests.analysis.histories import list_arrows, simulate
 from tests.analysis.test_event_to_explain import HA, START, ask_why, list_lines
 from tests.sim.runs import find_events, seconds
-from totemviz.analysis.causal_chain import narrate_chain
+from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
 from totemviz.analysis.history import History
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
@@ -59,7 +59,7 @@ def test_the_loss_is_found_if_the_events_are_read_in_small_batches():
 def test_an_action_that_the_cards_show_as_a_cause_is_not_listed_as_meanwhile():
     history = simulate(20, do.CutPower(at=START, node=3), do.CutPower(at=seconds(7), node=2))
     chain = ask_why(history, 20)
-    cause_ids = {step.event_id for step in history.explain(chain.last.id, "")}
+    cause_ids = history.find_side_causes(step.event for step in chain.steps)
     lines = [text for _, text in narrate_chain(chain, Cursor(history.timeline), cause_ids)]
     assert "you: cut the power to B (another cause)" in lines
     assert "meanwhile" not in " ".join(lines)
@@ -98,3 +98,12 @@ def test_failed_writes_on_several_nodes_are_all_counted():
     history = simulate(15, do.FailSwitch(at=START, duration=seconds(20)), *writes)
     failures = [body for _, body in find_events(history.timeline, ev.WriteFinished) if body.write > 0 > body.result]
     assert 1 + len(history.data.chain.get_latest("write_failed").repeats_ns) == len(failures) == 3
+
+
+@pytest.mark.slow
+def test_the_start_that_restores_quorum_is_a_cause_of_a_recovery_but_a_second_failure_is_not():
+    faults = do.CutPower(at=START, node=3), do.CutPower(at=seconds(15), node=2), do.StartNode(at=seconds(30), node=2)
+    history = simulate(150, *faults, ha=HA)
+    chain = build_causal_chain(history.graph, history.data.chain.get_latest("guest_recovered").event_id)
+    cause_ids = history.find_side_causes(step.event for step in chain.steps)
+    assert [action.body.action for action in chain.other_actions if action.id in cause_ids] == ["restart"]

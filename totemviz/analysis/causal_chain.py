@@ -163,12 +163,15 @@ def narrate_chain(
         actions = [action for action in chain.other_actions if past.position < action.id < step.event.id]
         past.move_to(step.event.id)
         state = past.state
-        yield from ((one, f"{describe_event(one, state)} (another cause)") for one in actions if one.id in cause_ids)
-        actions = [action for action in actions if action.id not in cause_ids]
-        if len(actions) > MAX_LISTED_ACTIONS:
-            yield None, f"(meanwhile, there were {len(actions)} other actions)"
-        else:
-            yield from ((None, f"(meanwhile, {describe_event(action, state)})") for action in actions)
+        is_too_long = (count := sum(action.id not in cause_ids for action in actions)) > MAX_LISTED_ACTIONS
+        for action in actions:
+            if action.id in cause_ids:
+                before_ns = action.time_ns
+                yield action, f"{describe_event(action, state)} (another cause)"
+            elif not is_too_long:
+                yield None, f"(meanwhile, {describe_event(action, state)})"
+        if is_too_long:
+            yield None, f"(meanwhile, there were {count} other actions)"
         if step.collapsed:
             label = format_collapsed_steps(step.collapsed)
             yield None, f"⋮ {label}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from posixpath import basename
 
@@ -194,6 +194,17 @@ class HaCausalRules(CausalRules):
         if (body.subject, body.new) == ("service", "freeze"):
             return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
         return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
+
+    def _also_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Iterator[int]:
+        """Find the return of quorum without which a simulated HA master couldn't have recovered a guest."""
+        if body.new != "recovery" or not self._is_simulated:
+            return
+        started = self._find_previous(ev.GuestStarted, body.name, event)
+        shared = self._find_membership(event, lambda change: self.timeline[started].node in change.members)
+        lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+        if started >= 0 and lost > shared:
+            verdicts = self._event_ids[corosync.QuorumChanged, event.node]
+            yield from verdicts[bisect_right(verdicts, lost) :][:1]
 
     def _find_departure(self, event: Event, nodeid: int | None) -> Cause | None:
         """Find the membership in which a node left the node of the event, unless it has rejoined since.

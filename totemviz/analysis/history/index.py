@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import pairwise
 from typing import Any, TypeAlias
 
@@ -190,6 +190,13 @@ class History(IncrementalIndex):
             subject, verb = split_description(description)
             step = IncidentStep("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(step, includes_ended=True)
+
+    def find_side_causes(self, events: Iterable[Event]) -> set[int]:
+        """Return the event IDs of the steps that also led to a chain of events, apart from its main causes."""
+        steps = self.data.chain.by_event
+        causes = (cause for event in events if event.id in steps for cause in self.graph.find_causes(event)[1:])
+        direct = {steps[cause.event_id] for cause in causes if cause.event_id in steps}
+        return {ancestor.event_id for step in direct for ancestor in trace_ancestors(step)}
 
     def describe(self, step: IncidentStep) -> tuple[str, str]:
         """Return the subject and the verb that describe a step of an incident, such as `C disk`, `hangs`."""

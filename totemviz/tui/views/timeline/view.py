@@ -141,11 +141,12 @@ class TimelineView(CanvasWidget, Navigable):
         if known is not None and is_same_run and max(line.event_id for line in known.lines) == event_id:
             return known
         chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
-        steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state, context.timeline))
+        cause_ids = history.find_side_causes(step.event for step in chain.steps)
         lines = [
             TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
-            for event, text in narrate_chain(chain, context.session.cursor, {step.event_id for step in steps})
+            for event, text in narrate_chain(chain, context.session.cursor, cause_ids)
         ]
+        steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state, context.timeline))
         self._explanation, self._scrolled_rows = EventExplanation(steps, lines), 0
         self._viewport.reset()
         return self._explanation
