@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.oracle.checks.card_words import check_card_words, check_last_recovery
-from tests.oracle.checks.cards import check_causes, check_explain_why
+from tests.oracle.checks.cards import check_causes, check_explain_why, check_removed_nodes
 from tests.oracle.checks.cluster_screen import check_drawn_cluster
 from tests.oracle.checks.data import check_guarantees_are_true
 from tests.oracle.checks.details import find_false_fields
@@ -332,6 +332,9 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     ),
     "a write waits for a membership change": (make_random_run(133063)._replace(duration_s=50), check_drawn_cluster),
     "a node leaves recovery too early": (make_random_run(90046), check_guarantees_are_true),
+    "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
+    "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),
+    "the QDevice's vote expires in a block": (make_random_run(140046)._replace(duration_s=96), check_labels_are_true),
 }
 
 

@@ -64,7 +64,11 @@ class MembershipChanges:
         gone = set(body.left) - members - self.departed
         failed = gone.intersection(body.unannounced)
         running = {nodeid for nodeid, node in state.nodes.items() if _might_be_running(state, node, event.time_ns)}
-        own_votes, rival_votes = count_votes(state, members), count_votes(state, failed & running)
+        rivals = failed & running
+        if state.is_simulated:  # While this node was blocked, its former peers might have joined other nodes.
+            memberships = [state.nodes[rival].members for rival in rivals]
+            rivals |= running & {peer for peers in memberships if members.isdisjoint(peers) for peer in peers}
+        own_votes, rival_votes = count_votes(state, members), count_votes(state, rivals)
         is_majority = 2 * own_votes > count_votes(state, state.nodes)
         if is_majority or rival_votes < own_votes:
             removed = failed

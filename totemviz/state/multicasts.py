@@ -404,7 +404,7 @@ class MulticastTracker:
     def record_delivered(self, nodeid: int, ring_id: RingId, seq: int, *, is_ordered: bool = True) -> None:
         """Record that Totem delivered the message `seq` of a ring on a node.
 
-        The node thus has all earlier messages, unless `is_ordered` is false because the rule of total order is off.
+        The node thus has all earlier messages, unless `is_ordered` is false, as when the rule of total order is off.
         """
         if is_ordered:
             self.advance_aru(nodeid, ring_id, seq)

@@ -73,9 +73,11 @@ def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketD
     Messages are also delivered between token visits, so this also raises the node's `aru` and `seq` to the message's
     sequence number.
     """
-    is_ordered = "total_order" not in state.missing_rules
-    state.multicasts.record_delivered(event.node, body.ring_id, body.seq, is_ordered=is_ordered)
     node = state.get_or_add_node(event)
+    # A node that left recovery too early delivers new messages although it still lacks older ones.
+    has_gap = node.aru + 1 < body.seq and state.is_simulated and node.aru >= 0 and body.ring_id == node.ring_id
+    is_ordered = not has_gap and "total_order" not in state.missing_rules
+    state.multicasts.record_delivered(event.node, body.ring_id, body.seq, is_ordered=is_ordered)
     if state.writes:
         state.write_tracker.record_delivered(event, body, has_receiver=node.replicates_files)
     if body.ring_id != node.ring_id or node.aru < 0:
@@ -340,7 +342,11 @@ def on_quorum_changed(state: ClusterData, event: ev.Event, body: QuorumChanged) 
     """Record the quorum of the event's node. In a recording, also forget the facts that contradict it."""
     if not state.is_simulated:
         outdated_facts.apply_quorum(state, event, body)
-    state.get_or_add_node(event).on_quorum_changed(event, body)
+    node = state.get_or_add_node(event)
+    node.on_quorum_changed(event, body)
+    is_disconnected = state.is_simulated and state.qdevice is not None and event.node not in state.qdevice.nodes
+    if is_disconnected and body.votes <= sum(state.nodes[member].info.votes for member in body.members):
+        node.qdevice_votes = 0  # votequorum has let the QDevice's last vote expire.
 
 
 def _find_token(state: ClusterData, nodeid: int) -> TokenPosition:
