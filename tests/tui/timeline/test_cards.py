@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.analysis.histories import list_arrows, run_demo, simulate
-from tests.sim.runs import seconds
+from tests.sim.runs import find_events, seconds
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, read_files, show
 from tests.tui.timeline.test_pictures import get_text, get_tints
@@ -19,6 +19,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component, FactKey
+from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.timeline.scene import EventExplanation, TimedTextLine, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
@@ -207,5 +208,18 @@ def test_count_of_blocks_is_shown_as_a_lower_bound() -> None:
         disks={"3": "hdd-2.5"},
     )
     text = get_text(draw_timeline(show(history), 120, 34).canvas)
-    assert re.search(r"blocked ×\d+\+", text)
-    assert re.search(r"resumes ×\d+\+", text)
+    for verb, body_type in ("blocked", ev.ProcessBlocked), ("resumes", ev.ProcessResumed):
+        events = find_events(history.timeline, body_type, after_s=21)
+        count = sum(event.node == 3 and "pmxcfs" in body.processes for event, body in events)
+        assert 2 <= int(re.search(rf"{verb} ×(\d+)\+", text)[1]) <= count
+
+
+@pytest.mark.slow
+def test_the_actions_of_the_user_stay_open_in_a_long_incident():
+    actions = (
+        do.CutPower(at=seconds(5), node=3),
+        do.CutPower(at=seconds(15), node=2),
+        do.StartNode(at=seconds(30), node=2),
+    )
+    texts = {text for _, text in list_cards(draw_timeline(show(simulate(45, *actions, ha=HA)), 80, 19).canvas)}
+    assert {"", "node C loses power", "node B loses power", "node B started"} <= texts
