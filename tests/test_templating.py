@@ -49,7 +49,7 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
         *((BODY_BY_KIND[kind], table["template"]) for kind, table in read_toml("narration/event_text.toml").items()),
         *(
             (statements[name], source)
-            for file in ("statements", "write_statements")
+            for file in ("statements", "token_statements", "write_statements")
             for name, table in read_toml(f"narration/{file}.toml").items()
             for source in (table["template"], *table.get("details", ()))
         ),

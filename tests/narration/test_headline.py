@@ -90,7 +90,7 @@ def test_a_backup_that_disturbs_nothing_says_so() -> None:
     story.rotate()
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
-    assert "A backup keeps the disk on C busy for another 59 s. No cluster service" in render_headline(cursor.state)
+    assert "The backup keeps the disk on C busy for another 59 s. No cluster service" in render_headline(cursor.state)
 
 
 def test_two_rings_have_two_tokens() -> None:

@@ -67,6 +67,6 @@ def test_a_long_time_is_given_in_minutes():
 def test_each_of_two_recovered_guests_is_named_with_its_own_node():
     cursor = Cursor(read_files([CASES / "log-nic-hang-both-links" / "journal.txt"]).timeline)
     cursor.move_to(0)
-    text = GuestsRecovered(("ct:103", "vm:102"), (2, 1), 67 * SECOND).render(cursor.state)
+    text = GuestsRecovered(("ct:103", "vm:102"), (2, 1), 67 * SECOND, 67 * SECOND).render(cursor.state)
     assert text.startswith("CT 103 is running on pve2 and VM 102 on pve1 after")
     assert text.endswith("after an outage."), "a frozen host stops its guests earlier than the logs show"

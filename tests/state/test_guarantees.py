@@ -165,7 +165,7 @@ def test_power_failure_of_all_nodes_loses_a_write_until_it_is_durable(cut_s, sta
     cuts = [do.CutPower(at=at(cut_s), node=nodeid) for nodeid in (1, 2, 3)]
     boots = [do.StartNode(at=at(cut_s + 1), node=nodeid) for nodeid in (1, 2, 3)]
     run = Run(cut_s + 12, edit(3, 2, 4096), *cuts, *boots)
-    assert run.history[WRITES] == [Status.HOLDING, Status.PENDING, status]
+    assert run.history[WRITES] == [Status.HOLDING, *([Status.PENDING, status] if status is Status.BROKEN else [])]
     assert (run.read_real_files()[1].get(PATH) == b"memory: 4096\n") == (status is Status.HOLDING)
 
 

@@ -165,6 +165,10 @@ class ConfigReloaded(Observation, frozen=True, tag="config_reloaded"):
     problem: str = ""
 
 
+RING_ID_WRITE_FAILED = "can't write the ring ID file"
+"""The `reason` of `DaemonExited` if the disk is full or has I/O errors."""
+
+
 class DaemonExited(Observation, frozen=True, tag="daemon_exited", omit_defaults=True):
     """Corosync exited, and all of its clients lost their connections.
 

@@ -12,6 +12,7 @@ from totemviz.units import SECOND
 _CONDITIONS = {
     Condition.DISK_RESPONDS: ("the disk responds in time", "the disks respond in time"),
     Condition.DISK_CATCHES_UP: ("the disk catches up in time", "the disks catch up in time"),
+    Condition.NODE_IS_REPAIRED: ("its disk and services are fixed in time", "the disks and services are fixed in time"),
     Condition.PAUSE_ENDS: ("the pause ends in time", "the pauses end in time"),
     Condition.QUORUM_RETURNS: ("{node} regains quorum in time", "they regain quorum in time"),
     Condition.COROSYNC_STARTS: ("corosync starts in time",),

@@ -27,6 +27,7 @@ from totemviz.narration.statements import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
 from totemviz.state.guest_recovery import RecoveryObstacle
+from totemviz.state.watchdog import FenceCause
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -141,6 +142,14 @@ def _repeats_step(problem: Statement, step: Statement) -> bool:
     return isinstance(step, _MEMBERSHIP_STATEMENTS) and isinstance(problem, _MEMBERSHIP_STATEMENTS)
 
 
+def _repeats_warning(problem: Statement, warnings: list[Statement]) -> bool:
+    """Return whether a statement only reports a pause that one of the warnings already gives as its cause."""
+    causes = [each.causes for each in warnings if isinstance(each, watchdog.FencingPredicted) and not each.is_brief]
+    if not isinstance(problem, nodes.NodeBlocked) or problem.is_for_disk or problem.syncing_nodes:
+        return False
+    return any((FenceCause.PAUSED, (problem.node,)) in each for each in causes)
+
+
 def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics) -> list[Statement]:
     """Return what the latest event did, if it is one at which a step can end."""
     body, node = event.body, state.nodes.get(event.node)
@@ -193,30 +202,39 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     warnings = [*watchdog.report_fencing(state, now_ns, has_ring_problem=bool(ring_problems))]
     threatened = {node for each in warnings if isinstance(each, watchdog.FencingPredicted) for node in each.nodes}
     losses = [*nodes.predict_quorum_loss(state, now_ns, threatened)]
-    if losses:
+    partitions = [*nodes.report_partitions(state, now_ns)]
+    repairs = [
+        each for split in partitions if not ring_problems for each in nodes.report_restored_network(state, split)
+    ]
+    if losses or repairs:
         warnings = [
             replace(each, is_brief=True) if isinstance(each, watchdog.FencingPredicted) else each for each in warnings
         ]
+    down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
     if ring_problems:
+        has_running_guest = any(guest.runs_on for guest in state.guests.values())
+        # If no guest runs, that matters more than the current step of a membership change.
+        if isinstance(ring_problems[0], _MEMBERSHIP_STATEMENTS) and not has_running_guest:
+            ring_problems = down[:1] + ring_problems
         is_urgent = any(
             not isinstance(warning, watchdog.FencingPredicted) or warning.is_urgent(state) for warning in warnings
         )
         return warnings + losses + ring_problems if is_urgent else ring_problems + warnings + losses
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
-    partitions = [*nodes.report_partitions(state, now_ns)]
     inquorate = [*nodes.report_nodes_without_quorum(state, now_ns)] or [*nodes.report_half_of_nodes(state, now_ns)]
     # These statements already say which nodes have no quorum.
     if warnings or any(each.quorate_partitions is not None for each in partitions):
         inquorate = [statement for statement in inquorate if isinstance(statement, nodes.NodesToStart)]
-    down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
+    broken = [*watchdog.report_broken_watchdogs(state)]
     is_disk_named = any(getattr(statement, "obstacle", None) is RecoveryObstacle.DISK for statement in down)
     return [
         *warnings,
         *losses,
-        *watchdog.report_broken_watchdogs(state),
+        *repairs,
+        *(each for each in broken if each.lack_locks),
         *partitions,
         *inquorate,
-        *nodes.report_blocked_pmxcfs(state, now_ns),
+        *(each for each in nodes.report_blocked_pmxcfs(state, now_ns) if not _repeats_warning(each, warnings)),
         *nodes.report_shutdowns(state),
         *(() if warnings else nodes.report_unavailable_pmxcfs(state)),
         *nodes.report_lost_writes(state, now_ns),
@@ -227,6 +245,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *watchdog.report_watchdogs_at_risk(state, now_ns),
         *down,
         *(recovered if down else ()),
+        *(each for each in broken if not each.lack_locks),
         *watchdog.report_clocks_set_back(state, now_ns),
         *nodes.report_qdevice_keeps_quorum(state),
         *nodes.report_link_down(state),

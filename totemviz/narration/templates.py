@@ -24,6 +24,7 @@ In addition to Jinja2's built-in filters, templates can use these:
     errno                     system call result         Permission denied (EACCES)
     gather_reason             corosync's log text        the token timed out after 3.65 s
     disk_fault                name of a disk fault       hangs
+    seconds_range(longest_ns) shortest duration          40 to 47 s
     time_left(now_ns)         forecasts                  40 to 47 s
     unless                    forecasts                  unless C regains quorum in time
     condition                 a forecast's condition     unless the membership changes
@@ -136,6 +137,7 @@ ENGINE = TemplateEngine(
         "quantity": lambda items, noun: formatting.format_count(_count(items), noun),
         "ranges": formatting.format_seqs,
         "seconds": formatting.format_seconds,
+        "seconds_range": forecast_text.format_seconds_range,
         "time_left": forecast_text.format_time_left,
         "write_name": formatting.format_write_number,
     },

@@ -62,6 +62,8 @@ class ClusterData:
         self.links: dict[tuple[int, int], ev.LinkChanged] = {}
         self.links_changed_ns = 0
         """The virtual time at which a link was last cut or restored, or the QDevice's connections changed."""
+        self.link_restored_ns = -1
+        """The virtual time at which a cut link between two nodes was last restored, or -1 if none was."""
         self.is_ha_overridden = False
         """Whether ha-manager was run or a service was restarted. Either can take effect much later, without notice."""
         self.qdevice: ev.QnetdConnectionsChanged | None = None

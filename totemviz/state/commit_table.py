@@ -44,13 +44,17 @@ class CommitTable(NamedTuple):
 def read_commit_table(state: ClusterData, nodeids: Collection[int]) -> CommitTable | None:
     """Return the commit token of the newest ring that one of the nodes has accepted, or None if there is none.
 
-    The table shows the latest copy of that token, even if its sender isn't in `nodeids`.
+    The table shows the latest copy of that token, even if its sender isn't in `nodeids`. The result is also None if
+    a member has since accepted another membership, because that token can no longer complete its laps.
     """
     tokens = {nodeid: node.commit_token for nodeid, node in state.nodes.items() if node.commit_token is not None}
     if not (ring_ids := [tokens[nodeid].ring_id for nodeid in nodeids if nodeid in tokens]):
         return None
     newest = max(ring_ids, key=lambda ring_id: ring_id.seq)
     token = max((token for token in tokens.values() if token.ring_id == newest), key=lambda token: token.token_seq)
+    others = (state.nodes[nodeid].ring_id for nodeid in token.addr if nodeid in state.nodes)
+    if any(ring_id != newest and ring_id.seq >= newest.seq for ring_id in filter(None, others)):
+        return None
     entries = {nodeid: entry for nodeid, entry in zip(token.addr, token.entries, strict=True) if entry.ring_id.rep}
     rows = []
     for nodeid in token.addr:

@@ -48,6 +48,7 @@ class Condition(StrEnum):
     Attributes:
         DISK_RESPONDS: The disk stops hanging.
         DISK_CATCHES_UP: The slow disk completes the request that a daemon is waiting for.
+        NODE_IS_REPAIRED: The disk is repaired, and the daemons that failed because of it are restarted.
         PAUSE_ENDS: The paused processes continue in time.
         QUORUM_RETURNS: The node becomes quorate.
         COROSYNC_STARTS: corosync is started.
@@ -64,6 +65,7 @@ class Condition(StrEnum):
 
     DISK_RESPONDS = "disk_responds"
     DISK_CATCHES_UP = "disk_catches_up"
+    NODE_IS_REPAIRED = "node_is_repaired"
     PAUSE_ENDS = "pause_ends"
     QUORUM_RETURNS = "quorum_returns"
     COROSYNC_STARTS = "corosync_starts"
@@ -150,7 +152,7 @@ def _get_condition(state: ClusterState, nodeid: int, cause: FenceCause) -> Condi
     """Return what could keep a node from being fenced for a certain cause, or None if nothing can."""
     node = state.nodes[nodeid]
     if cause in (FenceCause.NO_COROSYNC, FenceCause.NO_PMXCFS) and node.disk_fault in ("full", "io_error"):
-        return Condition.LOCK_IS_RENEWED  # A restart isn't enough, because both daemons must write to the disk.
+        return Condition.NODE_IS_REPAIRED  # A restart isn't enough, because both daemons must write to the disk.
     if cause is FenceCause.NO_COROSYNC and state.is_simulated and not node.pmxcfs_alive:
         return Condition.SERVICES_START
     if cause is FenceCause.NO_MEMBERSHIP and node.state == "OPERATIONAL":

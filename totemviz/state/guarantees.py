@@ -29,7 +29,7 @@ class Guarantee(StrEnum):
             differ and have nothing left to deliver or apply, or if two partitions differ and both have quorum. It
             holds again after a repair.
         NOTHING_LOST: Every write for which the user got an OK is part of the files, or was overwritten by a later
-            write. It is pending while only nodes without quorum or offline nodes have the write.
+            write. It is pending while a node lacks the write, and only offline or inquorate nodes have it.
         ONE_OWNER: No guest runs on two nodes. It is pending while HA takes a guest from a failed node. Once it is
             broken, it stays broken, because the guest's disks can be damaged.
     """
@@ -124,7 +124,7 @@ def _check_writes(state: ClusterData) -> Verdict:
     at_risk = {
         write.node
         for write in files.stored.values()
-        if write.is_acknowledged and not write.holders & synced and not (quorate and quorate <= write.holders)
+        if write.is_acknowledged and not write.holders & synced and not (quorate or state.nodes.keys()) <= write.holders
     }
     return Verdict(Status.PENDING, tuple(sorted(at_risk))) if at_risk else _HOLDING
 

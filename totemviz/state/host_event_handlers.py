@@ -98,6 +98,9 @@ def on_process_blocked(state: ClusterData, event: ev.Event, body: ev.ProcessBloc
     """
     node = state.get_or_add_node(event)
     node.on_process_blocked(event, body)
+    action = state.last_intervention
+    if action and action.id == event.cause and isinstance(action.body, ev.Intervened) and action.body.action == "pause":
+        node.schedule_pause_end(body.processes, event.time_ns + action.body.arguments["duration"])
     for guest in [*state.guests.values()] if body.is_frozen else ():
         if guest.runs_on == (event.node,) and guest.down_since_ns < 0:
             _update_guest(state, guest.name, down_since_ns=event.time_ns)
@@ -210,9 +213,12 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     elif body.action == "restart":
         node = state.get_or_add_node(event)
         node.is_booting = not node.corosync_alive and not node.is_powered_off
-    elif body.action == "restart_service" and body.arguments.get("process") == "corosync":
+    elif body.action == "restart_service" and body.arguments.get("process") in ("corosync", "pmxcfs"):
         node = state.get_or_add_node(event)
-        node.is_corosync_restarting = not node.is_powered_off
+        node.restarting |= set() if node.is_powered_off else {body.arguments["process"]}
+    elif body.action == "pause" and body.arguments.get("process") == "host":  # A freeze extends all current pauses.
+        node = state.get_or_add_node(event)
+        node.schedule_pause_end(node.waits, event.time_ns + body.arguments["duration"])
 
 
 def on_corosync_replied_to_tool(state: ClusterData, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
@@ -262,7 +268,8 @@ def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> 
 
 def _mark_powered_off(state: ClusterData, node: NodeSnapshot) -> None:
     node.is_powered_off, node.is_boot_stalled, node.cached_changes, node.loaded_until_ns = True, False, 0, -1
-    node.has_unsynced_wal = node.is_booting = node.is_shutting_down = node.is_corosync_restarting = False
+    node.has_unsynced_wal = node.is_booting = node.is_shutting_down = False
+    node.restarting = frozenset()
     node.waits = {process: wait for process, wait in node.waits.items() if process in ("corosync", "pmxcfs")}
     _reset_ha(state, node)
 
@@ -472,6 +479,8 @@ def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -
     previous = state.links.get((body.source, body.target))
     if body.cut != (previous is not None and previous.cut):
         state.links_changed_ns = event.time_ns
+        if body.source and body.target and not body.cut:
+            state.link_restored_ns = event.time_ns
     state.links[body.source, body.target] = body
 
 

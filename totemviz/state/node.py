@@ -5,6 +5,7 @@ Events that concern only one node are handled here, by methods that are named af
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 import msgspec
@@ -46,6 +47,7 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
         reason: Why the process is blocked, such as `paused by SIGSTOP`.
         file: The file that the process is syncing, or "".
         is_frozen: Whether the whole host is paused, including its guests.
+        until_ns: When a simulated pause ends, or -1 if that isn't known.
     """
 
     since_ns: int
@@ -54,6 +56,7 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
     reason: str
     file: str = ""
     is_frozen: bool = False
+    until_ns: int = -1
 
 
 class AruReadings(NamedTuple):
@@ -236,8 +239,8 @@ class NodeSnapshot(msgspec.Struct):
     is_boot_stalled: bool = False
     is_booting: bool = False
     """Whether the simulated node has been started, and is about to start corosync."""
-    is_corosync_restarting: bool = False
-    """Whether a restart of corosync on the simulated node has been requested, and hasn't completed yet."""
+    restarting: frozenset[str] = frozenset()
+    """The services of the simulated node whose restart has been requested, and that haven't started again yet."""
     is_shutting_down: bool = False
     is_rebooting: bool = False
     """Whether the simulated node was fenced or has shut down, and is going to boot again automatically."""
@@ -281,6 +284,20 @@ class NodeSnapshot(msgspec.Struct):
     def is_frozen(self) -> bool:
         """Whether the whole host is paused, including its guests."""
         return any(wait.is_frozen for wait in self.waits.values())
+
+    @property
+    def pause_end_ns(self) -> int:
+        """When the paused processes continue, or -1 if none is paused, or if there isn't one known time for all."""
+        ends_ns = {wait.until_ns for wait in self.waits.values() if not wait.is_for_disk}
+        return ends_ns.pop() if len(ends_ns) == 1 else -1
+
+    def schedule_pause_end(self, processes: Collection[str], until_ns: int) -> None:
+        """Record that those of the `processes` that are paused stay paused at least until the time `until_ns`."""
+        self.waits = self.waits | {
+            process: msgspec.structs.replace(wait, until_ns=max(wait.until_ns, until_ns))
+            for process, wait in self.waits.items()
+            if process in processes and not wait.is_for_disk
+        }
 
     @property
     def ha_lock_name(self) -> str:
@@ -335,11 +352,11 @@ class NodeSnapshot(msgspec.Struct):
     def on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         """Record that the node is powered on and, if the process is corosync or pmxcfs, that it is running."""
         self.is_powered_off = False
+        self.restarting -= {body.process}
         if body.process == "pmxcfs":
             self.pmxcfs_alive, self.pmxcfs_exit, self.dcdb_mode, self.has_joined_group = True, "", "", False
         elif body.process == "corosync":
             self.corosync_alive, self.corosync_started_ns, self.is_booting = True, event.time_ns, False
-            self.is_corosync_restarting = False
             self.silence = self.silence if self.get_silence(event.time_ns) == "cut off" else None
             self.state, self.state_text, self.state_since_ns = "STARTING", "links are coming up", event.time_ns
 
@@ -505,6 +522,11 @@ class NodeSnapshot(msgspec.Struct):
     def replicates_files(self) -> bool:
         """Whether pmxcfs is in its CPG group, so that it gets the changes to /etc/pve."""
         return self.corosync_alive and self.dcdb_mode in ("START_SYNC", "UPDATE", "SYNCED")
+
+    @property
+    def is_pmxcfs_disconnected(self) -> bool:
+        """Whether pmxcfs has dropped out of its CPG group, although corosync is running."""
+        return self.dcdb_mode in ("START", "LEAVE") and self.has_joined_group and self.corosync_alive
 
     def on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         """Set `dcdb_mode` if the event is about the pmxcfs state machine that replicates /etc/pve. Ignore others."""

@@ -11,6 +11,7 @@ from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, find_process_stall, is_token_on_slow_link, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
+from totemviz.state.votes import find_unreachable_peers, has_degraded_link
 from totemviz.totem import effects as totem
 
 FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
@@ -102,15 +103,25 @@ def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
 def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether a node is alone in its membership, although corosync might be working on another node.
 
-    A node that has just started is alone until its links come up, which doesn't count.
+    A node that has just started is alone until its links come up, which doesn't count. Neither does a simulated node
+    with a link that isn't cut, even if it leads to a node that is down.
     """
     if node.state != "OPERATIONAL" or len(node.members) != 1 or node.is_starting(now_ns) or node.are_members_assumed:
+        return False
+    if state.is_simulated and state.nodes.keys() - find_unreachable_peers(state, node.info.nodeid) - {node.info.nodeid}:
         return False
     # In a recording, a node that was removed and isn't heard from again might be offline.
     gone = (LEFT_CLEANLY,) if state.is_simulated else _DEPARTED
     peers = (peer for peer in state.nodes.values() if peer is not node and peer.state_text not in gone)
     running = (peer for peer in peers if peer.state != "DOWN" and not find_process_stall(peer, "corosync", now_ns))
     return any(not peer.is_booting and not peer.is_starting(now_ns) for peer in running)
+
+
+def is_network_restored(state: ClusterState, nodeids: set[int]) -> bool:
+    """Return whether all links between some simulated nodes work, after a repair that is newer than their states."""
+    is_cut = any(link.cut for pair, link in state.links.items() if nodeids.issuperset(pair))
+    is_newer = all(state.nodes[nodeid].state_since_ns <= state.link_restored_ns for nodeid in nodeids)
+    return state.is_simulated and is_newer and not is_cut and not has_degraded_link(state, nodeids)
 
 
 def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGroup:

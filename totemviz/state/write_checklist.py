@@ -50,7 +50,7 @@ class WriteChecklist(NamedTuple):
 
     Attributes:
         messages: The marks of the write's last `MAX_CHECKLIST_MESSAGES` messages.
-        obstacle: Why the node can't take part in the write. It is None if it can, or if the write has failed.
+        obstacle: Why the node can't take part in the write. After a failure, it is None unless the node is off.
         is_lost: Whether the node has lost the write.
         has_failed: Whether the write has failed. Its first messages can still have had an effect.
     """
@@ -71,7 +71,7 @@ def create_checklist(state: ClusterData, write: WriteProgress, nodeid: int) -> W
     node, changes = state.nodes[nodeid], write.changes[-MAX_CHECKLIST_MESSAGES:]
     return WriteChecklist(
         tuple(mark_message(state, write, change, nodeid) for change in changes),
-        None if write.failed else _find_obstacle(state, write, node),
+        None if write.failed and not node.is_powered_off else _find_obstacle(state, write, node),
         any(change.is_lost_on(nodeid) for change in changes),
         write.failed,
     )

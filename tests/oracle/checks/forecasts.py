@@ -58,6 +58,7 @@ def is_further_membership_change(event: ev.Event, forecast: Forecast) -> bool:
 CONDITIONS: dict[Condition, Matcher] = {
     Condition.DISK_RESPONDS: on_node(ev.ProcessResumed, ev.DiskRepaired),
     Condition.DISK_CATCHES_UP: on_node(ev.ProcessResumed),
+    Condition.NODE_IS_REPAIRED: on_node(ev.DiskRepaired),
     Condition.PAUSE_ENDS: on_node(ev.ProcessResumed),
     Condition.QUORUM_RETURNS: on_node(QuorumChanged, where=lambda body: body.quorate),
     Condition.COROSYNC_STARTS: on_node(ev.ProcessStarted, where=lambda body: body.process == "corosync"),

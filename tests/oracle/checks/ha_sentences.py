@@ -22,6 +22,7 @@ from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 LRM, CRM, MUX = "pve-ha-lrm", "pve-ha-crm", "watchdog-mux"
+_SERVICES = "corosync", "pmxcfs", LRM
 
 _NODES = r"(?P<nodes>[A-Z]\b(?:(?:, | and |–)[A-Z]\b)*)"
 _PLACEHOLDERS = {
@@ -156,6 +157,18 @@ def is_paused(node: Actual, *processes: str) -> bool:
     return any(node.is_blocked(process) and node.host.processes.threads[process].paused for process in processes)
 
 
+def ends_pause_in_time(claim: Claim) -> bool:
+    """Return whether the node's last paused thread continues after the stated time, if there is one."""
+    ends_ns = [thread.paused_until_ns for thread in claim.node.host.processes.threads.values() if thread.paused]
+    return claim.seconds < 0 or (max(ends_ns) - claim.sample.now_ns) // SECOND == claim.seconds
+
+
+def ends_stall_in_time(claim: Claim) -> bool:
+    """Return whether the disk responds again after the stated time, if there is one, and not a second earlier."""
+    device, end_ns = claim.node.host.disk.device, claim.sample.now_ns + claim.seconds * SECOND
+    return claim.seconds < 0 or (device.is_unresponsive(end_ns - 1) and not device.is_unresponsive(end_ns + SECOND))
+
+
 def has_blocked_daemon(node: Actual) -> bool:
     return node.is_blocked("pmxcfs") or node.is_blocked("corosync")
 
@@ -173,6 +186,11 @@ def has_clock_jumped(claim: Claim) -> bool:
 def was_clock_set_back(claim: Claim) -> bool:
     clock = claim.node.host.processes.clock
     return clock.step_ns < 0 or clock.ahead_ns < 0
+
+
+def find_last_corosync_start(claim: Claim) -> ev.Event:
+    starts = claim.sample.list_events(ev.ProcessStarted)
+    return [event for event in starts if (event.node, event.body.process) == (claim.node.nodeid, "corosync")][-1]
 
 
 def get_last_expiry(claim: Claim) -> ev.Event:
@@ -196,32 +214,45 @@ def is_general(_: Claim) -> bool:
 
 
 _NO_RENEWAL = r"(?P<no_renewal>, so (?:\w can't renew its HA lock|they can't renew their HA locks))?"
+_REST = "(?: for another <seconds>)?"
 
 SENTENCES: dict[str, Callable[[Claim], Any]] = {
     # Watchdogs
     r"The watchdog will fence <nodes> in [\d to]+ s unless .*": is_update_late,
     r"The watchdog will reset <nodes> in [\d to]+ s": lambda claim: "expired" in claim.node.watchdog_states,
-    "Nothing can prevent the reset now|A watchdog expires after 60 s and resets its node about 10 s later": is_general,
+    "Nothing can prevent the reset now|Watchdogs expire after 60 s and reset the node about 10 s later": is_general,
     "The reset can't be prevented in the last 10 s": is_general,
-    "<nodes> is frozen, so the reset can't happen before the pause ends": lambda claim: claim.node.is_frozen,
+    f"<nodes> is frozen{_REST}, so the reset can't happen before the pause ends": lambda claim: (
+        claim.node.is_frozen and ends_pause_in_time(claim)
+    ),
+    "The pause ends in <seconds>": ends_pause_in_time,
     "If <nodes> stays? frozen for more than about 10 s, nothing can prevent the reset": lambda claim: (
         is_paused(claim.node, MUX) and claim.sample.now_ns <= claim.node.host.processes._frozen_until_ns
     ),
-    "The disks? on <nodes> hangs?" + _NO_RENEWAL: lambda claim: (
-        claim.node.is_disk_hung and has_blocked_daemon(claim.node)
+    "The disks? on <nodes> hangs?" + _REST + _NO_RENEWAL: lambda claim: (
+        claim.node.is_disk_hung and has_blocked_daemon(claim.node) and ends_stall_in_time(claim)
     ),
     "The disks? on <nodes> <is> too slow" + _NO_RENEWAL: lambda claim: (
         has_blocked_daemon(claim.node) and True in claim.node.quorum_verdicts
     ),
     "pmxcfs is waiting for the disk": lambda claim: claim.node.is_blocked("pmxcfs"),
     "corosync is waiting for the disk": lambda claim: claim.node.is_blocked("corosync"),
-    "A cluster service on <nodes> is paused" + _NO_RENEWAL: lambda claim: is_paused(
-        claim.node, "corosync", "pmxcfs", LRM
+    **{
+        f"{name} on <nodes> is paused{_REST}{_NO_RENEWAL}": lambda claim, name=name: (
+            is_paused(claim.node, *([name] if name in _SERVICES else _SERVICES)) and ends_pause_in_time(claim)
+        )
+        for name in (*_SERVICES, "At least one service")
+    },
+    f"The CRM on <nodes> is paused{_REST}, so it has stopped updating the watchdog": lambda claim: (
+        is_paused(claim.node, CRM) and claim.node.host.ha._daemons[CRM].is_watched and ends_pause_in_time(claim)
     ),
-    "The CRM on <nodes> is paused, so it has stopped updating the watchdog": lambda claim: (
-        is_paused(claim.node, CRM) and claim.node.host.ha._daemons[CRM].is_watched
+    f"watchdog-mux on <nodes> is paused{_REST}, so no updates reach the watchdog": lambda claim: (
+        is_paused(claim.node, MUX) and ends_pause_in_time(claim)
     ),
-    "watchdog-mux on <nodes> is paused, so no updates reach the watchdog": lambda claim: is_paused(claim.node, MUX),
+    "corosync on <nodes> has just started and has no quorum yet" + _NO_RENEWAL: lambda claim: (
+        False in claim.node.quorum_verdicts
+        and claim.sample.now_ns - find_last_corosync_start(claim).time_ns <= 10 * SECOND
+    ),
     "<nodes> <has> no quorum" + _NO_RENEWAL: lambda claim: claim.node.ring and False in claim.node.quorum_verdicts,
     "corosync isn't running on <nodes>" + _NO_RENEWAL: lambda claim: claim.node.ring is None,
     "The disk on <nodes> is full and pmxcfs isn't working" + _NO_RENEWAL: lambda claim: (
@@ -255,7 +286,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         and claim.node.guests
         and (not claim.node.holds_ha_lock or claim.node.is_lock_taken_away)
     ),
-    "The clocks? on <nodes> (?:was|were) set back, which can delay the HA daemons there": was_clock_set_back,
+    "The clocks? on <nodes> (?:was|were) set back, which can delay HA and the watchdog there": was_clock_set_back,
+    "To the watchdog, an update from before the change seems newer than it is": is_general,
+    "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))
     ),
@@ -270,12 +303,12 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         not any(claim.sample.actual[nodeid].is_frozen for nodeid in claim.hosts)
     ),
     "<guests> is running on <nodes> after <seconds> of downtime": has_recovered,
-    "<guests> <is> running on .* after (?:up to .*|.* min .*) of downtime": lambda claim: len(claim.hosts) == 1,
+    r"<guests> <is> running on .* after (?:[\d to]+ s|.* min .*) of downtime": lambda claim: len(claim.hosts) == 1,
     "<guests> <is> running, but in the HA state “error”": lambda claim: claim.hosts and "error" in claim.ha_states,
     "HA doesn't restart or move a guest in that state": is_general,
     "HA tried to migrate <guests>, but the migrations? failed": has_migration_failed,
     # Guests that are down
-    r"<guests> (?:<is> down|have been down for up to \d+ s)": lambda claim: not claim.hosts,
+    r"<guests> (?:<is> down|have been down for \d+ to \d+ s)": lambda claim: not claim.hosts,
     "<guests> has been down for <seconds>": has_been_down,
     "<guests> have been down for <seconds>": lambda claim: (
         has_been_down(claim) or has_been_down(claim._replace(seconds=claim.seconds - 1))

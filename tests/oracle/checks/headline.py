@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from itertools import permutations
 from typing import Any
 
 from tests.oracle.checks import ha_sentences
@@ -299,12 +300,17 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         truth.world.now_ns
     ),
     nodes.PmxcfsUnavailable: lambda statement, truth: (
-        truth.sample.actual[statement.node].pmxcfs_mode == ("ERROR" if statement.has_failed else "")
+        truth.sample.actual[statement.node].pmxcfs_mode
+        in (("ERROR",) if statement.has_failed else ("START", "LEAVE") if statement.is_disconnected else ("",))
     ),
     nodes.NodesOffline: verify_offline,
     nodes.NodesShuttingDown: lambda statement, truth: all(map(truth.sample.is_shutting_down, statement.nodes)),
     nodes.AllNodesDown: lambda statement, truth: not truth.running,
     nodes.ClusterPartitioned: verify_partitions,
+    nodes.NetworkRestored: lambda statement, truth: (
+        len({truth[node].ring_id for node in statement.nodes}) > 1
+        and not any(truth.world.network.links[pair].cut for pair in permutations(statement.nodes, 2))
+    ),
     nodes.NodesWithoutQuorum: verify_without_quorum,
     nodes.NodesToStart: lambda statement, truth: all(truth[node] is None for node in statement.nodes if node),
     nodes.QuorumLossPredicted: verify_quorum_loss,

@@ -207,7 +207,7 @@ def is_disk_idle(node: Actual) -> bool:
 
 def is_busy_for(sample: Sample, load: str, named: Nodes, left: Span) -> bool:
     devices = [node.host.disk.device for node in named]
-    ends_ns = [device.backup_until_ns if load == "A backup" else device.guests_until_ns for device in devices]
+    ends_ns = [device.backup_until_ns if load == "The backup" else device.guests_until_ns for device in devices]
     return all(left.matches(end_ns - sample.now_ns) for end_ns in ends_ns)
 
 
@@ -349,6 +349,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "@ (?:is|are) starting up": each(lambda node: has_only_corosync_stopped(node) or node.is_about_to_boot),
     "@ sent a leave message that the other nodes haven't processed yet": has_sent_leave,
     "corosync on @ exited, because the other nodes have a newer corosync.conf": has_old_conf,
+    "corosync on @ exited, because it couldn't write to the disk": lambda sample, named: all(
+        node.ring is None and "ring ID" in find_last_event(sample, node, DaemonExited).body.reason for node in named
+    ),
     "@ (?:(?:was|were) fenced.* and )?can't boot while (?:its disk hangs|their disks hang)": each(
         lambda node: node.is_disk_hung
     ),
@@ -383,7 +386,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "No cluster service is waiting for the disks? now": lambda sample: all(
         is_disk_idle(sample.actual[nodeid]) for nodeid in find_statement(sample, nodes.LatentDiskProblem).nodes
     ),
-    "(A backup|Guest I/O) keeps the disks? on @ busy for another #": is_busy_for,
+    "(The backup|Guest I/O) keeps the disks? on @ busy for another #": is_busy_for,
     "corosync on @ has no active link to @": lambda _, named, peers: not list_active_links(named[0], peers[0].nodeid),
     r"Link (\d) from @ to @ is down, and corosync uses link (\d)": lambda _, failed, named, peers, used: (
         uses_other_link(named[0], peers[0].nodeid, failed, used)
@@ -407,6 +410,12 @@ SENTENCES: dict[str, Callable[..., object]] = {
     ),
     "Gather: @ has just started and is looking for other nodes": lambda sample, named: has_just_entered_gather(
         sample, named[0], "startup"
+    ),
+    "Gather: @ (?:is|are) still trying to form a new membership": each(
+        lambda node: node.is_in(GATHER) or node.is_blocked("corosync")
+    ),
+    "The guests run from the start of the simulation": lambda sample: any(
+        event.time_ns == 0 for event in sample.list_events(ev.GuestStarted)
     ),
     "Commit: @ waits for the commit token to return": each(lambda node: node.is_in(COMMIT)),
     # The token
@@ -452,11 +461,13 @@ SENTENCES: dict[str, Callable[..., object]] = {
 CHECKED_ELSEWHERE = (
     "corosync refused .*|.* failed, because corosync isn't running on @|The command .*",
     "pmxcfs on @ has failed and accepts no changes until it is restarted",
+    "pmxcfs on @ is disconnected from the cluster and gets no changes until it rejoins",
+    "The network works again, but the partitions haven't merged yet",
     "@ (?:is|are) shutting down|No node is running corosync|@ (?:has|have) no quorum",
     r"The cluster is split into \d+ partitions, each with its own token",
     "@ will lose quorum (?:within|unless) .*|The watchdog will fence .*|The QDevice's vote keeps @ quorate",
     "The disks? on @ (?:(?:is|are) (?:full,|slower)|(?:has|have) I/O errors,|confirms? each fsync) .*",
-    "The nodes haven't formed a membership yet|Gather: @ (?:starts|is still trying) to form a new membership",
+    "The nodes haven't formed a membership yet|Gather: @ starts to form a new membership",
     "Commit: @ accepts a new membership.*|Recovery: @ (?:resends|checks) .*",
     "@ forms a single-node membership|@ is now in a new membership of .*",
     "The token was lost (?:on its way from @ to @|when corosync on @ stopped)|The token keeps circulating",
@@ -472,13 +483,15 @@ CHECKED_ELSEWHERE = (
     "@ (?:finds a retransmit request|adds messages?|is missing message|updates the token|lowers aru to) .*",
     "@ has nothing to (?:retransmit|send)|aru stays at .*|The sender raises aru to .*|.* wait for a later lap",
     r"The messages? (?:carries|include|empties|creates|contains|deletes|changes) .*|memdb on @ is now at version \d+",
-    "A client on @ .*|(?:pmxcfs|corosync|SQLite) on @ (?:hands|delivers|rejects|applies|writes|calls) .*",
+    "The client on @ (?:opens|writes|updates|creates|renames|deletes) .*",
+    "(?:pmxcfs|corosync|SQLite) on @ (?:hands|delivers|rejects|applies|writes|calls) .*",
     "Linux flushed the page cache # after the client's first call|This fsync only starts a new journal. .*",
 )
 """Sentences that only put the fields of their statement into words, or that `forecasts.py` checks."""
 
 GENERAL_FACTS = (
     "This doesn't stop the token, because corosync doesn't wait for pmxcfs",
+    "pmxcfs returns this error if it can't get a change confirmed through corosync",
     "SQLite needs an fsync to start a new journal",
     "When the partitions merge, only one partition's changes to /etc/pve are kept",
     "The QDevice only votes and isn't part of the ring",

@@ -211,7 +211,7 @@ def test_a_failed_pmxcfs_is_said_to_need_a_restart() -> None:
 def test_a_restart_is_not_offered_as_the_remedy_while_the_disk_has_errors(process: str) -> None:
     fault = do.InjectDiskFault(at=at(6), node=2, fault="io_error")
     session = simulate(25, fault, do.KillProcess(at=at(6), node=2, process=process), ha=True)
-    assert "unless B renews its HA lock in time" in read_narration(session)
+    assert "unless its disk and services are fixed in time" in read_narration(session)
 
 
 def test_full_disk_is_named_once_and_the_card_agrees_with_the_lane() -> None:

@@ -30,7 +30,8 @@ from totemviz.trace.events import Event
 _UNNAMED_NODE = re.compile(r"^(?:node (?=\d)|this node)")
 _TEMPLATES = {
     name: (table["template"], *table.get("details", ()))
-    for name, table in (load_templates("statements") | load_templates("write_statements")).items()
+    for file in ("statements", "token_statements", "write_statements")
+    for name, table in load_templates(file).items()
 }
 
 
@@ -54,8 +55,8 @@ def render_statement_sentences(subject: object, state: ClusterState, **overrides
 class Statement(msgspec.Struct, frozen=True):
     """The base class for facts about the cluster that the narration can state in English.
 
-    A subclass holds the data in its fields. Its text is the table in `statements.toml` or `write_statements.toml`
-    that has the name of the class.
+    A subclass holds the data in its fields. Its text is the table that has the name of the class, in
+    `statements.toml`, `token_statements.toml`, or `write_statements.toml`.
     """
 
     def render_sentences(self, state: ClusterState) -> list[str]:

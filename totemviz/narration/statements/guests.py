@@ -71,11 +71,13 @@ class GuestsRecovered(Statement, frozen=True):
         guests: The HA service IDs, such as `vm:130`.
         nodes: For each guest, the ID of the node that now runs it.
         downtime_ns: The longest downtime among these guests.
+        shortest_ns: The shortest one.
     """
 
     guests: tuple[str, ...]
     nodes: tuple[int, ...]
     downtime_ns: int
+    shortest_ns: int
 
 
 class GuestsRunningInErrorState(Statement, frozen=True):
@@ -141,7 +143,6 @@ def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statem
     ]
     recovered = [guest for guest in recovered if guest.last_downtime_ns >= SECOND and len(guest.runs_on) == 1]
     if recovered:
-        nodeids = tuple(guest.runs_on[0] for guest in recovered)
-        yield GuestsRecovered(
-            tuple(guest.name for guest in recovered), nodeids, max(guest.last_downtime_ns for guest in recovered)
-        )
+        names, nodeids = tuple(guest.name for guest in recovered), tuple(guest.runs_on[0] for guest in recovered)
+        downtimes_ns = [guest.last_downtime_ns for guest in recovered]
+        yield GuestsRecovered(names, nodeids, max(downtimes_ns), min(downtimes_ns))

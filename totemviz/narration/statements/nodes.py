@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from itertools import accumulate
 
+from totemviz.corosync.effects import RING_ID_WRITE_FAILED
 from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_with_node_as_member, is_corosync_running
@@ -12,7 +13,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.forecasts import Forecast, forecast_fencing_after, forecast_quorum_loss
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import has_removed
+from totemviz.state.rings import has_removed, is_network_restored
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
@@ -181,17 +182,19 @@ def report_blocked_node_outside_ring(state: ClusterState, now_ns: int) -> Iterat
 
 
 class PmxcfsUnavailable(Statement, frozen=True):
-    """A statement that pmxcfs has exited or failed on the node with the ID `node`, although corosync runs there."""
+    """A statement that pmxcfs on the node with the ID `node` has exited, has failed, or is disconnected."""
 
     node: int
     has_failed: bool
+    is_disconnected: bool = False
 
 
 def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement about each simulated member on which pmxcfs has exited or failed."""
+    """Yield a statement about each simulated member on which pmxcfs has exited, has failed, or is disconnected."""
     for nodeid, node in state.nodes.items():
-        if state.is_simulated and node.state == "OPERATIONAL" and (node.pmxcfs_exit or node.dcdb_mode == "ERROR"):
-            yield PmxcfsUnavailable(nodeid, node.dcdb_mode == "ERROR")
+        has_failed, is_disconnected = node.dcdb_mode == "ERROR", node.is_pmxcfs_disconnected
+        if state.is_simulated and node.state == "OPERATIONAL" and (node.pmxcfs_exit or has_failed or is_disconnected):
+            yield PmxcfsUnavailable(nodeid, has_failed, is_disconnected)
 
 
 # Offline nodes
@@ -204,8 +207,8 @@ class NodesOffline(Statement, frozen=True):
         nodes: The IDs of the nodes.
         cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
             `reset` or `reset_on_hung_disk` (fenced), `rebooting` (as planned), `booting`, `boot_stalled`, `old_conf`
-            (outdated corosync.conf), `removed` (down, and no longer a member), or `out` (removed for an unknown
-            reason).
+            (outdated corosync.conf), `bad_disk` (corosync can't write to it), `removed` (down, and no longer a member),
+            or `out` (removed for an unknown reason).
         ago_ns: How long ago the nodes went offline, or -1 if that happened at different times.
         is_powered_off: Whether the whole hosts are off, and not only corosync.
         has_token: Whether the token is in flight to the only node.
@@ -258,6 +261,8 @@ def _classify_offline_node(state: ClusterState, node: NodeSnapshot, now_ns: int)
         return "rebooting"
     if node.has_outdated_conf and not node.is_powered_off:
         return "old_conf"
+    if node.state_text == RING_ID_WRITE_FAILED and not node.is_powered_off:
+        return "bad_disk"
     running_count = sum(map(is_corosync_running, state.nodes.values()))
     if peers := find_peers_with_node_as_member(state, node.info.nodeid):
         return _classify_unnoticed_exit(node) if len(peers) == running_count else ""
@@ -320,6 +325,12 @@ class ClusterPartitioned(Statement, frozen=True):
     partitions: tuple[tuple[int, ...], ...]
     quorate_partitions: tuple[tuple[int, ...], ...] | None
     read_only: tuple[int, ...] = ()
+
+
+class NetworkRestored(Statement, frozen=True):
+    """A statement that all links between the nodes with the IDs `nodes` work again, but that they haven't merged."""
+
+    nodes: tuple[int, ...]
 
 
 class NodesWithoutQuorum(Statement, frozen=True):
@@ -432,6 +443,13 @@ def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterParti
         yield ClusterPartitioned(partitions, quorate if is_known else None, read_only)
 
 
+def report_restored_network(state: ClusterState, split: ClusterPartitioned) -> Iterator[Statement]:
+    """Yield a statement if the cut that caused a split has been repaired."""
+    nodeids = {nodeid for partition in split.partitions for nodeid in partition}
+    if is_network_restored(state, nodeids):
+        yield NetworkRestored(tuple(sorted(nodeids)))
+
+
 def _has_settled(node: NodeSnapshot, partition: tuple[int, ...]) -> bool:
     return node.quorum_ring_id == node.ring_id and set(node.members) <= set(partition)
 
@@ -477,7 +495,7 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
         peer_id: peer.info.votes
         for peer_id, peer in state.nodes.items()
         if peer.state == "DOWN" and not (peer.is_returning or peer.is_boot_stalled or peer.has_outdated_conf)
-        if not (peer.is_corosync_restarting or peer.is_disk_hung(now_ns) or peer.disk_fault in ("full", "io_error"))
+        if not ("corosync" in peer.restarting or peer.is_disk_hung(now_ns) or peer.disk_fault in ("full", "io_error"))
     }
     if state.qdevice is not None and not state.qdevice.powered:
         votes[QDEVICE_NODEID] = count_qdevice_votes(state)

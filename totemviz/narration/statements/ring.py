@@ -76,6 +76,7 @@ class NodeGathering(Statement, frozen=True):
         silent: The nodes that still haven't agreed after the usual time.
         left_ns: The time until the consensus timeout, at which the `silent` nodes are considered failed.
         is_late: Whether the node has been in gather for longer than usual, so that `reason` is outdated.
+        gathering: The IDs of all nodes that are in gather and whose corosync isn't stalled.
     """
 
     node: int
@@ -85,6 +86,7 @@ class NodeGathering(Statement, frozen=True):
     silent: tuple[int, ...]
     left_ns: int
     is_late: bool = False
+    gathering: tuple[int, ...] = ()
 
 
 class RingFormed(Statement, frozen=True):
@@ -123,16 +125,16 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
     if node.state == "GATHER":
         left_ns = node.consensus_deadline_ns - now_ns
         # A recording doesn't show all join messages, so a node that is in gather itself counts as having answered.
-        gathering = (
-            () if state.is_simulated else [other for other in state.nodes if state.nodes[other].state == "GATHER"]
-        )
-        unanswered = sorted((set(node.proc) & state.nodes.keys()).difference(node.failed, node.answered, gathering))
+        gathering = [other for other in state.nodes if state.nodes[other].state == "GATHER"]
+        answered = node.answered.union(() if state.is_simulated else gathering)
+        unanswered = sorted((set(node.proc) & state.nodes.keys()).difference(node.failed, answered))
         silent = tuple(unanswered) if left_ns >= 0 and is_late else ()
         reason = _GATHER_REASONS.get(node.state_text, "")
         # A node that was paused notices the timeout only when it resumes.
         token_ms = (node.state_since_ns - node.token_armed_ns) // MS if state.is_simulated else node.token_ms
         failed = tuple(peer for peer in node.failed if peer in node.added_to_sets)
-        yield NodeGathering(nodeid, reason, token_ms, failed, silent, left_ns, is_late)
+        active = tuple(other for other in gathering if not find_process_stall(state.nodes[other], "corosync", now_ns))
+        yield NodeGathering(nodeid, reason, token_ms, failed, silent, left_ns, is_late, active)
     elif node.state in ("COMMIT", "RECOVERY"):
         resent = state.multicasts.list_recovery_resends(nodeid, node.ring_id) if node.state == "RECOVERY" else ()
         yield MembershipForming(

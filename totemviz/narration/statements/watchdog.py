@@ -90,9 +90,10 @@ class WatchdogsAtRisk(Statement, frozen=True):
 
 
 class WatchdogsBroken(Statement, frozen=True):
-    """A statement that the nodes with the IDs `nodes` run guests without an HA lock, and can't be fenced."""
+    """A statement that the nodes with the IDs `nodes` can't be fenced, and whether they run guests without a lock."""
 
     nodes: tuple[int, ...]
+    lack_locks: bool
 
 
 class ClocksSetBack(Statement, frozen=True):
@@ -139,10 +140,14 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
 
 
 def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the nodes whose watchdogs will start counting down unless something changes, if any."""
+    """Yield a statement about the nodes whose watchdogs will start counting down unless something changes, if any.
+
+    A node on which a service is restarting is left out, because HA normally renews its lock in the next round.
+    """
     warned = {forecast.node for forecast in forecast_fencing(state, now_ns)}
     at_risk = {nodeid for nodeid, node in state.nodes.items() if read_watchdog(node, now_ns).risk}
-    if nodeids := tuple(sorted(at_risk - warned)):
+    restarting = {nodeid for nodeid, node in state.nodes.items() if node.restarting or node.is_starting(now_ns)}
+    if nodeids := tuple(sorted(at_risk - warned - (restarting if state.is_simulated else set()))):
         yield WatchdogsAtRisk(nodeids)
 
 
@@ -153,12 +158,11 @@ def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[Stateme
         yield ClocksSetBack(nodeids)
 
 
-def report_broken_watchdogs(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement about the nodes whose guests keep running only because their watchdog is broken, if any."""
+def report_broken_watchdogs(state: ClusterState) -> Iterator[WatchdogsBroken]:
+    """Yield a statement about the nodes with a broken watchdog, or only about those that should have been fenced."""
     hosts = {nodeid for guest in state.guests.values() for nodeid in guest.runs_on}
-    if nodeids := tuple(
-        nodeid
-        for nodeid, node in state.nodes.items()
-        if node.is_watchdog_broken and node.ha_lock in ("lost", "expired") and nodeid in hosts and not node.is_frozen
-    ):
-        yield WatchdogsBroken(nodeids)
+    broken = {nodeid: node for nodeid, node in state.nodes.items() if node.is_watchdog_broken}
+    running = [nodeid for nodeid, node in broken.items() if nodeid in hosts and not node.is_frozen]
+    unlocked = [nodeid for nodeid in running if broken[nodeid].ha_lock in ("lost", "expired")]
+    if nodeids := unlocked or [nodeid for nodeid, node in broken.items() if not node.is_powered_off]:
+        yield WatchdogsBroken(tuple(nodeids), bool(unlocked))

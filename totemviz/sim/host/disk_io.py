@@ -68,7 +68,7 @@ class HostStorage:
             ios = disk.write_file(file, effect.seq.to_bytes(8, "little"), sync=self._sync_ring_id)
         except OSError as error:
             exit_logs = _make_ring_id_failure_logs(effect.seq, error)
-            raise DaemonAbortError(*exit_logs, corosync.DaemonExited("can't write the ring ID file")) from error
+            raise DaemonAbortError(*exit_logs, corosync.DaemonExited(corosync.RING_ID_WRITE_FAILED)) from error
         event = self._processes.record(cause, ev.RingIdStored(effect.seq))
         cost_ns: int | None = 0
         for io in ios:

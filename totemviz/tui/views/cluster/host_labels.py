@@ -266,6 +266,10 @@ class HostLabels:
             return LayerLabels(
                 create_label("client_failed", Tone.PROBLEM, f"✕ {error}", "✕ failed", solid=is_new), file
             )
+        is_outdated = self._threat or self._pmxcfs_stall or not (self._node.quorate and self._node.replicates_files)
+        if is_outdated and not is_new:  # A green OK would suggest that another write would succeed too.
+            age = format_seconds(self._now_ns - write.finished_ns)
+            return LayerLabels(create_label("client_ok", Tone.DIM, f"was OK {age} ago", "was OK"), file)
         took = format_duration(write.finished_ns - write.started_ns)
         return LayerLabels(create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK", solid=is_new), file)
 
@@ -336,7 +340,7 @@ class HostLabels:
             return create_label("pmxcfs_error", Tone.PROBLEM, "failed")
         if node.quorate is False and self._state.has_pmxcfs and (node.dcdb_mode or self._state.is_from_logs):
             return create_label("pmxcfs_read_only", Tone.PROBLEM, "read-only")
-        if node.dcdb_mode in ("START", "LEAVE") and node.has_joined_group and node.corosync_alive:
+        if node.is_pmxcfs_disconnected:
             return create_label("pmxcfs_syncing", Tone.MEMBERSHIP, "disconnected", "no CPG")
         if node.dcdb_mode != "SYNCED" and (node.dcdb_mode or self._state.is_simulated):
             word = "joining" if node.dcdb_mode in ("", "START", "LEAVE") else "syncing"

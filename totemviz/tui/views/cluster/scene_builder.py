@@ -13,7 +13,6 @@ from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
 from totemviz.state.stall_detection import measure_silence_ns
-from totemviz.state.votes import find_unreachable_peers
 from totemviz.state.watched_line import find_watched_line
 from totemviz.state.write_checklist import MAX_CHECKLIST_MESSAGES, WriteChecklist, create_checklist, is_safe_everywhere
 from totemviz.state.writes import WriteProgress
@@ -205,18 +204,13 @@ class _SceneBuilder:
             and (node.members or node.state_text)
         ):
             return create_label("removed", Tone.PROBLEM, "removed from membership", "removed")
-        if not node.quorate and is_isolated(self._state, node, self._now_ns) and not self._has_working_link(node):
+        if not node.quorate and is_isolated(self._state, node, self._now_ns):
             wordings = ["isolated, no quorum", "no quorum"] if node.quorate is False else ["isolated"]
             return create_label("isolated", Tone.PROBLEM, *wordings)
         # corosync has no quorum until its first notification.
         if node.quorate is False or (node.quorate is None and node.state == "OPERATIONAL" and self._state.is_simulated):
             return create_label("no_quorum", Tone.PROBLEM, "no quorum")
         return NO_LABEL
-
-    def _has_working_link(self, node: NodeSnapshot) -> bool:
-        """Return whether a simulated node has a link that isn't cut, even if it leads to a node that is down."""
-        peers = self._state.nodes.keys() - {node.info.nodeid}
-        return self._state.is_simulated and bool(peers - find_unreachable_peers(self._state, node.info.nodeid))
 
     def _label_role(self, node: NodeSnapshot) -> Label:
         if node.is_shutting_down:

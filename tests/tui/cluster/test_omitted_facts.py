@@ -1,0 +1,98 @@
+"""The Cluster view gives the fact that a user needs to judge a situation, and drops what is outdated."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.tui.cluster.situations import at, simulate
+from tests.tui.cluster.test_combined_states import cut_power, draw, get_scene
+from tests.tui.cluster.test_consistency import read_narration
+from totemviz import narration
+from totemviz.narration.statements.guests import GuestsDown, GuestsRecovered
+from totemviz.sim import interventions as do
+from totemviz.state.guarantees import Guarantee, Status
+from totemviz.state.write_checklist import Obstacle
+from totemviz.units import SECOND
+
+FREEZE = do.PauseProcess(at=at(12), node=1, process="host", duration=at(5))
+PAUSE = do.PauseProcess(at=at(12), node=1, process="pmxcfs", duration=at(40))
+RESTART = do.RestartService(at=at(12), node=1, process="corosync")
+IO_ERRORS = do.InjectDiskFault(at=at(12), node=2, fault="io_error")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("time_s", "actions", "expected", "unexpected"),
+    [
+        (0.1, [], "The guests run from the start", "fence"),
+        (14.5, [FREEZE], "The pause ends in 2 s.", "another"),
+        (36.5, [PAUSE], "pmxcfs on A is paused for another 15 s", "so far"),
+        (34.5, [do.StallDisk(at=at(12), node=1, duration=at(25))], "A hangs for another 2 s", "paused"),
+        (30.1, [do.FailSwitch(at=at(12), duration=at(18))], "in time. The network works again", "can't renew"),
+        (12.3, [RESTART], "corosync isn't running on A", "might be fenced"),
+        (16, [RESTART], "pmxcfs on A is disconnected", "has anything to send"),
+        (13, [do.BreakWatchdog(at=at(12), node=2)], "The watchdog on B is broken.", "has anything to send"),
+        (13, [do.SkewClock(at=at(12), node=2, offset=at(-90))], "seems newer than it is", "fence"),
+        (30, [IO_ERRORS], "unless its disk and services are fixed", "renews"),
+        (
+            22,
+            [IO_ERRORS, do.RestartService(at=at(13), node=2, process="corosync")],
+            "couldn't write to the disk",
+            "continues without",
+        ),
+    ],
+)
+def test_headline_has_the_deciding_fact(time_s: float, actions: list[Any], expected: str, unexpected: str) -> None:
+    text = read_narration(simulate(time_s, *actions, ha=True))
+    assert expected in text
+    assert unexpected not in text
+
+
+def test_no_sentence_starts_with_an_article_that_looks_like_node_a() -> None:
+    for path in Path(narration.__file__).parent.glob("*statements.toml"):
+        assert not re.findall(r"""^(?!#)(?:.*[."'}])? *\bA [a-z].*""", path.read_text(encoding="utf-8"), re.MULTILINE)
+
+
+def test_different_downtimes_are_given_as_a_range() -> None:
+    state, guests = simulate(0).cursor.state, ("vm:110", "vm:120")
+    assert "after 8 to 78 s of downtime" in GuestsRecovered(guests, (1, 2), 78 * SECOND, 8 * SECOND).render(state)
+    state = simulate(1, ha=True).cursor.state
+    assert "down for 8 to 78 s" in GuestsDown(guests, 0, 70 * SECOND, 78 * SECOND).render(state)
+
+
+@pytest.mark.slow
+def test_old_result_of_a_write_shows_its_age_once_the_node_cannot_write() -> None:
+    assert "was OK 11 s ago" in draw(
+        simulate(14.5, do.WriteFile(at=at(3), node=1), do.CutLinks(at=at(4), nodes=(1,))), 200
+    )
+
+
+@pytest.mark.slow
+def test_failed_write_is_explained_and_an_offline_node_is_called_offline() -> None:
+    actions = *cut_power(3), do.WriteFile(at=at(3.5), node=1), do.KillProcess(at=at(4), node=1, process="corosync")
+    session = simulate(4.5, *actions)
+    assert "if it can't get a change confirmed" in read_narration(session)
+    assert get_scene(session).nodes[3].checklist.obstacle is Obstacle.OFFLINE
+
+
+@pytest.mark.slow
+def test_write_that_every_node_has_is_not_in_doubt_without_quorum() -> None:
+    scene = get_scene(simulate(14, do.WriteFile(at=at(3), node=1), do.FailSwitch(at=at(4), duration=at(60))))
+    assert not any(node.quorate for node in scene.state.nodes.values())
+    assert scene.guarantees[Guarantee.NOTHING_LOST].status is Status.HOLDING
+
+
+def test_order_log_is_hidden_while_all_nodes_are_off() -> None:
+    assert "Order" not in draw(simulate(4, *cut_power(1, 2, 3)))
+
+
+@pytest.mark.slow
+def test_commit_token_is_hidden_once_its_members_have_formed_another_ring() -> None:
+    actions = do.StallDisk(at=at(3), node=1, duration=at(40)), *cut_power(4)
+    session = simulate(26, *actions, nodes=5)
+    assert session.cursor.state.nodes[1].commit_token is not None
+    assert "commit token" not in draw(session, height=50)
