@@ -197,6 +197,15 @@ def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
     return problems if gathering else [*problems, *ring.report_token_timeout(state, now_ns)]
 
 
+def _prepend_total_outage(state: ClusterState, now_ns: int, ring_problems: list[Statement]) -> list[Statement]:
+    """Put the guests' downtime first if no guest runs, which matters more than a step of a membership change."""
+    if any(guest.runs_on for guest in state.guests.values()) or not isinstance(
+        ring_problems[0], _MEMBERSHIP_STATEMENTS
+    ):
+        return ring_problems
+    return [*guests.report_guests_down(state, now_ns)][:1] + ring_problems
+
+
 def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statement]) -> list[Statement]:
     """Return all problems, with the most urgent one first."""
     warnings = [*watchdog.report_fencing(state, now_ns, has_ring_problem=bool(ring_problems))]
@@ -210,16 +219,13 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         warnings = [
             replace(each, is_brief=True) if isinstance(each, watchdog.FencingPredicted) else each for each in warnings
         ]
-    down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
     if ring_problems:
-        has_running_guest = any(guest.runs_on for guest in state.guests.values())
-        # If no guest runs, that matters more than the current step of a membership change.
-        if isinstance(ring_problems[0], _MEMBERSHIP_STATEMENTS) and not has_running_guest:
-            ring_problems = down[:1] + ring_problems
+        ring_problems = _prepend_total_outage(state, now_ns, ring_problems)
         is_urgent = any(
             not isinstance(warning, watchdog.FencingPredicted) or warning.is_urgent(state) for warning in warnings
         )
         return warnings + losses + ring_problems if is_urgent else ring_problems + warnings + losses
+    down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
     inquorate = [*nodes.report_nodes_without_quorum(state, now_ns)] or [*nodes.report_half_of_nodes(state, now_ns)]
     # These statements already say which nodes have no quorum.

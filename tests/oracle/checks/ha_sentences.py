@@ -218,8 +218,10 @@ _REST = "(?: for another <seconds>)?"
 
 SENTENCES: dict[str, Callable[[Claim], Any]] = {
     # Watchdogs
-    r"The watchdog will fence <nodes> in [\d to]+ s unless .*": is_update_late,
-    r"The watchdog will reset <nodes> in [\d to]+ s": lambda claim: "expired" in claim.node.watchdog_states,
+    r"The watchdog will fence <nodes> in (?:[\d to]+|less than 1) s unless .*": is_update_late,
+    r"The watchdog will reset <nodes> in (?:[\d to]+|less than 1) s": lambda claim: (
+        "expired" in claim.node.watchdog_states
+    ),
     "Nothing can prevent the reset now|Watchdogs expire after 60 s and reset the node about 10 s later": is_general,
     "The reset can't be prevented in the last 10 s": is_general,
     f"<nodes> is frozen{_REST}, so the reset can't happen before the pause ends": lambda claim: (
