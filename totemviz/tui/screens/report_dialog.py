@@ -9,7 +9,6 @@ from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import VerticalScroll
 from textual.content import Content
-from textual.events import Resize
 from textual.widgets import Static
 
 from totemviz.diagnosis.report import Report, ReportLineType, render_lines_with_roles
@@ -51,8 +50,8 @@ class ReportDialog(Dialog[None]):
         with VerticalScroll(classes="scrolling"):
             yield Static(self._wrap(self.app.size.width), id="report")
 
-    def on_resize(self, event: Resize) -> None:
-        self.query_one("#report", Static).update(self._wrap(event.size.width))
+    def on_resize(self) -> None:
+        self.query_one("#report", Static).update(self._wrap(self.size.width))
 
     def _wrap(self, screen_width: int) -> Content:
         lines, width = [], TextDialog.get_text_width(screen_width)
