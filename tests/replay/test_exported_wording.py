@@ -55,3 +55,36 @@ def test_headline_names_a_lost_qdevice() -> None:
     before, after = (render_headline(fold(timeline, seconds(at_s)), seconds(at_s)) for at_s in (15, 44))
     assert "QDevice" not in before
     assert "pve1 and pve2 lost contact with the QDevice" in after
+
+
+def test_lane_predicts_no_fencing_in_a_split_brain() -> None:
+    run = simulate(3, 70, "partition nodes=3 at=20s", "expected_votes node=3 votes=1 at=35s", ha=True)
+    assert not run.holds(3, "host fenced", 0, 105)
+    lanes = draw_lanes(run.open_logs(run.nodes).timeline)
+    assert "might be down" in lanes
+    assert "fenced" not in lanes
+
+
+def test_advice_omits_a_blocked_pmxcfs_that_has_recovered() -> None:
+    run = simulate(3, 145, "kill node=2 process=pmxcfs at=20s", ha=True)
+    assert run.holds(2, "pmxcfs running", 164, 164)
+    _, advice = explain(run)
+    assert "watchdog" in advice
+    assert "still fail" not in advice
+
+
+def test_nodes_that_restart_after_a_power_loss_are_no_network_fault() -> None:
+    losses = "power_loss node=1 at=20s", "power_loss node=2 at=22s"
+    summary, advice = explain(simulate(3, 55, *losses, "restart node=1 at=120s", "restart node=2 at=125s", ha=True))
+    assert "pve1 and pve2 dropped out" in summary
+    assert "pve3 lost quorum" in summary
+    assert "network" not in summary
+    assert "switch" not in advice
+    assert "wasn't writable" not in advice
+
+
+def test_summary_names_an_exit_of_corosync_between_a_cause_and_its_effect() -> None:
+    faults = "disk_fault node=2 fault=full at=20s", "kill node=3 process=corosync at=40s", "restart node=3 at=50s"
+    summary, _ = explain(simulate(3, 50, *faults, ha=True))
+    assert "pve2 was fenced" in summary
+    assert "corosync on pve3 exited" in summary

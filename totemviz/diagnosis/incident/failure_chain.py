@@ -12,6 +12,8 @@ from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.time_windows import REACTION_S
 from totemviz.units import SECOND
 
+_NODE_LOSSES = ("node_vanished", "corosync_gave_up")
+
 
 class IncidentChain(NamedTuple):
     """The main failure of an incident with its causes and effects, which the summary describes.
@@ -63,7 +65,7 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
         if finding is worst or (is_same_incident(finding, worst) and not finding.type.is_symptom)
         # An earlier failure that was over when the worst one began has a sentence of its own.
         if finding.kind == worst.kind
-        or finding.time_ns >= worst.began_ns
+        or finding.time_ns >= min(step.began_ns for step in (*steps, worst))
         or finding in steps
         or diagnosis.history.find_full_ring(finding.time_ns, worst.began_ns) is None
     ]
@@ -90,12 +92,12 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
 
 
 def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[Finding]) -> list[list[Finding]]:
-    """Return the two most severe kinds of failure, and the loss of any other node, which might have led to them."""
+    """Return the two most severe kinds of failure, and any loss of quorum or of another node."""
     groups = sorted(_group_by_kind(failures), key=lambda group: group[0].type.rank)
     resolve = diagnosis.history.resolve_names
     named = resolve(node for finding in chain(cause, *groups[:2]) for node in finding.nodes)
-    lost = [each for each in chain(*groups[2:]) if each.kind == "node_vanished" and not named & resolve(each.nodes)]
-    return [*groups[:2], lost] if lost else groups[:2]
+    lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES and not named & resolve(each.nodes))
+    return [*groups[:2], *_group_by_kind(lost), *(group for group in groups[2:] if group[0].kind == "quorum_lost")]
 
 
 def _group_by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:

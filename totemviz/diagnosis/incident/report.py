@@ -500,7 +500,11 @@ def _has_recovered(history: LogHistory, finding: Finding) -> bool:
         return False  # A likely cause is worth checking even after a recovery.
     last, ring = max((entry.until_ns, entry.line) for entry in finding.evidence), history.latest_full_ring
     has_rejoined = finding.type.ends_on_rejoin and ring is not None and bool(ring.joined) and ring.time_ns > last[0]
-    return has_rejoined or any((entry.time_ns, entry.line) > last for entry in host.select(*templates)[-1:])
+    lines = host.select(*templates)  # These are in the order of the files, so the last one needn't be the latest.
+    is_later = lines.find_first_since(last[0] + 1) is not None
+    changes = host.select(*catalog.HA_STATUS).iter_since(last[0] + 1) if finding.case == "no_quorum" else ()
+    is_later |= any(change.values[0] == "wait_for_quorum" for change in changes)  # The CRM has stopped waiting.
+    return has_rejoined or is_later or any((entry.time_ns, entry.line) > last for entry in lines[-1:])
 
 
 def _join_advice(finding: Finding) -> str:

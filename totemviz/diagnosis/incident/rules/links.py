@@ -154,9 +154,9 @@ def _select_affected_nodes(history: LogHistory, host: HostLog, peers: Iterable[s
     lost, ring = set(peers), host.rings.find_last_before(first.time_ns)
     known = ring.members - {host.local_id} if ring is not None and ring.members else history.get_peer_ids(host)
     logs = [log for log in map(history.find_host, lost) if log is not None]
-    is_mutual = len(logs) < len(lost) or any(  # Peers that keep running notice the failure too.
-        log.select(*catalog.LINK_DOWN).has_any_within(first.time_ns, SETTLING_S, SETTLING_S) for log in logs
-    )
+    # Peers that keep running lose their links to this host too.
+    downs = (log.select(*catalog.LINK_DOWN).find_possibly_within(first.time_ns, SETTLING_S, SETTLING_S) for log in logs)
+    is_mutual = len(logs) < len(lost) or any(down.values[0] not in lost for lines in downs for down in lines)
     # A log without memberships might not mention the peers that kept working.
     reports = (
         log.iter_entries(*catalog.LINK_DOWN, *catalog.NO_ACTIVE_LINKS) for log in history.hosts if log is not host

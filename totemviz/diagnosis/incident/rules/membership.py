@@ -184,6 +184,9 @@ def _was_silent(history: LogHistory, node: str, ring: RingChange) -> bool:
     host, detection_s = history.find_host(node), get_failure_detection_s(history)
     if host is None or ring.time_ns == NO_TIME or host.rings.find_last_before(ring.time_ns) is None:
         return False
+    since_ns, start = ring.time_ns - round(detection_s * SECOND), host.starts.find_first_since(ring.time_ns)
+    if start is not None and host.rings.find_last_before(start.time_ns) is host.rings.find_last_before(since_ns):
+        return not did_node_keep_running(history, node, ring)  # It went down before it could form a membership.
     signs = host.rings, host.select(*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES)
     has_noticed = any(each.has_any_within(ring.time_ns, detection_s, detection_s) for each in signs)
     return not (has_noticed or did_node_keep_running(history, node, ring))
