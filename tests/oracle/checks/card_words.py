@@ -383,7 +383,10 @@ def find_false_parts(sample: Sample, card: StepCard, first: StepCard, until_ns: 
             yield f"happened less often to {owner}: at {times_ns[:5]}"
         elif count.isdigit():
             counted = [report.time_ns for report in reports] if text.startswith("write on") else times_ns
-            if (actual := sum(card.step.time_ns <= time_ns <= until_ns for time_ns in counted)) != minimum:
+            actual = sum(card.step.time_ns <= time_ns <= until_ns for time_ns in counted)
+            # Of several writes that fail at the instant at which a card begins, some can belong to the card before it.
+            passed_back, passed_on = max(0, counted.count(card.step.time_ns) - 1), counted.count(until_ns + 1)
+            if not actual - passed_back <= minimum <= actual + max(0, passed_on - 1):
                 yield f"happened {actual} times to {owner}"
 
 

@@ -255,7 +255,14 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     **dict.fromkeys(ha_sentences.STATEMENT_TYPES, lambda statement, truth: True),
     # These are always false in a simulation that has started.
     **dict.fromkeys(
-        (RunNotStarted, ring.NodesSilent, ring.MembershipLogged, nodes.HalfOfNodesRemain, nodes.NicsFailed),
+        (
+            RunNotStarted,
+            ring.NodesSilent,
+            ring.MembershipLogged,
+            nodes.HalfOfNodesRemain,
+            nodes.NicsFailed,
+            nodes.QdeviceLossLogged,
+        ),
         lambda statement, truth: False,
     ),
     nodes.CommandRefused: lambda statement, truth: (
