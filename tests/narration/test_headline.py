@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.sim.runs import run_cluster, seconds
+from tests.sim.runs import find_events, run_cluster, seconds
 from tests.tui.synthetic import Story
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.catalog import find_lesson
@@ -130,3 +130,15 @@ def test_headline_names_the_daemon_that_waits_for_the_disk() -> None:
     cursor.seek_time(world.now_ns)
     assert not world.hosts[2].processes.threads["pmxcfs"].blocked
     assert "corosync is waiting for the disk." in render_headline(cursor.state, world.now_ns)
+
+
+@pytest.mark.slow
+def test_last_node_with_hung_disk_is_reported_as_fenced_once() -> None:
+    stall = StallDisk(at=seconds(5), node=1, duration=seconds(200))
+    world = run_cluster(80, stall, cluster=ClusterSpec(nodes=1), host_model=HostModel.MEASURED, ha=HaSpec((1,)))
+    cursor = Cursor(world.timeline)
+    cursor.seek_time(80 * SECOND)
+    assert len(find_events(world.timeline, ev.NodeFenced, 1)) == 1
+    headline = render_headline(cursor.state, 80 * SECOND)
+    assert "can't boot while its disk hangs" in headline
+    assert headline.count("fenced") == 1

@@ -236,7 +236,7 @@ def report_shutdowns(state: ClusterState) -> Iterator[Statement]:
 
 
 class AllNodesDown(Statement, frozen=True):
-    """A statement that all nodes are down. `fenced` has the IDs of the nodes that their watchdog reset."""
+    """A statement that all nodes are down. `fenced` has the IDs of the fenced nodes whose disks don't hang."""
 
     fenced: tuple[int, ...]
 
@@ -305,8 +305,9 @@ def report_all_nodes_down(state: ClusterState, now_ns: int) -> Iterator[Statemen
     Logs never prove this, because they might not mention every node.
     """
     if not state.is_from_logs and all(node.state == "DOWN" for node in state.nodes.values()):
-        yield AllNodesDown(tuple(nodeid for nodeid, node in state.nodes.items() if node.is_fenced))
-        yield from (each for each in report_offline_nodes(state, now_ns) if each.cause != "reset")
+        offline = list(report_offline_nodes(state, now_ns))
+        yield AllNodesDown(tuple(sorted(nodeid for each in offline if each.cause == "reset" for nodeid in each.nodes)))
+        yield from (each for each in offline if each.cause != "reset")
         yield from suggest_nodes_to_start(state, state.nodes, now_ns)
 
 
