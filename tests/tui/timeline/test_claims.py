@@ -16,7 +16,7 @@ from totemviz.analysis.causal_chain import build_causal_chain, find_last_event
 from totemviz.analysis.history import History
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import ClusterSpec
+from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 from totemviz.tui.views.timeline.lane_rows import LaneRows
@@ -250,3 +250,14 @@ def test_a_flapping_nic_is_not_blamed_on_its_peers_while_another_node_is_stopped
     history = simulate(46, stop, flap, start, cluster=ClusterSpec(nodes=11))
     assert "down" in list_labels(history, 1, Component.NETWORK)
     assert "down" not in list_labels(history, 2, Component.NETWORK)
+
+
+def test_a_predicted_reset_is_not_marked_in_the_lane_of_a_node_that_has_more_time():
+    faults = do.CutLinks(at=seconds(15), nodes=(3, 4)), do.SetQdevicePower(at=seconds(35))
+    history = simulate(55, *faults, ha=HaSpec((1, 2, 3, 4)), cluster=ClusterSpec(nodes=4, qdevice=True))
+    scene = replace(show(history, can_grow=True), is_compact=True)
+    cards, *lanes = get_text(draw_timeline(scene, 120, 6).canvas).splitlines()
+    assert "A B C D will be fenced" in cards
+    assert lanes[0].startswith(" A B ")
+    assert "counting down" in lanes[2]
+    assert "?" not in lanes[2]

@@ -307,6 +307,8 @@ class PanelRenderer:
         positions = list(self._painter.positions.items())
         if step.spread_ns >= SECOND and step.nodes:  # The column marks when the step reached its first node.
             positions.sort(key=lambda position: position[0].owner != step.nodes[0])
+            if step.kind == "watchdog_due":  # In another node's lane, the mark would predict its reset too early.
+                owners = {step.nodes[0]}
         return next(
             (
                 y
