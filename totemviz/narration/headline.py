@@ -5,7 +5,7 @@ What the current step did comes first, then problems, and then routine activity.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -142,12 +142,15 @@ def _repeats_step(problem: Statement, step: Statement) -> bool:
     return isinstance(step, _MEMBERSHIP_STATEMENTS) and isinstance(problem, _MEMBERSHIP_STATEMENTS)
 
 
-def _repeats_warning(problem: Statement, warnings: list[Statement]) -> bool:
-    """Return whether a statement only reports a pause that one of the warnings already gives as its cause."""
+def _omit_reported_pauses(problems: Iterable[Statement], warnings: list[Statement]) -> Iterator[Statement]:
+    """Yield the problems without the pauses that a warning gives as its cause, but keep their effect on other nodes."""
     causes = [each.causes for each in warnings if isinstance(each, watchdog.FencingPredicted) and not each.is_brief]
-    if not isinstance(problem, nodes.NodeBlocked) or problem.is_for_disk or problem.syncing_nodes:
-        return False
-    return any((FenceCause.PAUSED, (problem.node,)) in each for each in causes)
+    paused = [nodeids for each in causes for cause, nodeids in each if cause is FenceCause.PAUSED]
+    for problem in problems:
+        if not isinstance(problem, nodes.NodeBlocked) or problem.is_for_disk or (problem.node,) not in paused:
+            yield problem
+        elif problem.syncing_nodes:
+            yield replace(problem, is_reported=True)
 
 
 def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics) -> list[Statement]:
@@ -240,7 +243,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(each for each in broken if each.lack_locks),
         *partitions,
         *inquorate,
-        *(each for each in nodes.report_blocked_pmxcfs(state, now_ns) if not _repeats_warning(each, warnings)),
+        *_omit_reported_pauses(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state),
         *(() if warnings else nodes.report_unavailable_pmxcfs(state)),
         *nodes.report_lost_writes(state, now_ns),

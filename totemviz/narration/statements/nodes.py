@@ -75,6 +75,7 @@ class NodeBlocked(Statement, frozen=True):
             another node). It is `none` if corosync isn't blocked, and `left` if the node isn't a member.
         gathering_nodes: The IDs of the nodes that have stopped waiting for the token and entered the gather state.
         syncing_nodes: The IDs of the other members whose synchronization of /etc/pve waits for the blocked pmxcfs.
+        is_reported: Whether an earlier statement gives the blockage, so that only its consequences are left to say.
     """
 
     node: int
@@ -84,6 +85,10 @@ class NodeBlocked(Statement, frozen=True):
     token_status: str
     gathering_nodes: tuple[int, ...] = ()
     syncing_nodes: tuple[int, ...] = ()
+    is_reported: bool = False
+
+    def render_sentences(self, state: ClusterState) -> list[str]:
+        return super().render_sentences(state)[1 if self.is_reported else 0 :]
 
 
 class BlockedNodeRemoved(NodeBlocked, frozen=True):
