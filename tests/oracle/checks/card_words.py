@@ -120,7 +120,8 @@ def list_link_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List when the links of a flapping NIC or a failed switch were cut or restored. Each time counts once."""
     owners: dict[int, set[int]] = {}
     for event in sample.list_events(ev.LinkChanged):
-        if event.body.cut == ("flaps" in words[0]):
+        action = getattr(sample.world.timeline[event.cause].body, "action", "")
+        if event.body.cut == ("flaps" in words[0]) and action in ("flap_link", "fail_switch"):
             owners.setdefault(event.time_ns, set()).update((event.body.source, event.body.target))
     starts = [event for event in sample.list_events(ev.Intervened) if event.body.action == "flap_link"]
     for event in starts if "flaps" in words[0] else ():  # The links might have been cut already.

@@ -160,6 +160,7 @@ def is_paused(node: Actual, *processes: str) -> bool:
 def ends_pause_in_time(claim: Claim) -> bool:
     """Return whether the node's last paused thread continues after the stated time, if there is one."""
     ends_ns = [thread.paused_until_ns for thread in claim.node.host.processes.threads.values() if thread.paused]
+    ends_ns.append(claim.node.host.processes._frozen_until_ns)
     return claim.seconds < 0 or (max(ends_ns) - claim.sample.now_ns) // SECOND == claim.seconds
 
 
