@@ -150,6 +150,14 @@ def test_forming_ring_leaves_out_the_failed_nodes(cluster: Cluster) -> None:
         assert (group.nodeids, group.status) == ((A, B), RingStatus.FORMING)
 
 
+def test_nodes_that_accepted_the_same_membership_share_a_ring(cluster: Cluster) -> None:
+    for node in (A, B):
+        cluster.add(node, StateEntered("COMMIT", 0, "", RingId(A, 99), (A, B, C), ()))
+    cluster.wait(1)
+    cluster.add(C, StateEntered("GATHER", 0, "", RingId(A, 95), (A, B, C), (B,)))
+    assert [group.nodeids for group in group_rings(cluster.log.state, cluster.now_ns)] == [(A, B, C)]
+
+
 # Guests
 
 

@@ -81,12 +81,20 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
         members = (members or set(node.members) or _find_possible_members(state, node)) & state.nodes.keys()
         if node.state == "GATHER" and state.is_simulated:  # After a pause, the others don't hear the node at first.
             members -= {peer for peer in node.members if has_removed(state.nodes[peer], nodeid)}
+            members |= _find_committed_peers(state, members)
         if not (nodeid in stalled and members - unassigned):
             nodeids = tuple(sorted(members & unassigned | {nodeid}))
             unassigned -= set(nodeids)
             is_forming = any(state.nodes[member].state in FORMING_STATES for member in nodeids)
             groups.append(RingGroup(nodeids, RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL, nodeid))
     return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def _find_committed_peers(state: ClusterState, nodeids: set[int]) -> set[int]:
+    """Return the nodes that are in the commit state for the same membership as one of `nodeids`."""
+    committed = {nodeid: node.ring_id for nodeid, node in state.nodes.items() if node.state == "COMMIT"}
+    ring_ids = {committed[nodeid] for nodeid in nodeids & committed.keys()}
+    return {nodeid for nodeid, ring_id in committed.items() if ring_id in ring_ids}
 
 
 def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
