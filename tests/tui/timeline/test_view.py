@@ -128,7 +128,7 @@ async def test_another_branch_can_be_the_second_run():
     session.advance(9 * SECOND)
     async with drive(TotemvizApp(session)) as user:
         await user.press("c")
-        assert "without its root cause" in user.text, "without a disk fault, the other model comes last"
+        assert "same run without “B loses power”" in user.text, "without a disk fault, the other model comes last"
         await user.press("c")
         await user.wait_until(lambda: "C removed at" in user.text.partition("Branch “main”")[2])
 

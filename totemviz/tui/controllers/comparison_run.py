@@ -105,9 +105,10 @@ class ComparisonRunController:
             return self._list_example_options(session)
         other = HostModel.MEASURED if session.scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
         options = [_Option(f"The same run in the {other} model", partial(compare.compare_host_models, session))]
-        if compare.find_root_cause(session) is not None:
+        if (root := compare.find_root_cause(session)) is not None:
+            action = replace_node_ids(" ".join(session.history.describe(root)), self.workspace.nodes)
             create = partial(compare.compare_without_root_cause, session)
-            options.append(_Option("The same run without its root cause", create))
+            options.append(_Option(f"The same run without “{action}”", create))
         for branch in session.branches:
             if branch is not session.branch:
                 name = replace_node_ids(branch.name, self.workspace.nodes)
