@@ -116,7 +116,34 @@ def test_links_to_a_stopped_node_are_not_up(tmp_path: Path) -> None:
     assert lane.current.labels == ("working",)
 
 
+@pytest.mark.slow
+def test_links_of_a_dead_node_do_not_seem_to_recover_when_a_peer_is_isolated(tmp_path: Path) -> None:
+    faults = act.CutPower(at=seconds(10), node=1), act.CutLinks(at=seconds(25), nodes=(4,))
+    history = History(open_logs(simulate(5, 40, *faults), tmp_path).timeline)
+    history.update()
+    lane = history.data.lanes[FactKey(1, Component.NETWORK)]
+    assert lane.current.is_problem and lane.current == lane.get_state(seconds(20))
+
+
 # Captures
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_fast_restart_shows_no_membership_without_the_node() -> None:
+    timeline = open_files(TRACES / "n-fast-restarts" / "pve1.pcap.gz").timeline
+    assert not re.search("without node 2|2 nodes", draw_lanes(timeline))
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_paused_node_that_keeps_the_token_is_not_shown_as_working() -> None:
+    timeline = open_files(*sorted((TRACES / "n-token-reload").glob("*.pcap.gz"))).timeline
+    history = History(timeline)
+    history.update()
+    assert "running" not in history.data.lanes[FactKey(3, Component.COROSYNC)].get_state(seconds(10)).labels
+    cluster = draw_cluster(timeline, 10)
+    assert "has the token" in cluster and "sends" not in cluster
 
 
 @pytest.mark.slow

@@ -57,7 +57,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     rings = [group for group in settled or groups if nodes[group.witness].state == "OPERATIONAL"]
     rings = [group for group in rings if state.is_simulated or nodes[group.witness].members]
     rings.sort(key=lambda group: -count_votes(state, group.nodeids))
-    if state.is_simulated and rings and _has_forming_member(state, rings[0], groups):
+    if not state.is_from_logs and rings and _has_forming_member(state, rings[0], groups):
         return Fact(Status.FORMING)
     missing = tuple(nodeid for nodeid in nodes if not rings or nodeid not in rings[0].nodeids)
     if rings:  # A host that a log knows only by name might be one of the members.
@@ -208,9 +208,10 @@ class _Network:
             return Fact(Status.ISOLATED, name="no link works" if state.is_simulated else "")
         if not (state.is_simulated or nodeid in self._witnesses):
             # Only the peers tell about this node, and those that have lost their own connection report all links.
-            credible = (peer for peer in self._reports[nodeid] if not self._is_to_blame(self._reports, peer))
-            peers = tuple(sorted(credible))
-            return replace(self._describe_reports(nodeid, peers), is_inferred=True) if peers else UNKNOWN_FACT
+            peers = tuple(sorted(self._reports[nodeid]))
+            if all(self._is_to_blame(self._reports, peer) for peer in peers):
+                return UNKNOWN_FACT
+            return replace(self._describe_reports(nodeid, peers), is_inferred=True)
         fact = self._read_links(nodeid)
         # The reports about a removed node end with the processes that made them, which doesn't mean that it is back.
         is_healthy = fact.status in (Status.LINKS_UP, Status.OTHER_LINKS_UP)

@@ -186,7 +186,7 @@ def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> 
     for node in state.nodes.values():
         if node.info.nodeid in body.nodes and body.is_attributed:
             node.silence = body
-        elif node.info.nodeid in body.nodes and body.silence_kind == "one of them":
+        elif node.info.nodeid in body.nodes and body.silence_kind in ("kept", "one of them"):
             node.suspicion = body
         if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms) and not node.is_powered_off:
             node.state, node.state_text, node.state_since_ns = "SILENT", body.silence_kind, event.time_ns

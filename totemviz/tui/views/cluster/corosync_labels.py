@@ -153,7 +153,8 @@ class CorosyncLabels:
             if position.status == "at" and visit is not None and visit.node == self._nodeid:
                 self.stop = visit.stage
                 status = create_label("has_token", Tone.TOKEN, "has the token", "has token", "token", solid=True)
-                return status, self._label_stage(visit)
+                # A capture doesn't show which stage a node has reached while it delays the token.
+                return status, NO_LABEL if node.is_suspected(self._now_ns) else self._label_stage(visit)
         if self._state.is_from_logs:
             if any(self._state.nodes[each].state in FORMING_STATES for each in self._ring.nodeids):
                 # This node has probably entered gather too, but only a debug log would show that.
