@@ -52,7 +52,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "N split off from the other nodes": (_LOSES_PEERS, 0, 2 * DETECTION_S),
     "N left without a leave message and rejoined in the same membership change": ("is removed", 0, 0),
     "N (all )?lost contact with (N|each other)": ("loses peers", 0, 2 * DETECTION_S),
-    "N lost quorum": (f"quorum no_quorum, quorate: False, {DEAD}, {STOPPED}", 0, 0),
+    "N (briefly )?lost quorum": (f"quorum no_quorum, quorate: False, {DEAD}, {STOPPED}", 0, 0),
     "N left the membership, and the log doesn't show whether .*": ("is removed, leaves", 0, 2 * DETECTION_S),
     "N saw N leave and rejoin at the same moment": (f"{PAUSED}, {CUT}", DETECTION_S, 0),
     "pmxcfs on N lost its connection to corosync": (f"dies, {STOPPED}", 0, 0),

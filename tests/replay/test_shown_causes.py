@@ -125,6 +125,12 @@ def test_links_of_a_dead_node_do_not_seem_to_recover_when_a_peer_is_isolated(tmp
     assert lane.current.is_problem and lane.current == lane.get_state(seconds(20))
 
 
+@pytest.mark.slow
+def test_summary_says_that_a_loss_of_quorum_was_brief(tmp_path: Path) -> None:
+    faults = act.CutPower(at=seconds(10), node=2), act.RestartService(at=seconds(10), node=1, process="corosync")
+    assert "pve3 briefly lost quorum" in open_logs(simulate(3, 30, *faults), tmp_path).build_report().headline
+
+
 # Captures
 
 

@@ -73,7 +73,8 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
             or _is_cluster_shutdown(history, host, entry)
         ):
             values = _count_remaining_nodes(history, host, entry) | _explain_qdevice_vote(history, host, entry)
-            yield make_finding([host.name], [entry], "", values, until=regained)
+            is_brief = regained and entry.stamp and regained.stamp and regained.time_ns - entry.time_ns < SECOND
+            yield make_finding([host.name], [entry], "", values, until=regained, is_brief=is_brief or None)
 
 
 def _find_ring_change(host: HostLog, loss: LogEntry) -> RingChange | None:
