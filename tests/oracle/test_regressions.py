@@ -11,6 +11,7 @@ from tests.oracle.checks.data import check_guarantees_are_true
 from tests.oracle.checks.details import find_false_fields
 from tests.oracle.checks.explanations import check_lines
 from tests.oracle.checks.forecasts import check_forecasts_come_true
+from tests.oracle.checks.ha_sentences import check_ha_sentences_are_true
 from tests.oracle.checks.headline import check_visible_headline
 from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_guest_lanes, check_node_lanes, check_sound_network
@@ -332,6 +333,9 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     ),
     "a write waits for a membership change": (make_random_run(133063)._replace(duration_s=50), check_drawn_cluster),
     "a node leaves recovery too early": (make_random_run(90046), check_guarantees_are_true),
+    "another node's pause ends": (make_random_run(147054)._replace(duration_s=20), check_ha_sentences_are_true),
+    "a leader leaves during a sync": (make_random_run(148053)._replace(duration_s=135), check_labels_are_true),
+    "a flush overtakes a blocked commit": (make_random_run(148054)._replace(duration_s=75), find_false_fields),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),
     "the QDevice's vote expires in a block": (make_random_run(140046)._replace(duration_s=96), check_labels_are_true),

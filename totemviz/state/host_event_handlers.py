@@ -186,8 +186,13 @@ def _mark_durable(state: ClusterData, event: ev.Event, node: NodeSnapshot) -> No
 
 def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWrittenBack) -> None:
     """Mark the changes to /etc/pve on the event's node as durable if Linux has flushed SQLite's write-ahead log."""
-    if any(name.endswith("-wal") for name in body.files):
-        _mark_durable(state, event, state.get_or_add_node(event))
+    if not any(name.endswith("-wal") for name in body.files):
+        return
+    node = state.get_or_add_node(event)
+    if node.version > node.committed_version and node.dcdb_mode != "ERROR":
+        node.durable_version = node.committed_version  # pmxcfs is still writing the latest change.
+    else:
+        _mark_durable(state, event, node)
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:

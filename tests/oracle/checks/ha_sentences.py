@@ -160,8 +160,7 @@ def is_paused(node: Actual, *processes: str) -> bool:
 def ends_pause_in_time(claim: Claim) -> bool:
     """Return whether the node's last paused thread continues after the stated time, if there is one."""
     ends_ns = [thread.paused_until_ns for thread in claim.node.host.processes.threads.values() if thread.paused]
-    ends_ns.append(claim.node.host.processes._frozen_until_ns)
-    return claim.seconds < 0 or (max(ends_ns) - claim.sample.now_ns) // SECOND == claim.seconds
+    return claim.seconds < 0 or (max(ends_ns, default=0) - claim.sample.now_ns) // SECOND == claim.seconds
 
 
 def ends_stall_in_time(claim: Claim) -> bool:
@@ -228,7 +227,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     f"<nodes> is frozen{_REST}, so the reset can't happen before the pause ends": lambda claim: (
         claim.node.is_frozen and ends_pause_in_time(claim)
     ),
-    "The pause ends in <seconds>": ends_pause_in_time,
+    "The pause on <nodes> ends in <seconds>": ends_pause_in_time,
     "If <nodes> stays? frozen for more than about 10 s, nothing can prevent the reset": lambda claim: (
         is_paused(claim.node, MUX) and claim.sample.now_ns <= claim.node.host.processes._frozen_until_ns
     ),

@@ -29,7 +29,7 @@ IO_ERRORS = do.InjectDiskFault(at=at(12), node=2, fault="io_error")
     ("time_s", "actions", "expected", "unexpected"),
     [
         (0.1, [], "The guests run from the start", "fence"),
-        (14.5, [FREEZE], "The pause ends in 2 s.", "another"),
+        (14.5, [FREEZE], "The pause on A ends in 2 s.", "another"),
         (36.5, [PAUSE], "pmxcfs on A is paused for another 15 s", "so far"),
         (36.5, [PAUSE, do.CutPower(at=at(28), node=3)], "B can't finish synchronizing", "so far"),
         (34.5, [do.StallDisk(at=at(12), node=1, duration=at(25))], "A hangs for another 2 s", "paused"),

@@ -24,7 +24,9 @@ def _describe(scene: ClusterScene, sync: FileSync, nodeid: int) -> tuple[str, st
         return str(own.version), "", Tone.DIM
     if own == leaders:
         return str(own.version), "equal", Tone.DIM
-    if sync.finished_ns >= 0 and scene.state.nodes[nodeid].dcdb_mode == "SYNCED":
+    node = scene.state.nodes[nodeid]
+    is_behind = scene.state.is_simulated and node.version < leaders.version  # The leader can leave before the end.
+    if sync.finished_ns >= 0 and node.dcdb_mode == "SYNCED" and not is_behind:
         return f"{own.version} → {leaders.version}", "updated", Tone.SUCCESS
     return str(own.version), "older", Tone.DATA
 
