@@ -134,7 +134,7 @@ def test_token_is_forgotten_when_the_only_capturing_node_is_paused_for_long() ->
     state = ClusterState()
     for event in takewhile(lambda event: event.time_ns < 11 * SECOND, inputs.timeline):
         state.apply(event)
-    assert render_headline(state, 11 * SECOND) == "The capture has no more packets from node 3."
+    assert render_headline(state, 11 * SECOND) == "The capture has no packets from node 3 at this point."
 
 
 @pytest.mark.slow

@@ -1,5 +1,6 @@
 """Tests that the headline, the cards, and the summary of a recording claim only what its evidence shows."""
 
+import re
 from pathlib import Path
 from textwrap import dedent
 
@@ -85,6 +86,14 @@ def test_capture_of_one_node_shows_the_removal_of_nodes_that_it_never_heard(tmp_
 
     assert list_removals(timeline) == list_removals(world.timeline) == [(3, 4)]
     assert "can't complete a lap" not in render_headline(fold(timeline))
+
+
+@pytest.mark.slow
+def test_start_of_a_silence_in_a_capture_is_marked_as_inferred() -> None:
+    world = simulate(3, 22, act.CutPower(at=seconds(12), node=3))
+    lanes = draw_lanes(read_back(world, "capture"))
+    assert "goes silent" in lanes
+    assert re.search(r"\b1 +≈ \d", lanes)
 
 
 @pytest.mark.slow

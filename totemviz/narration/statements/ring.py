@@ -104,7 +104,7 @@ class RingFormed(Statement, frozen=True):
 
 
 class NodesSilent(Statement, frozen=True):
-    """A statement that, in a recording, no more packets arrive from some nodes.
+    """A statement that, in a recording, no packets arrive from some nodes for now.
 
     Attributes:
         nodes: The IDs of these nodes.

@@ -31,8 +31,8 @@ _TOKEN_THREATS = frozenset(
 _FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
 """The kinds of steps that count every repetition in a simulation. Others omit those in quick succession."""
 
-_INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed"})
-"""The steps that a capture with logs can either state or only imply, so that their card must say which."""
+_INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed", "node_silent", "node_isolated"})
+"""The steps whose time a capture might only imply. A silence, for example, begins before a packet goes unanswered."""
 
 _WORST_OUTCOMES = frozenset({"fenced", "guest_duplicated", "guest_given_up", "write_lost"})
 """The kinds of steps whose cards are among the last to collapse."""
