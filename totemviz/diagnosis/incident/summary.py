@@ -53,16 +53,17 @@ OTHER_STACK_NOTICE = (
 
 def summarize_incident(diagnosis: Diagnosis) -> str:
     """Return a paragraph that says what happened, how it affected guests, and what the state is now."""
-    chain, happened, others = build_incident_chain(diagnosis), "", list[str]()
+    chain, happened, others, stops = build_incident_chain(diagnosis), "", list[str](), list[Finding]()
     if chain is not None:
-        happened = _describe_incident(diagnosis, chain)
+        stops = _find_later_stops(diagnosis, chain)
+        happened = _describe_incident(diagnosis, chain, stops)
         others = [_describe_earlier_failure(diagnosis, chain), _describe_separate_failure(diagnosis, chain)]
     elif diagnosis.history.logs.file_stats or any(not finding.is_current for finding in diagnosis.events):
         happened = _describe_minor_events(diagnosis)
     sentences = [
         happened,
         _describe_guest_downtime(diagnosis, chain),
-        _describe_recovery(diagnosis),
+        _describe_recovery(diagnosis, stops),
         *others,
         _describe_current_state(diagnosis, happened),
         OTHER_STACK_NOTICE if diagnosis.is_other_stack else "",
@@ -201,14 +202,19 @@ def finish_sentence(history: LogHistory, text: str) -> str:
 # What happened
 
 
-def _describe_incident(diagnosis: Diagnosis, chain: IncidentChain) -> str:
-    steps = [step for group in chain.groups for step in _split_by_onset(diagnosis.history, group)]
-    steps[1:] = sorted(steps[1:], key=lambda step: min(finding.began_ns for finding in step))
+def _describe_incident(diagnosis: Diagnosis, chain: IncidentChain, stops: Sequence[Finding]) -> str:
+    last_ns = max(finding.began_ns for group in chain.groups for finding in group)
+    groups = filter(None, [*chain.groups, [stop for stop in stops if stop.began_ns <= last_ns]])
+    steps = [step for group in groups for step in _split_by_onset(diagnosis.history, group)]
+    # A stop comes before the failures of the same second, which it has probably caused.
+    steps[1:] = sorted(steps[1:], key=lambda step: min(each.began_ns - (each in stops) * SECOND for each in step))
     sentences = [_describe_in_sequence(diagnosis, steps), _describe_recurrences(diagnosis, chain)]
     if might_have_caused(diagnosis.unexplained_lines, chain.first):
         sentences.append("This might be only a symptom, because totemviz can't account for the lines below.")
     elif not chain.is_explained:
         sentences.append(f"{_name_evidence(diagnosis.history)} don't show the root cause.")
+    if later := [stop for stop in stops if stop.began_ns > last_ns]:
+        sentences.append(_describe_in_sequence(diagnosis, _split_by_onset(diagnosis.history, later)))
     return " ".join(filter(None, sentences))
 
 
@@ -262,6 +268,16 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain) -> str
     same = [finding for finding in earlier if finding.kind == worst.kind]
     when = _format_time(worst, spans_multiple_days(diagnosis.events))
     return finish_sentence(history, f"Earlier, {when}{describe_briefly(diagnosis, same)}")
+
+
+def _find_later_stops(diagnosis: Diagnosis, chain: IncidentChain) -> list[Finding]:
+    """Return the clean stops during or soon after the incident that aren't part of its chain."""
+    return [
+        finding
+        for finding in diagnosis.events
+        if finding.kind == "node_left_in_order" and not any(finding in group for group in chain.groups)
+        if finding.began_ns > chain.first.began_ns > NO_TIME and is_same_incident(finding, chain.first)
+    ]
 
 
 def _name_evidence(history: LogHistory) -> str:
@@ -452,13 +468,14 @@ def _merge_outages(diagnosis: Diagnosis, outages: Sequence[Finding]) -> Finding:
     return replace(merged, case="", values={**merged.values, **values, **shortest, "longest": lengths[-1]})
 
 
-def _describe_recovery(diagnosis: Diagnosis) -> str:
-    """Return a sentence that says when all nodes were in one ring again, or "" if the logs don't show it."""
+def _describe_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> str:
+    """Return a sentence that says when all nodes were in one ring after the failures and `stops`, or "" if unknown."""
     history, failures = diagnosis.history, diagnosis.filter_by_category(FindingCategory.FAILURE)
     times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin or each.kind == "fenced_by_watchdog"]
     if not times_ns or history.latest_ring is None or any(finding.is_current for finding in diagnosis.findings):
         return ""
-    last_ns = max(max(each.time_ns, each.began_ns) for each in failures)  # A reset follows its last line.
+    times_ns += [line.time_ns for stop in stops for line in stop.evidence]
+    last_ns = max(*times_ns, *(max(each.time_ns, each.began_ns) for each in failures))  # A reset follows its last line.
     end_ns = max(last_ns, history.latest_ring.time_ns + REACTION_S * SECOND)
     ring = history.find_full_ring(last_ns, end_ns) or history.latest_full_ring
     if ring is None or ring.size == 1 or ring.time_ns <= max(times_ns) or (ring.ring_id and not ring.joined):
