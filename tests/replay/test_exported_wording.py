@@ -88,3 +88,21 @@ def test_summary_names_an_exit_of_corosync_between_a_cause_and_its_effect() -> N
     summary, _ = explain(simulate(3, 50, *faults, ha=True))
     assert "pve2 was fenced" in summary
     assert "corosync on pve3 exited" in summary
+
+
+@pytest.mark.parametrize("node", [2, 3])
+def test_summary_does_not_end_with_a_rejoin_that_a_stop_has_undone(node: int) -> None:
+    run = simulate(3, 10, "pause node=2 duration=12s at=20s", f"stop_services node={node} at=50s")
+    summary, _ = explain(run)
+    assert f"corosync on pve{node} was stopped cleanly" in summary
+    assert "in the membership again" not in summary
+
+
+def test_restart_is_named_before_the_brief_loss_of_quorum_that_it_causes() -> None:
+    faults = "disk_fault node=2 fault=io_error at=20s", "restart_service node=1 process=corosync at=40s"
+    run = simulate(3, 140, *faults, ha=True)
+    summary, _ = explain(run)
+    assert summary.index("corosync on pve1 was stopped cleanly") < summary.index("pve3 briefly lost quorum")
+    picture = draw_lanes(run.open_logs(run.nodes).timeline)
+    assert "exited: unexpectedly" not in picture
+    assert "no quorum" not in picture or "quorate" in picture, picture

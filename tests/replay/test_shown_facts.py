@@ -525,3 +525,15 @@ def test_node_that_logs_its_stop_left_cleanly_even_if_the_next_change_interrupts
     cards = draw_lanes(open_files(tmp_path / "journal.txt").timeline)
     assert "left cleanly" in cards
     assert "removed" not in cards
+
+
+def test_log_without_a_host_name_or_timeout_gets_plain_labels(tmp_path: Path) -> None:
+    (tmp_path / "journal.txt").write_text(
+        "Dec 20 15:24:01 kernel: e1000e 0000:00:1f.6 nic0: NIC Link is Down\n"
+        "Dec 20 15:24:05 corosync[900]: [TOTEM ] A processor failed, forming new configuration.\n"
+        "Dec 20 15:24:09 corosync[900]: [TOTEM ] A new membership (1.20) was formed. Members left: 2\n"
+    )
+    picture = draw_lanes(open_files(tmp_path / "journal.txt").timeline)
+    assert "local NIC" in picture, picture
+    assert "token wait" in picture
+    assert "longest wait" not in picture

@@ -315,7 +315,8 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
             return _UNUSED  # It is about to start.
         if node.state_text in ("killed", *CLEAN_EXIT_REASONS):
             return _describe_exit(state, node.state_text)
-        return Fact(Status.EXITED, name="corosync.conf is outdated" if node.has_outdated_conf else node.state_text)
+        reason = "" if node.state_text == "unexpectedly" else node.state_text
+        return Fact(Status.EXITED, name="corosync.conf is outdated" if node.has_outdated_conf else reason)
     if (wait := node.waits.get("corosync")) is not None:
         return _describe_wait(state, "corosync", wait)
     if (silence := node.get_silence(now_ns)) and silence not in ("cut off", "missed"):

@@ -20,7 +20,7 @@ from totemviz.narration.formatting import format_guest, join_with_and
 from totemviz.state.fact_log import SLOW_EVENTS
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.totem.effects import Log
-from totemviz.trace.events import Event, NodeAdded
+from totemviz.trace.events import UNNAMED_NODE, Event, NodeAdded
 from totemviz.trace.incremental_index import IncrementalIndex
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -205,6 +205,8 @@ class History(IncrementalIndex):
         names = nodes.replace(",", "").split()
         if "{nodes}" in style.verb and names == [self.data.names.get(node) for node in sorted(step.nodes)]:
             nodes = join_with_and(names)
+        elif nodes == UNNAMED_NODE and style.subject.startswith("{nodes} "):
+            nodes = "local"  # As in `local NIC`
         values = {
             "nodes": nodes,
             "guests": format_guest(guests[0]) if len(guests) == 1 else f"{len(guests) or 'no'} guests",

@@ -12,10 +12,7 @@ from totemviz.replay.logs.command_output import QuorumStatus
 from totemviz.replay.logs.node_history import HostLog, LogHistory, find_candidate_node_ids, parse_number
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.totem.config import TotemConfig
-from totemviz.trace.events import NodeInfo
-
-UNNAMED_NODE = "this node"
-"""The name of the node whose log has no host name."""
+from totemviz.trace.events import UNNAMED_NODE, NodeInfo
 
 TOKEN_WARNING_FRACTION = 0.75
 """The fraction of the token timeout after which corosync warns about a late token (`token_warning`)."""

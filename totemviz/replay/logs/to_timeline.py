@@ -26,7 +26,6 @@ from totemviz.replay.logs.log_gaps import find_log_gaps
 from totemviz.replay.logs.merge_files import explain_why_logs_are_unusable
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.node_ids_and_timeouts import (
-    UNNAMED_NODE,
     assign_node_ids,
     describe_nodes,
     has_known_timeouts,
@@ -349,7 +348,7 @@ def _merge_nodes(started: ev.RunStarted, events: LogEvents) -> tuple[ev.NodeInfo
     nodes = {info.nodeid: info for info in started.nodes}
     for logged in describe_nodes(events.history, events.node_ids):
         info = nodes.setdefault(logged.nodeid, replace(logged, is_configured=False))
-        if logged.name not in (UNNAMED_NODE, str(logged.nodeid)):  # A capture's entries use the ID as a name.
+        if logged.name not in (ev.UNNAMED_NODE, str(logged.nodeid)):  # A capture's entries use the ID as a name.
             nodes[logged.nodeid] = replace(
                 info, name=logged.name, is_id_assumed=logged.is_id_assumed, might_be=logged.might_be
             )

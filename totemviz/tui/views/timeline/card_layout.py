@@ -155,6 +155,8 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         step, weight = card.step, card.step.type.weight
         if len(scene.runs) > 1 and step not in matched:  # A comparison is about the differences.
             return weight * 2
+        if step.kind == "quorum_lost" and any(_ends_immediately(other.step, step) for other in cards):
+            return 0  # Without the card of the recovery, the loss would seem to last.
         if descendants[step]:  # Another root cause
             return weight + 4
         if effect_counts[step] > 1:  # Two chains begin here.
@@ -163,6 +165,12 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         return weight - 2 if is_side_effect else weight
 
     return essential, sorted((card for card in cards if card not in essential), key=get_importance, reverse=True)
+
+
+def _ends_immediately(step: IncidentStep, loss: IncidentStep) -> bool:
+    """Return whether a step gives quorum back to all nodes of a loss of quorum within a second."""
+    is_recovery = step.kind == "quorum_regained" and set(loss.nodes) <= set(step.nodes)
+    return is_recovery and loss.order < step.order and loss.last_ns <= step.time_ns < loss.time_ns + SECOND
 
 
 def _fold(cards: list[StepCard], opened: set[StepCard], *, merges: bool) -> list[StepCard]:

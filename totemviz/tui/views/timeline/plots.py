@@ -275,15 +275,15 @@ class TokenPlot:
         return verdicts[::-1]
 
     def _label_peak(self, verdicts: list[_Wait]) -> None:
-        if not self._waits_ns:
+        surface, peak_ns = self._surface, max(self._waits_ns, default=0)
+        is_estimate = surface.data.facts.state.are_timeouts_assumed and surface.data.source is TimelineSource.LOG
+        if not peak_ns or is_estimate:  # An estimate would only repeat the assumed timeout.
             return
-        surface, peak_ns = self._surface, max(self._waits_ns)
         column = self._waits_ns.index(peak_ns)
         y = max(self._top, self._top + self._height - math.ceil(peak_ns / self._row_ns))
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
         room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
-        is_estimate = surface.data.facts.state.are_timeouts_assumed and surface.data.source is TimelineSource.LOG
-        duration = "≈ " * is_estimate + format_duration(round(peak_ns, -8) or peak_ns)
+        duration = format_duration(round(peak_ns, -8) or peak_ns)
         text = choose_label((f" longest wait {duration} ", f" {duration} "), room)
         if verdicts[column] is not _Wait.NORMAL:
             surface.put(column + 1, y, text, surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
