@@ -133,6 +133,21 @@ async def test_another_branch_can_be_the_second_run():
         await user.wait_until(lambda: "C removed at" in user.text.partition("Branch “main”")[2])
 
 
+@pytest.mark.slow
+async def test_next_comparison_is_shown_after_the_root_cause_has_changed():
+    session = run_demo_session(3, 5)
+    session.intervene(do.CutPower(node=2))
+    session.advance(9 * SECOND)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("c")
+        assert "same run without “B loses power”" in user.text
+        session.rewind(10 * SECOND)
+        session.intervene(do.CutPower(node=3))
+        session.advance(9 * SECOND)
+        await user.press("c")
+        assert user.workspace.is_comparing
+
+
 async def test_why_shows_only_the_causes_of_the_event_and_keeps_them_while_stepping():
     session = run_demo_session(5, 22)
     session.history.update()

@@ -31,14 +31,16 @@ class _Option(NamedTuple):
     """Something to compare the session with.
 
     Attributes:
-        title: The name in the menu, which also identifies the option.
+        title: The name in the menu.
         create: Returns the second run, or None if the option no longer applies.
         note: The text, the time, and the event ID of an example's fault, or None. The ID is -1 if it wasn't recorded.
+        key: What identifies the option if its title can change, or "" if the title does.
     """
 
     title: str
     create: Callable[[], compare.ComparisonRun | None]
     note: tuple[str, int, int] | None = None
+    key: str = ""
 
 
 class ComparisonRunController:
@@ -108,7 +110,7 @@ class ComparisonRunController:
         if (root := compare.find_root_cause(session)) is not None:
             action = replace_node_ids(" ".join(session.history.describe(root)), self.workspace.nodes)
             create = partial(compare.compare_without_root_cause, session)
-            options.append(_Option(f"The same run without “{action}”", create))
+            options.append(_Option(f"The same run without “{action}”", create, key="root_cause"))
         for branch in session.branches:
             if branch is not session.branch:
                 name = replace_node_ids(branch.name, self.workspace.nodes)
@@ -149,13 +151,14 @@ class ComparisonRunController:
         options, session = self._list_options(), self.workspace.session
         if isinstance(session, Simulation) and not session.has_disk_fault and len(options) > 1:
             options = [*options[1:], options[0]]  # The host models differ only in how they treat a slow disk.
-        titles = [option.title for option in options]
+        keys = [option.key or option.title for option in options]
         if self._option is None and not options:
             self.choose()
         elif self._option is None:
             self._show(options[0])
         else:
-            following = options[titles.index(self._option.title) + 1 :] if self._option.title in titles else []
+            key = self._option.key or self._option.title
+            following = options[keys.index(key) + 1 :] if key in keys else []
             self._show(following[0] if following else None)
 
     def choose(self) -> None:
