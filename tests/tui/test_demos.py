@@ -123,3 +123,9 @@ async def test_demo_loses_its_title_to_an_intervention_and_seeks_past_key_events
         user.workspace.simulation.intervene(do.StartNode(node=3))
         await user.press("2")
         assert "Two nodes fail" not in user.text
+
+
+async def test_explanation_of_the_article_model_does_not_replace_the_name_of_the_run() -> None:
+    session = simulate(1, host_model=HostModel.ARTICLE, title="SD card, during a backup")
+    async with drive(TotemvizApp(session), (120, 40)) as user:
+        assert "SD card, during a backup  article model" in user.lines[0]

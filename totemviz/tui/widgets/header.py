@@ -79,10 +79,10 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
     return run.display_title if context.branch_name in ("", kind) else context.branch_name, kind
 
 
-def _explain_model(name: str, title: str, width: int) -> str:
-    """Add a few words to the name of a host model if they fit. For the article model, they can replace the title."""
+def _explain_model(name: str, title: str, width: int, *, has_own_title: bool) -> str:
+    """Add a few words to the name of a host model if they fit. For the article model, they replace a default title."""
     host_model = name.removesuffix(" model")
-    room = width - WIDTH_WITHOUT_RUN - (0 if host_model == "article" else len(title))
+    room = width - WIDTH_WITHOUT_RUN - (0 if host_model == "article" and not has_own_title else len(title))
     explained = list_model_labels(host_model)[-2]
     return explained if len(explained) <= room else name
 
@@ -109,7 +109,8 @@ class Header(CanvasWidget):
         title, kind = _describe_run(context)
         term = kind if kind in GLOSSARY and not context.is_recording else ""
         if term:
-            kind = _explain_model(kind, title, width)
+            has_own_title = context.state.run is not None and bool(context.state.run.title)
+            kind = _explain_model(kind, title, width, has_own_title=has_own_title)
         # The name of the program gives way to that of the run. The clock's width varies, so it isn't measured here.
         has_name = is_wide and (context.in_lesson or len(title) + len(kind) + WIDTH_WITHOUT_RUN <= width)
         left = canvas.put_line(0, 0, [(" totemviz  " if has_name else " ", Tone.TOKEN)])
