@@ -36,6 +36,11 @@ def format_time(time_s: float) -> str:
     return f"{time_s:.0f} s" if time_s >= 10 else format_duration(round(time_s * SECOND))
 
 
+def round_downtime(time_s: float) -> float:
+    """Round a downtime of 10 s or more down to whole seconds, as the screen does."""
+    return time_s // 1 if time_s >= 10 else time_s
+
+
 def format_time_range(times_s: Iterable[float]) -> str:
     """Format the shortest and the longest duration as `27 to 31 s`, or as `27 s` if they look the same."""
     ordered = sorted(times_s)
@@ -148,7 +153,7 @@ def _describe_downtime(outcome: Outcome) -> str:
     subject = format_guest(guests[0]) if len(guests) == 1 else f"{len(guests)} guests"
     if outcome.guests_down:
         return f"{subject} {pluralize(guests, 'is', 'are')} still down"
-    downtime = format_time_range(outcome.downtime_s[guest] for guest in guests)
+    downtime = format_time_range(round_downtime(outcome.downtime_s[guest]) for guest in guests)
     return f"{subject} {pluralize(guests, 'was', 'were')} down for {downtime}"
 
 
@@ -248,7 +253,7 @@ def _list_downtimes(downtime_s: dict[str, float], still_down: Collection[str]) -
     for is_over in (True, False):
         times_s = {guest: time_s for guest, time_s in downtime_s.items() if (guest not in still_down) == is_over}
         parts = []
-        for time, guests in _group_by_time(times_s):
+        for time, guests in _group_by_time({guest: round_downtime(time_s) for guest, time_s in times_s.items()}):
             names = join_items(map(format_guest, guests)) if len(guests) <= MAX_LISTED else f"{len(guests)} guests"
             verb = pluralize(guests, "was", "were") if is_over else "had been"
             parts.append(f"{names} {verb} down for {time}")

@@ -23,6 +23,7 @@ from totemviz.api.outcome_text import (
     list_broken_guarantees,
     name_nodes,
     pluralize,
+    round_downtime,
 )
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import shift_interventions
@@ -244,7 +245,7 @@ def _iter_ranges(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:
     if any(downtimes_s := find_longest(outcome.downtime_s for outcome in outcomes)):
         unfinished = sum(bool(outcome.guests_down) for outcome in outcomes)
         note = f" In {format_count(unfinished, 'run')}, a guest was still down at the end." if unfinished else ""
-        yield "Guests", f"The longest downtime was {format_time_range(downtimes_s)}.{note}"
+        yield "Guests", f"The longest downtime was {format_time_range(map(round_downtime, downtimes_s))}.{note}"
     writes = [outcome.writes for outcome in outcomes if outcome.writes is not None]
     if medians_s := [times.median_s for times in writes if times.median_s is not None]:
         subject = "HA's successful writes to /etc/pve" if writes[0].by_ha else "Successful writes"

@@ -14,6 +14,9 @@ from totemviz.narration.formatting import format_seconds, format_time_of_day
 from totemviz.state.facts import Component
 from totemviz.units import SECOND
 
+WHOLE_SECONDS_NS = 100 * SECOND
+"""From this duration on, the cards and the arrows between them show whole seconds, rounded down."""
+
 
 @dataclass(frozen=True)
 class DisplayedRun:
@@ -257,5 +260,5 @@ class TimelineScene:
             return self.format_time(axis_ns, 0)
         if (axis_ns == self.fault_ns or self._has_later_fault) and not self.has_date:
             return f"at {self.format_time(axis_ns)}"
-        elapsed_s = (axis_ns - self.fault_ns) / SECOND
-        return f"+{elapsed_s:.1f} s" if elapsed_s < 100 else f"+{format_seconds(axis_ns - self.fault_ns)}"
+        elapsed_ns = axis_ns - self.fault_ns
+        return f"+{elapsed_ns / SECOND:.1f} s" if elapsed_ns < WHOLE_SECONDS_NS else f"+{format_seconds(elapsed_ns)}"
