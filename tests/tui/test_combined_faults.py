@@ -7,14 +7,19 @@ import re
 import pytest
 
 from tests.analysis.histories import index_world, list_arrows
+from tests.sim.runs import find_events
+from tests.tui.harness import drive
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import explain_event, find_last_event
+from totemviz.api.outcome import build_outcome
+from totemviz.api.outcome_text import format_outcome
 from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.narration.headline import render_headline
 from totemviz.session.simulation import Simulation
 from totemviz.trace import events as ev
+from totemviz.tui.app import TotemvizApp
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
@@ -150,3 +155,55 @@ def test_added_delay_has_one_name_in_all_views() -> None:
     session = simulate(12, "delay nodes=2 delay=900ms at=10s")
     assert "900 ms delay" in read_cluster(session)
     assert "latency" not in read_timeline(session)
+
+
+async def test_arrow_and_card_round_a_long_time_alike() -> None:
+    async with drive(TotemvizApp(simulate(170, "power_loss node=4", nodes=5))) as user:
+        await user.press("2", "y")
+        arrow = re.search(r"─ (1\d\d[.\d]* s) ─", user.text)
+        assert arrow is not None
+        assert f"+{arrow[1]}" in user.text
+
+
+def test_summary_has_the_downtime_rounded_down_like_the_screen() -> None:
+    faults = "shutdown node=1 at=12s", "expected_votes node=2 votes=1 at=45s", "restart node=1 at=100s"
+    session = simulate(190, *faults, nodes=2)
+    downtime_ns = session.cursor.state.guests["vm:110"].total_downtime_ns
+    assert downtime_ns % SECOND > SECOND / 2
+    summary = "\n".join(format_outcome(build_outcome(session)))
+    assert {*re.findall(r"VM 110 was down for (\d+) s", summary)} == {str(downtime_ns // SECOND)}
+
+
+def test_page_cache_flush_does_not_outrank_a_fenced_node() -> None:
+    session = simulate(110, "partition nodes=3 at=5s", "write node=1 at=75s")
+    headlines = []
+    for event, _ in find_events(session.world.timeline, ev.DiskWrittenBack):
+        session.cursor.seek(event.id)
+        headlines.append(render_headline(session.cursor.state))
+    about_flush = [headline for headline in headlines if "durable" in headline]
+    assert about_flush
+    assert all(headline.startswith("C was fenced") for headline in about_flush)
+
+
+def test_headline_names_all_peers_without_an_active_link() -> None:
+    faults = "stall_disk node=1 duration=20s at=10s", "write node=1 at=11s", "partition nodes=1 at=15s"
+    session = simulate(25, *faults)
+    assert "no active link to B and C" in read_headline(session)
+
+
+def test_node_is_not_isolated_by_a_one_way_cut() -> None:
+    text = read_cluster(simulate(25, "partition_one_way source=1 target=2 at=5s", nodes=2, qdevice=True))
+    assert "no quorum" in text
+    assert "isolated" not in text
+
+
+@pytest.mark.parametrize(
+    ("fault", "expected"),
+    [
+        ("loss nodes=2 percent=100 at=5s", "The links of B have 100% packet loss."),
+        ("loss percent=5 at=5s", "All links have 5% packet loss."),
+    ],
+)
+@pytest.mark.parametrize("until_s", [7, 20])
+def test_headline_names_packet_loss(fault: str, expected: str, until_s: int) -> None:
+    assert expected in read_headline(simulate(until_s, fault))

@@ -119,9 +119,15 @@ def select_statements(
     is_flush = state.write_step is not None and state.write_step.stage is WriteStage.DURABLE
     # A refusal stays for several seconds, and a flush comes unasked. Neither may push a warning off the screen.
     if is_flush or (refusal and not step):
-        refusal[:0] = [problem for problem in problems if isinstance(problem, _WARNINGS)]
+        refusal[:0] = [problem for problem in problems if _is_warning(problem, includes_fenced=is_flush)]
     statements = [*refusal, *step[:1], *problems, *sync, *step[1:], *routine]
     return [statement for index, statement in enumerate(statements) if statement not in statements[:index]]
+
+
+def _is_warning(problem: Statement, *, includes_fenced: bool) -> bool:
+    """Return whether a statement is a warning or, with `includes_fenced`, says that a node has been fenced."""
+    is_fenced = isinstance(problem, nodes.NodesOffline) and problem.cause in ("reset", "reset_on_hung_disk")
+    return isinstance(problem, _WARNINGS) or (includes_fenced and is_fenced)
 
 
 def _repeats_step(problem: Statement, step: Statement) -> bool:
@@ -227,7 +233,8 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         is_urgent = any(
             not isinstance(warning, watchdog.FencingPredicted) or warning.is_urgent(state) for warning in warnings
         )
-        return warnings + losses + ring_problems if is_urgent else ring_problems + warnings + losses
+        problems = warnings + losses + ring_problems if is_urgent else ring_problems + warnings + losses
+        return [*problems, *ring.report_packet_loss(state)]
     down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
     inquorate = [*nodes.report_nodes_without_quorum(state, now_ns)] or [*nodes.report_half_of_nodes(state, now_ns)]
@@ -257,6 +264,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(each for each in broken if not each.lack_locks),
         *watchdog.report_clocks_set_back(state, now_ns),
         *nodes.report_qdevice_keeps_quorum(state),
+        *ring.report_packet_loss(state),
         *nodes.report_link_down(state),
         *nodes.report_unreachable_qdevice(state, now_ns),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),

@@ -11,7 +11,7 @@ from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, find_process_stall, is_token_on_slow_link, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
-from totemviz.state.votes import find_unreachable_peers, has_degraded_link
+from totemviz.state.votes import has_degraded_link, is_cut_off
 from totemviz.totem import effects as totem
 
 FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
@@ -112,11 +112,11 @@ def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether a node is alone in its membership, although corosync might be working on another node.
 
     A node that has just started is alone until its links come up, which doesn't count. Neither does a simulated node
-    with a link that isn't cut, even if it leads to a node that is down.
+    with a link that works in either direction, even if it leads to a node that is down.
     """
     if node.state != "OPERATIONAL" or len(node.members) != 1 or node.is_starting(now_ns) or node.are_members_assumed:
         return False
-    if state.is_simulated and state.nodes.keys() - find_unreachable_peers(state, node.info.nodeid) - {node.info.nodeid}:
+    if state.is_simulated and not is_cut_off(state, node.info.nodeid):
         return False
     # In a recording, a node that was removed and isn't heard from again might be offline.
     gone = (LEFT_CLEANLY,) if state.is_simulated else _DEPARTED

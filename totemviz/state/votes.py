@@ -100,3 +100,9 @@ def has_degraded_link(state: ClusterState, nodeids: set[int]) -> bool:
 def find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:
     """Return the IDs of the nodes, and 0 for the QNetd host, to which a link of the node is cut in any direction."""
     return {end for pair, link in state.links.items() if link.cut and nodeid in pair for end in pair} - {nodeid}
+
+
+def is_cut_off(state: ClusterState, nodeid: int) -> bool:
+    """Return whether the links between a node and all other nodes are cut in both directions."""
+    pairs = (pair for peer in state.nodes if peer != nodeid for pair in ((nodeid, peer), (peer, nodeid)))
+    return all(pair in state.links and state.links[pair].cut for pair in pairs)

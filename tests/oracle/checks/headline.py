@@ -329,6 +329,9 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         (truth.world.network.links[statement.node, statement.host].knet_down_event >= 0)
         == (statement.fallback_link < 0)
     ),
+    ring.PacketLoss: lambda statement, truth: any(
+        link.loss_percent == statement.percent for link in truth.world.network.links.values()
+    ),
     nodes.QdeviceUnreachable: verify_qdevice_unreachable,
     watchdog.GuestsRunningTwice: lambda statement, truth: all(
         truth.sample.find_guest_nodes(guest) == tuple(sorted(where)) for guest, where in statement.guests

@@ -88,9 +88,9 @@ def is_removed(shown: Shown) -> bool:
 
 
 def is_isolated(shown: Shown) -> bool:
-    """Return whether a node is alone and without quorum, and each of its links is cut in at least one direction."""
+    """Return whether a node is alone and without quorum, and each of its links is cut in both directions."""
     node, incoming = shown.node, shown.node.list_links(outgoing=False)
-    is_cut = all(link.cut or incoming[peer].cut for peer, link in node.list_links(outgoing=True).items())
+    is_cut = all(link.cut and incoming[peer].cut for peer, link in node.list_links(outgoing=True).items())
     return is_cut and False in node.quorum_verdicts and len(node.ring.members) == 1
 
 

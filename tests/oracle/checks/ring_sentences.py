@@ -304,6 +304,15 @@ def find_stage_node(sample: Sample) -> Actual:
     return sample.actual[find_statement(sample, writes.WriteStageReached).node]
 
 
+def has_packet_loss(sample: Sample, named: Nodes | None, extent: str | None, up_to: str | None, percent: str) -> bool:
+    """Return whether the links that a sentence describes lose that many packets."""
+    links = (link for node in named or sample.actual.values() for link in node.list_links(outgoing=True).values())
+    losses = {link.loss_percent for link in links}
+    if extent == "Some":
+        return float(percent) in losses
+    return 0 not in losses and max(losses) == float(percent) and bool(up_to) == (len(losses) > 1)
+
+
 def is_flushed_in_time(sample: Sample, limit: Span) -> bool:
     disks = [node for node in sample.actual.values() if node.has_dirty_data and not node.is_disk_hung]
     return any(node.host.disk.get_next_writeback_ns(sample.now_ns) - sample.now_ns <= limit.value_ns for node in disks)
@@ -356,7 +365,6 @@ SENTENCES: dict[str, Callable[..., object]] = {
         lambda node: node.is_disk_hung
     ),
     "@ (?:was|were) fenced[^,]*": were_fenced,
-    "The watchdog fenced @": were_fenced,
     "The token is on its way to @ and will be lost": lambda sample, named: sample.is_in_flight(
         "orf_token", target=named[0].nodeid
     ),
@@ -387,7 +395,10 @@ SENTENCES: dict[str, Callable[..., object]] = {
         is_disk_idle(sample.actual[nodeid]) for nodeid in find_statement(sample, nodes.LatentDiskProblem).nodes
     ),
     "(The backup|Guest I/O) keeps the disks? on @ busy for another #": is_busy_for,
-    "corosync on @ has no active link to @": lambda _, named, peers: not list_active_links(named[0], peers[0].nodeid),
+    "corosync on @ has no active link to @": lambda _, named, peers: (
+        not any(list_active_links(named[0], peer.nodeid) for peer in peers)
+    ),
+    r"(?:The links of @|(All|Some) links) have (up to )?([\d.]+)% packet loss": has_packet_loss,
     r"Link (\d) from @ to @ is down, and corosync uses link (\d)": lambda _, failed, named, peers, used: (
         uses_other_link(named[0], peers[0].nodeid, failed, used)
     ),

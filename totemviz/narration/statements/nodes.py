@@ -241,9 +241,7 @@ def report_shutdowns(state: ClusterState) -> Iterator[Statement]:
 
 
 class AllNodesDown(Statement, frozen=True):
-    """A statement that all nodes are down. `fenced` has the IDs of the fenced nodes whose disks don't hang."""
-
-    fenced: tuple[int, ...]
+    """A statement that all nodes are down."""
 
 
 def _classify_unnoticed_exit(node: NodeSnapshot) -> str:
@@ -310,9 +308,8 @@ def report_all_nodes_down(state: ClusterState, now_ns: int) -> Iterator[Statemen
     Logs never prove this, because they might not mention every node.
     """
     if not state.is_from_logs and all(node.state == "DOWN" for node in state.nodes.values()):
-        offline = list(report_offline_nodes(state, now_ns))
-        yield AllNodesDown(tuple(sorted(nodeid for each in offline if each.cause == "reset" for nodeid in each.nodes)))
-        yield from (each for each in offline if each.cause != "reset")
+        yield AllNodesDown()
+        yield from report_offline_nodes(state, now_ns)
         yield from suggest_nodes_to_start(state, state.nodes, now_ns)
 
 
@@ -578,6 +575,7 @@ class KnetLinkDown(Statement, frozen=True):
         link: The number of the link in corosync.conf.
         fallback_link: The number of the link that carries the traffic instead, or -1 if there is none.
         is_widespread: Whether the same link is also down between other members.
+        other_hosts: In a simulation, the IDs of the other members to which `node` has no active link.
     """
 
     node: int
@@ -585,6 +583,7 @@ class KnetLinkDown(Statement, frozen=True):
     link: int
     fallback_link: int
     is_widespread: bool = False
+    other_hosts: tuple[int, ...] = ()
 
 
 class NicsFailed(Statement, frozen=True):
@@ -626,7 +625,9 @@ def report_link_down(state: ClusterState) -> Iterator[Statement]:
         fallbacks = {(nodeid, host): link for nodeid, host, link in usable}
         nodeid, host, link = min(failures, key=lambda key: key[:2] in fallbacks)
         is_widespread = any(other == link and {*pair} != {nodeid, host} for *pair, other in failures)
-        yield KnetLinkDown(nodeid, host, link, fallbacks.get((nodeid, host), -1), is_widespread)
+        cut = {key[:2] for key in failures} - fallbacks.keys() - {(nodeid, host)}
+        others = tuple(peer for source, peer in sorted(cut) if source == nodeid and state.is_simulated)
+        yield KnetLinkDown(nodeid, host, link, fallbacks.get((nodeid, host), -1), is_widespread, others)
 
 
 class QdeviceUnreachable(Statement, frozen=True):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import permutations
 
 from totemviz.narration.formatting import format_node
 from totemviz.narration.message_text import describe_message
@@ -434,3 +435,29 @@ def find_peers_with_node_as_member(state: ClusterState, nodeid: int) -> list[int
 def is_corosync_running(node: NodeSnapshot) -> bool:
     """Return whether the node's corosync is known to be running."""
     return node.state not in ("DOWN", "")
+
+
+class PacketLoss(Statement, frozen=True):
+    """A statement that simulated links between nodes lose packets at random.
+
+    Attributes:
+        nodes: The IDs of the nodes whose links these are, or () if they are all links or have no such pattern.
+        percent: The highest percentage of packets that a link loses.
+        is_maximum: Whether some of these links lose less.
+        is_everywhere: Whether all links lose packets.
+    """
+
+    nodes: tuple[int, ...]
+    percent: float
+    is_maximum: bool
+    is_everywhere: bool
+
+
+def report_packet_loss(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement if an intervention makes links between nodes lose packets."""
+    pairs = {*permutations(state.nodes, 2)}
+    if losses := {pair: link.loss_percent for pair, link in state.links.items() if link.loss_percent and pair in pairs}:
+        spared = {nodeid for pair in pairs - losses.keys() for nodeid in pair}
+        is_described = spared and not any(spared.issuperset(pair) for pair in losses)
+        nodeids = tuple(nodeid for nodeid in state.nodes if is_described and nodeid not in spared)
+        yield PacketLoss(nodeids, max(losses.values()), len({*losses.values()}) > 1, not spared)

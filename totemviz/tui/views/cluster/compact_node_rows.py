@@ -13,7 +13,7 @@ from typing import NamedTuple
 from textual.geometry import Region
 
 from totemviz.state.rings import RingStatus
-from totemviz.state.votes import find_unreachable_peers
+from totemviz.state.votes import is_cut_off
 from totemviz.state.write_checklist import Mark
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.palette import HUES, Blend, Tone
@@ -78,7 +78,7 @@ def _label_write(scene: ClusterScene, node: NodeScene) -> Label:
 def _label_network(scene: ClusterScene, node: NodeScene) -> Label:
     if node.link or not any(node.nodeid in split for split in scene.splits):
         return node.link
-    if find_unreachable_peers(scene.state, node.nodeid) >= scene.nodes.keys() - {node.nodeid}:
+    if is_cut_off(scene.state, node.nodeid):
         return create_label("split", Tone.PROBLEM, "✕ isolated", "isolated")
     side = "below" if any(node.nodeid == left for left, _ in scene.splits) else "above"
     return create_label("split", Tone.PROBLEM, f"✕ cut {side}", f"cut {side}")
