@@ -199,3 +199,13 @@ def test_member_that_is_never_heard_is_not_called_absent(tmp_path: Path) -> None
 def test_lost_last_hop_of_a_commit_token_is_not_shown_to_arrive() -> None:
     run = capture_run(choose_captured_options(4136))
     assert find_false_claims(run, Viewpoint((), 0, run.end_s)) == []
+
+
+@pytest.mark.slow
+def test_advice_does_not_blame_a_node_that_was_removed_during_packet_loss_elsewhere() -> None:
+    run = capture_run(choose_captured_options(145000))
+    inputs = run.open(Viewpoint(EXPORT, 0, run.end_s))
+    assert inputs is not None
+    text = " ".join(" ".join(render_text(inputs.build_report())).split())
+    assert "node 1 split off" in text
+    assert "switch port used by" not in text
