@@ -106,3 +106,11 @@ def test_restart_is_named_before_the_brief_loss_of_quorum_that_it_causes() -> No
     picture = draw_lanes(run.open_logs(run.nodes).timeline)
     assert "exited: unexpectedly" not in picture
     assert "no quorum" not in picture or "quorate" in picture, picture
+
+
+def test_stop_after_a_loss_of_quorum_is_not_blamed_for_the_fencing() -> None:
+    run = simulate(3, 70, "partition nodes=1 at=20s", "stop_services node=1 at=35s", ha=True)
+    summary, advice = explain(run)
+    assert "pve1 was isolated" in summary
+    assert "fenced" in summary
+    assert "Disarm HA before" not in advice
