@@ -215,3 +215,10 @@ def test_no_member_seems_to_leave_when_a_node_joins():
 def test_the_lane_of_a_component_says_that_it_is_the_node_that_is_off():
     history = simulate(60, do.CutLinks(at=START, nodes=(3,)), do.CutPower(at=seconds(20), node=3))
     assert re.search(r"quorum .* node powered off", draw(history))
+
+
+@pytest.mark.slow
+def test_the_label_of_a_short_bar_leaves_room_for_that_of_an_earlier_healthy_period():
+    history = simulate(40, do.PauseProcess(at=START, node=2, duration=seconds(3)), do.CutPower(at=seconds(22), node=3))
+    for width in range(100, 160, 6):
+        assert re.search(r"membership .*◂ forming[^▏]* (all 3 nodes|3/3)", draw(history, width)), width

@@ -160,10 +160,10 @@ class LanePainter:
     def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
         """Label a bar that is too short for text at the start of the following span, and return the rest of that span.
 
-        The label has an arrow. It must leave room for the label of a following span that shows the current state.
+        The label has an arrow. It must leave room for the label of the following span.
         """
         room = self._surface.find_room(bar.y, following.start, following.end)
-        reserved = min(map(cell_len, following.state.labels), default=0) + 7 if following.is_current else 0
+        reserved = min(map(cell_len, following.state.labels), default=0) + 7
         text = choose_label((f"◂ {choice} " for choice in bar.choices[-2:]), len(room) - reserved)
         if not text or room.start > following.start + 1:
             return following
