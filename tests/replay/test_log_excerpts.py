@@ -443,3 +443,22 @@ def test_guest_that_starts_after_the_first_round_might_come_from_another_node(tm
         "52 pve2 pve-ha-lrm[6]: service status vm:110 started",
     )
     assert "was down" not in build_incident_report(open_files(tmp_path / "journal.txt").diagnosis).headline
+
+
+def test_nodes_that_left_within_a_second_do_not_share_an_exact_age(tmp_path: Path) -> None:
+    lines = [
+        "00.000 pve1 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+        f"05.100 pve1 {REMOVAL.format('1.20')}",
+        "05.100 pve1 corosync[5]: [QUORUM] Members[2]: 1 2",
+        "05.400 pve1 corosync[5]: [TOTEM ] A new membership (1.24) was formed. Members left: 2",
+        "05.410 pve1 corosync[5]: [QUORUM] Members[1]: 1",
+    ]
+    state = ClusterState()
+    for event in open_lines(tmp_path, *lines):
+        state.apply(event)
+    assert "just now" in render_headline(state)
+
+
+def test_flapping_does_not_seem_to_end_when_it_reaches_the_last_node() -> None:
+    path = Path(__file__).parents[1] / "diagnosis/cases/log-second-link-flaps/journal.txt"
+    assert "Starting at 10:36:03, a link" in build_incident_report(open_files(path).diagnosis).headline

@@ -327,7 +327,8 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
             when, stated = _format_time(first, dates), None if is_spread else first
             if is_spread:
                 since, until = _format_time(first, dates, "").rstrip(", "), _format_time(last, dates, "")
-                when = f"at different times between {since} and {until}"
+                continues = first.kind == "link_flapping"  # Its last onset isn't its end.
+                when = f"starting {when}" if continues else f"at different times between {since} and {until}"
             elif _might_predate_packets(diagnosis.history, first):
                 when = f"by {_format_time(first, dates, '')}"
         sentences.append(finish_sentence(diagnosis.history, f"{when}{describe_briefly(diagnosis, group)}"))

@@ -285,6 +285,8 @@ def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffl
     )
     for (cause, is_powered_off), ages_ns in groups.items():
         ago_ns = min(ages_ns.values()) if len({age_ns // SECOND for age_ns in ages_ns.values()}) == 1 else -1
+        if 0 < ago_ns < SECOND and max(ages_ns.values()) > 1.1 * ago_ns:
+            ago_ns = 0  # An age below a second is shown precisely, so it would be wrong for the other nodes.
         yield NodesOffline(tuple(ages_ns), cause, ago_ns, is_powered_off, has_quorate_peer=has_quorate_peer)
 
 
