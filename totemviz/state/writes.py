@@ -323,6 +323,7 @@ class WriteTracker:
         """Record the stage `APPLIED`, in which the event's node has applied an operation to its in-memory /etc/pve."""
         for change in self._iter_mutable_changes("count", body.nodeid, body.count):
             change.applied[event.node] = event.time_ns
+            change.lost.pop(event.node, None)  # The node might have loaded its tree before the operation reached it.
             change.version = change.versions[event.node] = body.version
             change.result = body.result
         if body.result >= 0 and (refs := self._refs.get(("count", body.nodeid, body.count))):

@@ -177,3 +177,12 @@ def test_picture_follows_the_one_of_two_writes_that_the_headline_describes() -> 
     seek(session, ev.WriteFinished, lambda body: body.write > 0)
     assert "gets its OK" in read_narration(session)
     assert "only in RAM" in draw(session) and "in progress" not in draw(session)
+
+
+def test_write_that_a_node_applies_after_its_state_transfer_is_not_lost() -> None:
+    reboot = do.CutPower(at=at(8), node=10), do.StartNode(at=at(22), node=10)
+    stall = do.StallDisk(at=at(17), node=1, duration=at(12))
+    write = do.WriteFile(at=at(19), node=1, path=PATH)
+    state = simulate(36, *reboot, stall, write, nodes=10, host_model=HostModel.MEASURED).cursor.state
+    assert 10 in state.writes[1].changes[-1].applied
+    assert not any(change.is_lost_on(10) for change in state.writes[1].changes)
