@@ -261,3 +261,13 @@ def test_a_predicted_reset_is_not_marked_in_the_lane_of_a_node_that_has_more_tim
     assert lanes[0].startswith(" A B ")
     assert "counting down" in lanes[2]
     assert "?" not in lanes[2]
+
+
+def test_a_loss_of_quorum_is_not_marked_in_the_lane_of_a_node_that_lost_it_later():
+    faults = do.CutLinks(at=seconds(12), nodes=(3, 4), keep_qnetd=True), do.CutPower(at=seconds(40), node=2)
+    history = simulate(55, *faults, ha=HaSpec((1, 2, 3, 4)), cluster=ClusterSpec(nodes=4, qdevice=True))
+    scene = replace(show(history, can_grow=True), is_compact=True)
+    _, network, quorum, *_ = get_text(draw_timeline(scene, 120, 6).canvas).splitlines()
+    assert network.startswith(" A ")
+    assert "quorate" in quorum
+    assert not any(map(str.isdigit, quorum))

@@ -304,16 +304,13 @@ class PanelRenderer:
         hosts = (self.surface.data.lanes.get(FactKey(node, Component.HOST)) for node in step.nodes)
         is_offline = any(host and host.get_state(step.time_ns).is_problem for host in hosts)
         places = (step.process or place, place, Component.HOST if is_offline and place in NODE_COMPONENTS else "")
-        positions = list(self._painter.positions.items())
-        if step.spread_ns >= SECOND and step.nodes:  # The column marks when the step reached its first node.
-            positions.sort(key=lambda position: position[0].owner != step.nodes[0])
-            if step.kind == "watchdog_due":  # In another node's lane, the mark would predict its reset too early.
-                owners = {step.nodes[0]}
+        if step.spread_ns >= SECOND and step.nodes and place != Component.GUEST:
+            owners = {step.nodes[0]}  # The column marks when the step reached this node. The others came later.
         return next(
             (
                 y
                 for wanted in places
-                for key, y in positions
+                for key, y in self._painter.positions.items()
                 if key.component == wanted and (not owners or not key.owner or key.owner in owners)
             ),
             None,
