@@ -156,7 +156,7 @@ def narrate_chain(
 
     The event is None for a note about the root cause or other actions, and for a line that counts omitted routine
     events. Each event is described with the state of the cluster at its own time. `cursor` is any cursor on the chain's
-    timeline, and doesn't move. `cause_ids` has the IDs of the other actions that are known to be causes too.
+    timeline, and doesn't move. `cause_ids` contains the IDs of other actions that are also known causes.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
     for index, step in enumerate(chain.steps):

@@ -264,7 +264,7 @@ class CausalRules(CausalIndex):
         failed = set(body.unannounced) - set(body.members)
         if not failed:
             return
-        if self._is_simulated:  # A node that fails while the token is already lost causes no timeout of its own.
+        if self._is_simulated:  # If the token is already lost, a failing node doesn't cause another timeout.
             kills = (self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in sorted(failed))
             since = self._find_previous(totem.MembershipInstalled, event.node, event)
             yield from (self.timeline[killed].cause for killed in kills if killed > since)

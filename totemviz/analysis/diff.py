@@ -168,7 +168,7 @@ def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow
     members = DiffRow("members", *(format_nodes(state, node.ring_members) for node in nodes))
     blocked = DiffRow("blocked", *(", ".join(node.waits) or "–" for node in nodes))
     return (
-        *([blocked] if any(node.waits for node in nodes) else []),  # A blocked corosync still has its old values.
+        *([blocked] if any(node.waits for node in nodes) else []),  # A blocked corosync keeps its old values.
         members,
         *(DiffRow(label, *map(format_value, nodes)) for label, format_value in NODE_VALUE_FORMATTERS.items()),
     )

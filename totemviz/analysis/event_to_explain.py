@@ -86,7 +86,7 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
 
 
 def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | None:
-    """Return the step of a write that the headline still reports as lost, unless the user has caused a later fault."""
+    """Return the step for a lost write that the headline still reports, unless the user injected a fault after it."""
     for step in (step for step in reversed(steps) if step.time_ns <= now_ns):
         if step.kind == "write_lost":
             return step if now_ns - step.last_ns < SHOW_LOST_WRITE_NS else None
@@ -96,7 +96,7 @@ def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | 
 
 
 def _is_side_effect(step: IncidentStep) -> bool:
-    """Return whether a step is a retransmit that isn't the direct result of packets that the user has dropped."""
+    """Return whether a step is a retransmit that the user didn't cause directly by dropping packets."""
     return step.kind == "messages_resent" and not any(
         cause.kind in ("drop_message", "drop_packet", "partition_one_way") for cause in step.causes
     )

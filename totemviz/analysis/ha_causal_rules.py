@@ -71,7 +71,7 @@ class HaCausalRules(CausalRules):
         return cause or (self._find_reason_for_refusal(event) if is_unexplained else None)
 
     def _find_return_of_lock(self, event: Event) -> Cause | None:
-        """Find the synchronization or the quorum that lets a simulated LRM renew its lost lock, or else the loss."""
+        """Find the sync or quorum change that let a simulated LRM regain its lock. Fall back to the lock loss."""
         lost = self._find_previous(ev.LrmStateChanged, event.node, event)
         change = max(self._find_last_sync(event), self._find_previous(corosync.QuorumChanged, event.node, event))
         return Cause(max(lost, change), "the LRM tries again") if self._is_simulated else None
@@ -196,7 +196,7 @@ class HaCausalRules(CausalRules):
         return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
 
     def _also_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Iterator[int]:
-        """Find the return of quorum without which a simulated HA master couldn't have recovered a guest."""
+        """Find the event in which a simulated HA master regained the quorum that it needed to recover a guest."""
         if body.new != "recovery" or not self._is_simulated:
             return
         started = self._find_previous(ev.GuestStarted, body.name, event)

@@ -37,7 +37,7 @@ def format_time(time_s: float) -> str:
 
 
 def round_downtime(time_s: float) -> float:
-    """Round a downtime of 10 s or more down to whole seconds, as the screen does."""
+    """Round a downtime of 10 s or more down to whole seconds, to match the TUI."""
     return time_s // 1 if time_s >= 10 else time_s
 
 

@@ -309,7 +309,7 @@ def format_tree(root: ConfSection, *, sort_nodes: bool = True) -> str:
     """Return the text of a parsed corosync.conf as Proxmox VE writes it: sorted, and indented by two spaces.
 
     `root` is the whole file, as `parse_tree` returns it. Keys outside any section are omitted. If `sort_nodes` is
-    false, the nodes keep their order, which decides their letters in a simulation.
+    false, the nodes keep their order, which determines their letters in a simulation.
     """
     sections = sorted(root.sections, key=_section_sort_key)
     return "\n".join("".join(_format_section(section, "", sort_nodes)) for section in sections)

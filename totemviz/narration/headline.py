@@ -125,7 +125,7 @@ def select_statements(
 
 
 def _is_warning(problem: Statement, *, includes_fenced: bool) -> bool:
-    """Return whether a statement is a warning or, with `includes_fenced`, says that a node has been fenced."""
+    """Return whether a statement is a warning. If `includes_fenced` is true, a report of a fenced node also counts."""
     is_fenced = isinstance(problem, nodes.NodesOffline) and problem.cause in ("reset", "reset_on_hung_disk")
     return isinstance(problem, _WARNINGS) or (includes_fenced and is_fenced)
 
@@ -149,7 +149,10 @@ def _repeats_step(problem: Statement, step: Statement) -> bool:
 
 
 def _omit_reported_pauses(problems: Iterable[Statement], warnings: list[Statement]) -> Iterator[Statement]:
-    """Yield the problems without the pauses that a warning gives as its cause, but keep their effect on other nodes."""
+    """Yield the problems, except for pauses that a warning already names as its cause.
+
+    If such a pause blocks the synchronization of other nodes, that effect is still reported.
+    """
     causes = [each.causes for each in warnings if isinstance(each, watchdog.FencingPredicted) and not each.is_brief]
     paused = [nodeids for each in causes for cause, nodeids in each if cause is FenceCause.PAUSED]
     for problem in problems:
@@ -207,7 +210,7 @@ def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
 
 
 def _prepend_total_outage(state: ClusterState, now_ns: int, ring_problems: list[Statement]) -> list[Statement]:
-    """Put the guests' downtime first if no guest runs, which matters more than a step of a membership change."""
+    """If no guest is running, put the downtime first, because it matters more than a step of a membership change."""
     if any(guest.runs_on for guest in state.guests.values()) or not isinstance(
         ring_problems[0], _MEMBERSHIP_STATEMENTS
     ):

@@ -85,7 +85,7 @@ class Branch:
 
     @property
     def has_own_intervention(self) -> bool:
-        """Whether the user has intervened on this branch after it was forked."""
+        """Whether the user has intervened on this branch since it was forked."""
         return any(not each.scripted and each.intervention.after_event >= self.forked_at for each in self.world.applied)
 
     def to_scenario(self) -> Scenario:

@@ -20,7 +20,7 @@ from totemviz.units import MS, SECOND
 HIGH_LATENCY_NS = 5 * MS
 """The latency that Proxmox VE requires a cluster network to stay below."""
 RECONNECT_NS = 3 * SECOND
-"""After a repair, the knet links of a node usually come up within this time of each other."""
+"""The usual maximum time between the first and the last of a node's knet links coming up after a repair."""
 
 MEMBERSHIP_KEY = FactKey(ev.WORLD, Component.MEMBERSHIP)
 QDEVICE_KEY = FactKey(ev.WORLD, Component.QDEVICE)
@@ -104,7 +104,7 @@ def _read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     voters = [node for node in nodes if node.qdevice_votes or not node.is_starting(now_ns)]
     if not voters or state.is_from_logs:  # A log shows too few of the votes.
         return UNKNOWN_FACT
-    if not state.is_simulated:  # A capture shows only the votes that the nodes in a ring still count.
+    if not state.is_simulated:  # In a capture, a vote is known only while its node is in a membership.
         heard = [node for node in state.nodes.values() if node.state in RING_STATES]
         if missing := tuple(node.info.nodeid for node in heard if node in voters and not node.qdevice_votes):
             return Fact(Status.VOTE_MISSING, missing)
@@ -189,7 +189,7 @@ class _Network:
         is_paused = self._state.is_simulated and "corosync" in node.waits and not node.waits["corosync"].is_for_disk
         is_paused |= node.get_silence(self._now_ns) in (ev.STALLED, "ended")
         if not (self._state.is_simulated or self._state.is_from_logs):
-            # A capture can't tell why pings go unanswered during a silence, and the links need a while to recover.
+            # A capture doesn't show why a silent node doesn't answer pings, and its links take time to recover.
             is_paused |= bool(node.get_silence(self._now_ns - RECONNECT_NS))
         is_stopped = node.state == "DOWN" or node.state_text == LEFT_CLEANLY
         is_stopped |= not node.state and node.booted_ns > node.corosync_started_ns

@@ -324,7 +324,7 @@ class FactLog:
         return change.time_ns + BRIEF_NS
 
     def _is_reconnecting(self, change: FactChange) -> bool:
-        """Return whether a log's report of failed links only repeats what a lane shows, while the links return."""
+        """Return whether a logged link failure only repeats what the lane shows, as it does while links reconnect."""
         old = self.get_fact(*change.key)
         is_named = old.status in (Status.LINKS_CUT, Status.OTHER_LINKS_UP) and {*change.fact.nodes} <= {*old.nodes}
         return is_named or old.status is Status.ISOLATED

@@ -230,10 +230,11 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
 
 
 def read_watchdog_fact(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
-    """Return the fact about the watchdog of a node that has power, at the virtual time `now_ns`.
+    """Return the fact about the watchdog of a powered-on node at the virtual time `now_ns`.
 
-    A late update is normal. It is reported only if a fault of the node prevents it, or if a watchdog is already
-    counting down for a cause that the node might share, because a forecast can then name both nodes.
+    Late updates are normal, so they are reported in only two cases: a fault on this node prevents the update, or a
+    watchdog is already counting down for a cause that might also affect this node. In the second case, a forecast can
+    name both nodes.
     """
     watchdog = read_watchdog(node, now_ns)
     if watchdog.risk:

@@ -130,7 +130,7 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
     The result is None if the guest is running, was stopped on purpose, or belongs to an unknown node. A recording shows
     neither the age of a lock nor the health of every node, so only the guest's HA state and a lack of quorum count.
     """
-    # In logs, a crash is dated to the earliest possible time, so only a failed start proves that the guest is down.
+    # In logs, a crash gets the earliest possible timestamp, so only a failed start proves that the guest is down.
     if state.is_from_logs and (guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)):
         guest = replace(guest, home=guest.previous_node)  # Logs don't show where the configuration is.
     home = state.nodes.get(guest.home)

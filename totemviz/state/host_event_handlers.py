@@ -447,7 +447,7 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
 
 
 def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
-    """Record why a guest can't run, that a node was stopped, or that it lost the QDevice, as found in a log."""
+    """Record a finding from a log: the reason that a guest can't run, a planned node stop, or a lost QDevice."""
     if body.finding == PLANNED_STOP_FINDING and event.node in state.nodes:
         outdated_facts.apply_planned_stop(state, event)
     if body.finding == QDEVICE_LOST_FINDING and event.node in state.nodes:

@@ -28,7 +28,7 @@ class MembershipChange(NamedTuple):
         removed: The nodes that were removed because they didn't respond.
         left: The nodes that sent a leave message.
         rejoined: The nodes that had been removed or had left, and now belong to a majority again.
-        joined: The nodes that belong to the running cluster for the first time.
+        joined: The nodes that have joined the running cluster for the first time.
         is_split: Whether every running node has now been removed, because no side has more votes than the other.
         removed_by: The members, if they removed nodes from a cluster that was already split. Otherwise empty.
     """
@@ -53,7 +53,7 @@ class MembershipChanges:
         self._former_members: set[int] = set()
         self._first_joined_ns: dict[int, int] = {}
         self._cluster: set[int] = set()
-        """The nodes that a simulation has started with, and the added nodes that have joined them."""
+        """The simulation's initial nodes, plus any added nodes that have since joined the cluster."""
 
     def add(self, state: ClusterState, event: ev.Event, body: MembershipInstalled) -> MembershipChange:
         """Return what is new about a membership. `state` is the state of the cluster before the event."""

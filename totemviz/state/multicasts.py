@@ -404,7 +404,8 @@ class MulticastTracker:
     def record_delivered(self, nodeid: int, ring_id: RingId, seq: int, *, is_ordered: bool = True) -> None:
         """Record that Totem delivered the message `seq` of a ring on a node.
 
-        The node thus has all earlier messages, unless `is_ordered` is false, as when the rule of total order is off.
+        This implies that the node has all earlier messages, unless `is_ordered` is false (for example, because the
+        total order rule is disabled).
         """
         if is_ordered:
             self.advance_aru(nodeid, ring_id, seq)

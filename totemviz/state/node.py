@@ -47,7 +47,7 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
         reason: Why the process is blocked, such as `paused by SIGSTOP`.
         file: The file that the process is syncing, or "".
         is_frozen: Whether the whole host is paused, including its guests.
-        until_ns: When a simulated pause ends, or -1 if that isn't known.
+        until_ns: The virtual time at which a simulated pause ends, or -1 if it is unknown.
     """
 
     since_ns: int
@@ -132,7 +132,7 @@ class NodeSnapshot(msgspec.Struct):
     corosync_resumed_ns: int = -1
     """When a block of corosync last ended. Timers that expired during the block take effect only then."""
     corosync_pause_ns: tuple[int, int] = (-1, -1)
-    """When the last completed pause of corosync began and ended. knet answers no pings during a pause."""
+    """When the last completed pause of corosync began and ended. knet doesn't answer pings during a pause."""
     pmxcfs_alive: bool = False
     pmxcfs_exit: str = ""
     """How pmxcfs ended (`killed` or `stopped`), or "" if it is running or hasn't run since the last boot."""
@@ -224,8 +224,8 @@ class NodeSnapshot(msgspec.Struct):
     quorum: int = ev.UNKNOWN
     qdevice_vote: str = ""
     qdevice_votes: int = 0
-    qdevice_voted_ns: int = -1
     """The number of votes that the node currently gets from the QDevice."""
+    qdevice_voted_ns: int = -1
     version: int = ev.UNKNOWN
     committed_version: int = ev.UNKNOWN
     durable_version: int = ev.UNKNOWN
@@ -240,7 +240,7 @@ class NodeSnapshot(msgspec.Struct):
     is_booting: bool = False
     """Whether the simulated node has been started, and is about to start corosync."""
     restarting: frozenset[str] = frozenset()
-    """The services of the simulated node whose restart has been requested, and that haven't started again yet."""
+    """The services on the simulated node that were asked to restart and haven't started again yet."""
     is_shutting_down: bool = False
     is_rebooting: bool = False
     """Whether the simulated node was fenced or has shut down, and is going to boot again automatically."""
@@ -287,12 +287,12 @@ class NodeSnapshot(msgspec.Struct):
 
     @property
     def pause_end_ns(self) -> int:
-        """When the paused processes continue, or -1 if none is paused, or if there isn't one known time for all."""
+        """The time at which all paused processes resume, or -1 if none is paused or there is no single known time."""
         ends_ns = {wait.until_ns for wait in self.waits.values() if not wait.is_for_disk}
         return ends_ns.pop() if len(ends_ns) == 1 else -1
 
     def schedule_pause_end(self, processes: Collection[str], until_ns: int) -> None:
-        """Record that those of the `processes` that are paused stay paused at least until the time `until_ns`."""
+        """Extend the pause of each paused process in `processes` until at least the virtual time `until_ns`."""
         self.waits = self.waits | {
             process: msgspec.structs.replace(wait, until_ns=max(wait.until_ns, until_ns))
             for process, wait in self.waits.items()
@@ -334,7 +334,7 @@ class NodeSnapshot(msgspec.Struct):
         return self.silence.silence_kind if self.silence is not None and self.silence.is_ongoing_at(now_ns) else ""
 
     def get_split_group(self, now_ns: int) -> tuple[int, ...]:
-        """Return the IDs of the nodes that a recording shows as cut off together, if this is one of several."""
+        """Return the node IDs of this node's partition if a recording shows it split off with others, otherwise ()."""
         return (
             self.silence.nodes
             if self.silence and self.silence.nodes[1:] and self.get_silence(now_ns) == "cut off"

@@ -218,7 +218,7 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
     reason = LEFT_CLEANLY if nodeid in body.left and nodeid not in body.unannounced else "" if is_minority else REMOVED
     if not (state.is_from_logs or body.left):
         reason = ""  # The capture doesn't show when the node was removed.
-    if reason and (peer.is_inferred or peer.get_silence(event.time_ns) != "cut off"):  # Otherwise, its log continues.
+    if reason and (peer.is_inferred or peer.get_silence(event.time_ns) != "cut off"):  # An isolated peer keeps logging.
         forget_ha(peer)
         peer.forget_waits()
     if peer.state not in ("DOWN", "STARTING") and (peer.state or not peer.state_text):

@@ -346,7 +346,7 @@ def on_quorum_changed(state: ClusterData, event: ev.Event, body: QuorumChanged) 
     node.on_quorum_changed(event, body)
     is_disconnected = state.is_simulated and state.qdevice is not None and event.node not in state.qdevice.nodes
     if is_disconnected and body.votes <= sum(state.nodes[member].info.votes for member in body.members):
-        node.qdevice_votes = 0  # votequorum has let the QDevice's last vote expire.
+        node.qdevice_votes = 0  # The QDevice's last vote has expired in votequorum.
 
 
 def _find_token(state: ClusterData, nodeid: int) -> TokenPosition:

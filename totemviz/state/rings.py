@@ -111,8 +111,8 @@ def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
 def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether a node is alone in its membership, although corosync might be working on another node.
 
-    A node that has just started is alone until its links come up, which doesn't count. Neither does a simulated node
-    with a link that works in either direction, even if it leads to a node that is down.
+    A node that has just started is alone until its links come up, which doesn't count. A simulated node also isn't
+    isolated if one of its links works in either direction, even if that link leads to a node that is down.
     """
     if node.state != "OPERATIONAL" or len(node.members) != 1 or node.is_starting(now_ns) or node.are_members_assumed:
         return False
@@ -126,7 +126,7 @@ def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
 
 
 def is_network_restored(state: ClusterState, nodeids: set[int]) -> bool:
-    """Return whether all links between some simulated nodes work, after a repair that is newer than their states."""
+    """Return whether all links between the simulated nodes work again, and no node has changed state since then."""
     is_cut = any(link.cut for pair, link in state.links.items() if nodeids.issuperset(pair))
     is_newer = all(state.nodes[nodeid].state_since_ns <= state.link_restored_ns for nodeid in nodeids)
     return state.is_simulated and is_newer and not is_cut and not has_degraded_link(state, nodeids)

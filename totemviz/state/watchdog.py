@@ -97,7 +97,7 @@ PASSING_CAUSES = (
     *(FenceCause.SLOW_DISK, FenceCause.NO_MEMBERSHIP, FenceCause.SYNCING),
     *(FenceCause.NEXT_ROUND, FenceCause.CLOCK_JUMPED, FenceCause.UNKNOWN),
 )
-"""The causes that usually delay an update by only a few seconds, or that take each other's place."""
+"""The causes that usually delay an update by only a few seconds, or that often replace one another."""
 
 
 class Watchdog(msgspec.Struct, frozen=True, gc=False):
@@ -123,7 +123,7 @@ class Watchdog(msgspec.Struct, frozen=True, gc=False):
         return self.cause is not None
 
     def is_late(self, now_ns: int) -> bool:
-        """Return whether an update is known to have been missed by the virtual time `now_ns`."""
+        """Return whether the watchdog is known to have missed an update as of the virtual time `now_ns`."""
         return _is_update_missed(self.reset_ns, now_ns) and not self.is_inferred
 
     def get_left_ns(self, now_ns: int) -> int:

@@ -50,7 +50,8 @@ class WriteChecklist(NamedTuple):
 
     Attributes:
         messages: The marks of the write's last `MAX_CHECKLIST_MESSAGES` messages.
-        obstacle: Why the node can't take part in the write. After a failure, it is None unless the node is off.
+        obstacle: Why the node can't take part in the write, or None if it can. If the write has failed, the only
+            obstacle that is reported is that the node is powered off.
         is_lost: Whether the node has lost the write.
         has_failed: Whether the write has failed. Its first messages can still have had an effect.
     """

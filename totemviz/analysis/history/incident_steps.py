@@ -378,7 +378,7 @@ class StepChain:
                 return causes[0] if is_restated else self.add("token_lost", event, causes=causes)
             case ev.HostLinkChanged(change="down") if not event.inferred:
                 causes = self.find_causes(event)
-                if any(cause.kind in ("delay", "loss") for cause in causes):  # After a cut, this goes without saying.
+                if any(cause.kind in ("delay", "loss") for cause in causes):  # A cut link is obviously down.
                     return self.add("link_down", event, causes=causes)
         return None
 

@@ -192,7 +192,7 @@ class History(IncrementalIndex):
         return trace_ancestors(step, includes_ended=True)
 
     def find_side_causes(self, events: Iterable[Event]) -> set[int]:
-        """Return the event IDs of the steps that also led to a chain of events, apart from its main causes."""
+        """Return the event IDs of the steps that are secondary causes of `events`, and of those steps' ancestors."""
         steps = self.data.chain.by_event
         causes = (cause for event in events if event.id in steps for cause in self.graph.find_causes(event)[1:])
         direct = {steps[cause.event_id] for cause in causes if cause.event_id in steps}
@@ -206,7 +206,7 @@ class History(IncrementalIndex):
         if "{nodes}" in style.verb and names == [self.data.names.get(node) for node in sorted(step.nodes)]:
             nodes = join_with_and(names)
         elif nodes == UNNAMED_NODE and style.subject.startswith("{nodes} "):
-            nodes = "local"  # As in `local NIC`
+            nodes = "local"  # For example, `local NIC`.
         values = {
             "nodes": nodes,
             "guests": format_guest(guests[0]) if len(guests) == 1 else f"{len(guests) or 'no'} guests",

@@ -72,7 +72,7 @@ def describe_change(
     severity = LaneSeverity.FAULT if fact.lacks_quorum else template.severity
     if fact.status in OFFLINE_STATUSES and change.key.component is not Component.HOST:
         severity = LaneSeverity.INACTIVE
-        if fact.status is not Status.FENCED:  # The other words might seem to be about the component.
+        if fact.status is not Status.FENCED:  # Without `node`, the label might seem to describe the component.
             labels = (*(f"node {label}" for label in labels), labels[-1])
     # A capture implies all of its events, so only the beginning of a problem is worth the mark.
     is_onset_inferred = template.is_problem and change.event is not None and change.event.inferred

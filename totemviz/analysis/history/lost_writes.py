@@ -1,4 +1,4 @@
-"""The search for the moments at which `ClusterState` finds that a user's write is lost."""
+"""Detection of the events at which `ClusterState` marks a user's write as lost."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from totemviz.trace.timeline import Timeline
 class LostWriteFinder:
     """Finds the successful writes that no node has anymore.
 
-    This takes the full state of the cluster, which is too slow to keep for every run. A write is safe while its own
-    node has it, so events are applied only after such a node has lost or replaced its tree.
+    This requires the full cluster state, which is too slow to maintain for every run. A write is safe while the node
+    that made it still has it, so the finder applies events only after such a node has lost or replaced its tree.
     """
 
     def __init__(self, timeline: Timeline) -> None:
@@ -28,7 +28,7 @@ class LostWriteFinder:
         self._lies: dict[int, ev.Event] = {}
         """For each node, the latest fault that made its disk skip syncs."""
         self._skipped_syncs: dict[int, ev.Event] = {}
-        """For each write that an fsync should have saved, the fault that prevented this."""
+        """For each write that an fsync should have saved, the disk fault that made the disk skip the fsync."""
 
     def add_write(self, nodeid: int) -> None:
         """Record that a user's write has succeeded on a node."""
@@ -39,14 +39,14 @@ class LostWriteFinder:
         self._is_at_risk |= nodeid in self._writers
 
     def add_sync(self, event_id: int) -> None:
-        """Record that a pmxcfs has synchronized. The state looks for lost writes shortly afterward."""
+        """Record that pmxcfs on a node has synchronized. `ClusterState` checks for lost writes shortly afterward."""
         self._last_sync_id = event_id if self._is_at_risk else -1
 
     def find_losses(self, end_id: int) -> Iterator[tuple[StoredWrite, ev.Event, ev.Event | None]]:
-        """Yield each write that has turned out to be lost since the last call, and before the event `end_id`.
+        """Yield the writes that were marked as lost before the event `end_id` and haven't been yielded yet.
 
-        Each write comes with the event in which the last node dropped it, and with the fault of a disk that skipped its
-        fsync, or None.
+        Each item contains the write, the event in which the last node dropped it, and the disk fault that caused its
+        fsync to be skipped (or None).
         """
         state, files = self._state, self._state.files
         while state.event_id + 1 < end_id and (state.event_id < self._last_sync_id or files.unchecked):

@@ -107,7 +107,7 @@ class StepBuilder:
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
         """For each node, the latest event in which knet chose one of several links to or from it, and that link."""
         self._forced_quorums: dict[int, IncidentStep] = {}
-        """The latest successful `pvecm expected`, for each other node that hasn't adopted a tree since then."""
+        """Maps each node to the latest successful `pvecm expected` on another node, until the node adopts a tree."""
         self._supported_by_qdevice: set[int] = set()
         self._capturing_nodes: set[int] = set()
         self._member_since_ns: dict[int, int] = {}
@@ -504,11 +504,11 @@ class StepBuilder:
             self._lost_writes.add_sync(event.id)
 
     def add_lost_writes(self, end_id: int) -> None:
-        """Add the steps for the user's writes that have turned out to be lost before the event `end_id`."""
+        """Add a step for each of the user's writes that was marked as lost before the event `end_id`."""
         chain = self._chain
         for write, drop, lie in self._lost_writes.find_losses(end_id):
             causes = chain.find_causes(drop, can_add=False)
-            if (own := chain.by_event.get(drop.id)) is not None:  # An adoption, or another write that it has replaced.
+            if (own := chain.by_event.get(drop.id)) is not None:  # The step is an adopted tree or another lost write.
                 causes = own.causes if own.kind == "write_lost" else [own]
             elif lie and not isinstance(drop.body, pmxcfs.ChangeCommitted):
                 causes += filter(None, [chain.find_causing_action(lie)])

@@ -447,7 +447,10 @@ def _collect_inferences(diagnosis: Diagnosis) -> Iterator[str]:
 
 
 def _render_paragraphs(diagnosis: Diagnosis, source: str, finding: Finding, is_one_of_many: bool = False) -> str:
-    """Render a template of complete sentences. Before steps, or with `is_one_of_many`, say what it is about."""
+    """Render a template that consists of complete sentences.
+
+    If the text starts with numbered steps, or if `is_one_of_many` is true, a summary of the finding comes first.
+    """
     text = render_finding(source, finding, diagnosis.history)
     subject = finish_sentence(diagnosis.history, describe_briefly(diagnosis, [finding]))
     if text.startswith("1. "):
@@ -500,7 +503,7 @@ def _has_recovered(history: LogHistory, finding: Finding) -> bool:
         return False  # A likely cause is worth checking even after a recovery.
     last, ring = max((entry.until_ns, entry.line) for entry in finding.evidence), history.latest_full_ring
     has_rejoined = finding.type.ends_on_rejoin and ring is not None and bool(ring.joined) and ring.time_ns > last[0]
-    lines = host.select(*templates)  # These are in the order of the files, so the last one needn't be the latest.
+    lines = host.select(*templates)  # The lines are in file order, so the last line might not be the latest.
     is_later = lines.find_first_since(last[0] + 1) is not None
     changes = host.select(*catalog.HA_STATUS).iter_since(last[0] + 1) if finding.case == "no_quorum" else ()
     is_later |= any(change.values[0] == "wait_for_quorum" for change in changes)  # The CRM has stopped waiting.

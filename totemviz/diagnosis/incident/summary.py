@@ -206,7 +206,7 @@ def _describe_incident(diagnosis: Diagnosis, chain: IncidentChain, stops: Sequen
     last_ns = max(finding.began_ns for group in chain.groups for finding in group)
     groups = filter(None, [*chain.groups, [stop for stop in stops if stop.began_ns <= last_ns]])
     steps = [step for group in groups for step in _split_by_onset(diagnosis.history, group)]
-    # A stop comes before the failures of the same second, which it has probably caused.
+    # Sort a stop before failures in the same second, because the stop probably caused them.
     steps[1:] = sorted(steps[1:], key=lambda step: min(each.began_ns - (each in stops) * SECOND for each in step))
     sentences = [_describe_in_sequence(diagnosis, steps), _describe_recurrences(diagnosis, chain)]
     if might_have_caused(diagnosis.unexplained_lines, chain.first):
@@ -327,7 +327,7 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
             when, stated = _format_time(first, dates), None if is_spread else first
             if is_spread:
                 since, until = _format_time(first, dates, "").rstrip(", "), _format_time(last, dates, "")
-                continues = first.kind == "link_flapping"  # Its last onset isn't its end.
+                continues = first.kind == "link_flapping"  # Flapping continues after its last onset.
                 when = f"starting {when}" if continues else f"at different times between {since} and {until}"
             elif _might_predate_packets(diagnosis.history, first):
                 when = f"by {_format_time(first, dates, '')}"
@@ -470,7 +470,7 @@ def _merge_outages(diagnosis: Diagnosis, outages: Sequence[Finding]) -> Finding:
 
 
 def _describe_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> str:
-    """Return a sentence that says when all nodes were in one ring after the failures and `stops`, or "" if unknown."""
+    """Return a sentence that says when all nodes had rejoined after the failures and `stops`, or "" if unknown."""
     history, failures = diagnosis.history, diagnosis.filter_by_category(FindingCategory.FAILURE)
     times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin or each.kind == "fenced_by_watchdog"]
     if not times_ns or history.latest_ring is None or any(finding.is_current for finding in diagnosis.findings):

@@ -55,7 +55,7 @@ def render_statement_sentences(subject: object, state: ClusterState, **overrides
 class Statement(msgspec.Struct, frozen=True):
     """The base class for facts about the cluster that the narration can state in English.
 
-    A subclass holds the data in its fields. Its text is the table that has the name of the class, in
+    A subclass holds the data in its fields. Its text comes from the table that is named after the class in
     `statements.toml`, `token_statements.toml`, or `write_statements.toml`.
     """
 

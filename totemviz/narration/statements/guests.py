@@ -71,7 +71,7 @@ class GuestsRecovered(Statement, frozen=True):
         guests: The HA service IDs, such as `vm:130`.
         nodes: For each guest, the ID of the node that now runs it.
         downtime_ns: The longest downtime among these guests.
-        shortest_ns: The shortest one.
+        shortest_ns: The shortest downtime among these guests.
     """
 
     guests: tuple[str, ...]

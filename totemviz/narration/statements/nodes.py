@@ -75,7 +75,7 @@ class NodeBlocked(Statement, frozen=True):
             another node). It is `none` if corosync isn't blocked, and `left` if the node isn't a member.
         gathering_nodes: The IDs of the nodes that have stopped waiting for the token and entered the gather state.
         syncing_nodes: The IDs of the other members whose synchronization of /etc/pve waits for the blocked pmxcfs.
-        is_reported: Whether an earlier statement gives the blockage, so that only its consequences are left to say.
+        is_reported: Whether an earlier statement already reports the block. If so, only its effects are rendered.
     """
 
     node: int
@@ -212,8 +212,8 @@ class NodesOffline(Statement, frozen=True):
         nodes: The IDs of the nodes.
         cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
             `reset` or `reset_on_hung_disk` (fenced), `rebooting` (as planned), `booting`, `boot_stalled`, `old_conf`
-            (outdated corosync.conf), `bad_disk` (corosync can't write to it), `removed` (down, and no longer a member),
-            or `out` (removed for an unknown reason).
+            (outdated corosync.conf), `bad_disk` (corosync can't write to the disk), `removed` (down, and no longer a
+            member), or `out` (removed for an unknown reason).
         ago_ns: How long ago the nodes went offline, or -1 if that happened at different times.
         is_powered_off: Whether the whole hosts are off, and not only corosync.
         has_token: Whether the token is in flight to the only node.
@@ -286,7 +286,7 @@ def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffl
     for (cause, is_powered_off), ages_ns in groups.items():
         ago_ns = min(ages_ns.values()) if len({age_ns // SECOND for age_ns in ages_ns.values()}) == 1 else -1
         if 0 < ago_ns < SECOND and max(ages_ns.values()) > 1.1 * ago_ns:
-            ago_ns = 0  # An age below a second is shown precisely, so it would be wrong for the other nodes.
+            ago_ns = 0  # Times under one second are shown precisely, so one value wouldn't fit all nodes.
         yield NodesOffline(tuple(ages_ns), cause, ago_ns, is_powered_off, has_quorate_peer=has_quorate_peer)
 
 
@@ -333,7 +333,7 @@ class ClusterPartitioned(Statement, frozen=True):
 
 
 class NetworkRestored(Statement, frozen=True):
-    """A statement that all links between the nodes with the IDs `nodes` work again, but that they haven't merged."""
+    """A statement that all links between `nodes` work again, but that the partitions haven't merged yet."""
 
     nodes: tuple[int, ...]
 
@@ -355,7 +355,7 @@ class NodesWithoutQuorum(Statement, frozen=True):
 
 
 class HalfOfNodesRemain(Statement, frozen=True):
-    """A statement that the membership of `nodes` has at most half of the nodes, and an unknown quorum."""
+    """A statement that the membership of `nodes` has at most half of the nodes, and that its quorum is unknown."""
 
     nodes: tuple[int, ...]
 
@@ -449,7 +449,7 @@ def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterParti
 
 
 def report_restored_network(state: ClusterState, split: ClusterPartitioned) -> Iterator[Statement]:
-    """Yield a statement if the cut that caused a split has been repaired."""
+    """Yield a statement if the links between the partitions have been restored."""
     nodeids = {nodeid for partition in split.partitions for nodeid in partition}
     if is_network_restored(state, nodeids):
         yield NetworkRestored(tuple(sorted(nodeids)))
@@ -663,7 +663,7 @@ def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
 
 
 def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a warning if quorate nodes have lost the QDevice and have no spare vote, or a log has reported its loss."""
+    """Yield a warning if a log reports a lost QDevice, or if quorate nodes have lost it and have no spare vote."""
     lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")
     if logged := tuple(node.info.nodeid for node in lost if 0 < now_ns - node.qdevice_voted_ns < SHOW_QDEVICE_LOSS_NS):
         yield QdeviceLossLogged(logged)

@@ -105,7 +105,7 @@ class RingFormed(Statement, frozen=True):
 
 
 class NodesSilent(Statement, frozen=True):
-    """A statement that, in a recording, no packets arrive from some nodes for now.
+    """A statement that, in a recording, no packets are currently arriving from some nodes.
 
     Attributes:
         nodes: The IDs of these nodes.
@@ -441,9 +441,10 @@ class PacketLoss(Statement, frozen=True):
     """A statement that simulated links between nodes lose packets at random.
 
     Attributes:
-        nodes: The IDs of the nodes whose links these are, or () if they are all links or have no such pattern.
+        nodes: The IDs of the nodes whose links all lose packets. It is empty if every link in the cluster loses
+            packets, or if these nodes don't account for all affected links.
         percent: The highest percentage of packets that a link loses.
-        is_maximum: Whether some of these links lose less.
+        is_maximum: Whether some affected links lose a lower percentage than `percent`.
         is_everywhere: Whether all links lose packets.
     """
 

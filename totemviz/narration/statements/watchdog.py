@@ -90,7 +90,10 @@ class WatchdogsAtRisk(Statement, frozen=True):
 
 
 class WatchdogsBroken(Statement, frozen=True):
-    """A statement that the nodes with the IDs `nodes` can't be fenced, and whether they run guests without a lock."""
+    """A statement that the nodes with the IDs `nodes` can't be fenced.
+
+    `lack_locks` is true if these nodes are running guests without an HA lock.
+    """
 
     nodes: tuple[int, ...]
     lack_locks: bool
@@ -159,7 +162,10 @@ def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[Stateme
 
 
 def report_broken_watchdogs(state: ClusterState) -> Iterator[WatchdogsBroken]:
-    """Yield a statement about the nodes with a broken watchdog, or only about those that should have been fenced."""
+    """Yield a statement about the nodes that have a broken watchdog, if any.
+
+    If some of these nodes are running guests without an HA lock, the statement names only those nodes.
+    """
     hosts = {nodeid for guest in state.guests.values() for nodeid in guest.runs_on}
     broken = {nodeid: node for nodeid, node in state.nodes.items() if node.is_watchdog_broken}
     running = [nodeid for nodeid, node in broken.items() if nodeid in hosts and not node.is_frozen]

@@ -428,7 +428,7 @@ class TokenDelayDetector:
                 silent, are_isolated = {node: quiet}, False
             if node in members and silent and (blame := self._blame(silent, are_isolated, members, ring_id, facts)):
                 kind, silenced, period = blame
-                if kind == "cut off" and not are_isolated:  # The token didn't stop there, so it might be one link.
+                if kind == "cut off" and not are_isolated:  # The token got past, so only one link might be down.
                     kind, silenced, period = "silent", (node,), quiet
                 body = _describe_silence(silenced, kind, period._replace(asked_ns=quiet.asked_ns), epoch_ns)
                 found.append(CaptureAnomaly(quiet.asked_ns, wait.until_ns, body))
@@ -506,7 +506,7 @@ class TokenDelayDetector:
             return "cut off", nodes, quiet
         kinds = {node: self._classify_silence(node, silent[node], ring_id, facts) for node in nodes}
         kind, others = kinds[nodes[0]], tuple(node for node in members if node not in nodes)
-        if isolated := [node for node in nodes if kinds[node] == "cut off"]:  # The first one might have failed later.
+        if isolated := [node for node in nodes if kinds[node] == "cut off"]:  # The first node might have failed later.
             kind, quiet = "cut off", quiet._replace(until_ns=silent[isolated[0]].until_ns)
         if kind in ("stalled", "ended"):  # Evidence of a stall or an exit applies only to the node that shows it.
             return kind, tuple(node for node in nodes if kinds[node] == kind), quiet
@@ -514,7 +514,7 @@ class TokenDelayDetector:
         if any(ring & {*nodes} and ring - silent.keys() for ring in rings):
             return None
         if kind == "cut off" and len({*members} - silent.keys()) > 1 and not any(len(ring) > 1 for ring in rings):
-            return None  # If the nodes were isolated, the others would have agreed on a ring without them.
+            return None  # If the nodes were isolated, the others would have formed a membership without them.
         if kind == "cut off" and len(members) == 2:
             return kind, tuple(members), quiet  # Neither node is more isolated than the other.
         is_seen_from_minority = kind == "cut off" and 0 < len(others) < len(nodes)

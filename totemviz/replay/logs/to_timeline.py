@@ -182,7 +182,7 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
 def _find_refuted_silences(captured: Sequence[ev.Event], drafts: Iterable[DraftEvent], begin_ns: int) -> set[int]:
     """Return the IDs of the unexplained silences in a capture during which a silent node logged a new membership.
 
-    Such a node kept running, and only the capturing node couldn't hear it.
+    The log proves that the node kept running. Its packets just didn't reach the capturing node.
     """
     signs = (draft for draft in drafts if isinstance(draft.body, (*_MEMBERSHIP_EVIDENCE, ev.ProcessResumed)))
     logged = sorted((draft for draft in signs if not (draft.inferred or draft.is_captured)), key=attrgetter("order"))

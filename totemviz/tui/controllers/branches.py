@@ -182,7 +182,7 @@ class BranchController:
     def _compare_branches(
         self, first: Branch, second: Branch, names: tuple[str, str] | None = None, remark: str = ""
     ) -> None:
-        """Simulate the branch that isn't the current one up to the cursor's time, and then compare the two."""
+        """Simulate the inactive branch up to the time at the cursor, and then compare the two branches."""
         other = second if first is self.workspace.session.branch else first
         job = run_world_job(other.world, max(other.world.now_ns, self.workspace.session.cursor_time_ns))
         self.workspace.run_job(job, lambda _: self._show_comparison(first, second, names, remark))

@@ -34,7 +34,7 @@ class _Option(NamedTuple):
         title: The name in the menu.
         create: Returns the second run, or None if the option no longer applies.
         note: The text, the time, and the event ID of an example's fault, or None. The ID is -1 if it wasn't recorded.
-        key: What identifies the option if its title can change, or "" if the title does.
+        key: A stable identifier for an option whose title can change. If it is "", the title identifies the option.
     """
 
     title: str

@@ -80,7 +80,10 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
 
 
 def _explain_model(name: str, title: str, width: int, *, has_own_title: bool) -> str:
-    """Add a few words to the name of a host model if they fit. For the article model, they replace a default title."""
+    """Add a short explanation to the name of a host model if it fits.
+
+    For the article model, the explanation can take the space of a default title.
+    """
     host_model = name.removesuffix(" model")
     room = width - WIDTH_WITHOUT_RUN - (0 if host_model == "article" and not has_own_title else len(title))
     explained = list_model_labels(host_model)[-2]

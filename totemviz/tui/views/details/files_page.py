@@ -96,7 +96,7 @@ class FilesPage(ScrollingPage):
         return canvas
 
     def _choose_peer(self, context: RenderContext, nodeid: int) -> int:
-        """Return the ID of the other node with the newest tree, preferably one that differs, or 0 if none is known."""
+        """Return the ID of the peer with the newest tree, or 0 if none is known. Prefer peers whose trees differ."""
         state, own_tree = context.state, context.state.files.get_tree(nodeid)
         peers = (peer for peer in sorted(state.files.replicas) if peer != nodeid)
         return max(

@@ -29,7 +29,7 @@ _TOKEN_THREATS = frozenset(
 """The steps after which it is worth saying that the token hasn't timed out."""
 
 _FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
-"""The kinds of steps that count every repetition in a simulation. Others omit those in quick succession."""
+"""The kinds of steps that count every repetition in a simulation. Other kinds skip rapid repetitions."""
 
 _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed", "node_silent", "node_isolated"})
 """The steps whose time a capture might only imply. A silence, for example, begins before a packet goes unanswered."""
@@ -156,7 +156,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         if len(scene.runs) > 1 and step not in matched:  # A comparison is about the differences.
             return weight * 2
         if step.kind == "quorum_lost" and any(_ends_immediately(other.step, step) for other in cards):
-            return 0  # Without the card of the recovery, the loss would seem to last.
+            return 0  # Without the recovery card, quorum would appear to stay lost.
         if descendants[step]:  # Another root cause
             return weight + 4
         if effect_counts[step] > 1:  # Two chains begin here.
@@ -168,7 +168,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
 
 
 def _ends_immediately(step: IncidentStep, loss: IncidentStep) -> bool:
-    """Return whether a step gives quorum back to all nodes of a loss of quorum within a second."""
+    """Return whether `step` restores quorum within one second on all nodes that lost it in `loss`."""
     is_recovery = step.kind == "quorum_regained" and set(loss.nodes) <= set(step.nodes)
     return is_recovery and loss.order < step.order and loss.last_ns <= step.time_ns < loss.time_ns + SECOND
 

@@ -158,9 +158,9 @@ class LanePainter:
                 surface.put(column, y, text, color)
 
     def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
-        """Label a bar that is too short for text at the start of the following span, and return the rest of that span.
+        """Draw the label of a short bar at the start of the following span, and return the rest of that span.
 
-        The label has an arrow. It must leave room for the label of the following span.
+        An arrow points from the label to the bar. The label is omitted if it leaves no room for the span's own label.
         """
         room = self._surface.find_room(bar.y, following.start, following.end)
         reserved = min(map(cell_len, following.state.labels), default=0) + 7

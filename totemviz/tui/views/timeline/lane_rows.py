@@ -250,7 +250,7 @@ class LaneRows:
             names = [self._data.names[node] for node in sorted(nodes)]
             stem, *others = {name.rstrip(digits) for name in names}
             numbers = ",".join(name.removeprefix(stem) for name in names)
-            text = text if others else choose_label([stem + numbers], width) or text  # Such as `pve2,3,5`.
+            text = text if others else choose_label([stem + numbers], width) or text  # For example, `pve2,3,5`.
         elif is_count:
             starts = (sorted(nodes)[:-rest] for rest in range(1, len(nodes)))
             partial = (f"{self._data.format_nodes(start, 10 * width)} +{len(nodes) - len(start)}" for start in starts)

@@ -305,7 +305,7 @@ class PanelRenderer:
         is_offline = any(host and host.get_state(step.time_ns).is_problem for host in hosts)
         places = (step.process or place, place, Component.HOST if is_offline and place in NODE_COMPONENTS else "")
         if step.spread_ns >= SECOND and step.nodes and place != Component.GUEST:
-            owners = {step.nodes[0]}  # The column marks when the step reached this node. The others came later.
+            owners = {step.nodes[0]}  # The column marks when the step reached its first node.
         return next(
             (
                 y

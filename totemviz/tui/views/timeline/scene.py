@@ -15,7 +15,7 @@ from totemviz.state.facts import Component
 from totemviz.units import SECOND
 
 WHOLE_SECONDS_NS = 100 * SECOND
-"""From this duration on, the cards and the arrows between them show whole seconds, rounded down."""
+"""The shortest duration that cards and the arrows between them round down to whole seconds."""
 
 
 @dataclass(frozen=True)

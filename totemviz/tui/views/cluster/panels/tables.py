@@ -41,7 +41,7 @@ def _measure(scene: ClusterScene, _width: int) -> list[Space]:
     if not scene.layers & {Layer.ORDER, Layer.CHECKLIST}:
         return []
     if not (scene.is_lesson or scene.write) and all(node.is_offline for node in scene.nodes.values()):
-        return []  # The last deliveries of rings that no longer exist explain nothing.
+        return []  # All nodes are offline, so their last delivered messages are no longer relevant.
     sizes = _list_block_sizes(scene)
     fewest = sum(min(size, _MIN_NODE_LINES) for size in sizes)
     # A lesson that reveals a table talks about it, so the table matters more than the optional rows of the cards.

@@ -25,7 +25,7 @@ def _describe(scene: ClusterScene, sync: FileSync, nodeid: int) -> tuple[str, st
     if own == leaders:
         return str(own.version), "equal", Tone.DIM
     node = scene.state.nodes[nodeid]
-    is_behind = scene.state.is_simulated and node.version < leaders.version  # The leader can leave before the end.
+    is_behind = scene.state.is_simulated and node.version < leaders.version  # The leader might leave mid-sync.
     if sync.finished_ns >= 0 and node.dcdb_mode == "SYNCED" and not is_behind:
         return f"{own.version} → {leaders.version}", "updated", Tone.SUCCESS
     return str(own.version), "older", Tone.DATA
