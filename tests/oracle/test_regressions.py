@@ -336,6 +336,7 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "another node's pause ends": (make_random_run(147054)._replace(duration_s=20), check_ha_sentences_are_true),
     "a leader leaves during a sync": (make_random_run(148053)._replace(duration_s=135), check_labels_are_true),
     "a flush overtakes a blocked commit": (make_random_run(148054)._replace(duration_s=75), find_false_fields),
+    "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),
     "the QDevice's vote expires in a block": (make_random_run(140046)._replace(duration_s=96), check_labels_are_true),

@@ -28,7 +28,7 @@ def shows_state(node: Actual, text: str) -> bool:
 
 
 def shows_membership(node: Actual, text: str) -> bool:
-    if node.ring is None or not node.ring.listening:
+    if node.ring is None or not node.ring.listening or (node.ring.state is GATHER and not node.ring.members):
         return text == "none"
     return node.ring.state is OPERATIONAL and text.startswith(f"{node.ring.ring_id} ") and has_members(node, text)
 

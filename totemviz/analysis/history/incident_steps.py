@@ -429,4 +429,4 @@ def _merge(step: IncidentStep, nodes: list[int], time_ns: int) -> None:
         step.repeats_ns.append(time_ns)
     if added:
         step.nodes += added
-        step.spread_ns = time_ns - step.time_ns
+        step.spread_ns = max(step.spread_ns, time_ns - step.time_ns)  # A report can be backdated.
