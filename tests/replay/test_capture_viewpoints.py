@@ -57,7 +57,7 @@ def test_node_that_is_down_has_no_network_fault(fault: str) -> None:
 
 def test_minority_with_unknown_quorum_is_pointed_out() -> None:
     inputs = capture(5, 5, "shutdown node=1 at=5s", "shutdown node=2 at=7s", "shutdown node=3 at=9s")
-    assert "more than half of the nodes" in draw_cluster(inputs.timeline, 12)
+    assert "quorum needs a majority of the nodes" in draw_cluster(inputs.timeline, 12)
 
 
 @needs_lab_recordings

@@ -182,7 +182,7 @@ def test_default_rule_for_half_of_the_nodes_is_cited_only_without_corosync_conf(
     state = ClusterState()
     for event in load_recording([capture], conf=parse(text, "corosync.conf") if has_conf else None).timeline:
         state.apply(event)
-    assert ("half of the nodes" in render_headline(state, state.time_ns + SECOND)) != has_conf
+    assert ("majority of the nodes" in render_headline(state, state.time_ns + SECOND)) != has_conf
 
 
 def test_member_that_is_never_heard_is_not_called_absent(tmp_path: Path) -> None:

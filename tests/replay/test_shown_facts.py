@@ -442,7 +442,7 @@ def test_capture_warns_about_quorum_if_half_of_the_nodes_remain(tmp_path: Path) 
     run_totemviz("run", "--nodes", "4", *faults, "--headless", "--for", "20s", "--pcap", str(tmp_path / "all.pcap"))
     timeline = open_files(tmp_path / "all.pcap").timeline
     assert "enough for quorum" not in draw_cluster(timeline, 5)
-    assert "more than half of the nodes, which quorum needs by default" in draw_cluster(timeline, 18)
+    assert "quorum needs a majority of the nodes" in draw_cluster(timeline, 18)
 
 
 @pytest.mark.slow

@@ -289,7 +289,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         and (not claim.node.holds_ha_lock or claim.node.is_lock_taken_away)
     ),
     "The clocks? on <nodes> (?:was|were) set back, which can delay HA and the watchdog there": was_clock_set_back,
-    "To the watchdog, an update from before the change seems newer than it is": is_general,
+    "The watchdog's last update now appears more recent than it is": is_general,
     "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))

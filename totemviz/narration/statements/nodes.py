@@ -37,7 +37,7 @@ SHOW_LOST_WRITE_NS = 60 * SECOND
 """How long a lost write is reported."""
 
 SHOW_QDEVICE_LOSS_NS = 600 * SECOND
-"""How long a logged loss of the QDevice is reported. corosync-qdevice doesn't log that it has reconnected."""
+"""How long a logged loss of the QDevice is reported. The replay can't tell when the node reconnects."""
 
 SHOW_REFUSAL_NS = 5 * SECOND
 """How long a failed command or write is reported."""
