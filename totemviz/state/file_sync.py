@@ -8,10 +8,12 @@ it works for captures too.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from enum import StrEnum, auto
 from typing import NamedTuple
 
 from totemviz.pmxcfs.effects import ChangeCommitted, DfsmModeChanged
 from totemviz.state.deliveries import Membership, Message
+from totemviz.state.node import NodeSnapshot
 from totemviz.trace.events import UNKNOWN, Body
 from totemviz.trace.message_contents import MessageContent, Purpose
 from totemviz.units import SECOND
@@ -26,6 +28,15 @@ class TreeVersion(NamedTuple):
 
     version: int
     mtime: int
+
+
+class SyncRole(StrEnum):
+    """How the tree of a participant compares with that of the leader. `UPDATED` means that it was older at first."""
+
+    LEADER = auto()
+    EQUAL = auto()
+    OLDER = auto()
+    UPDATED = auto()
 
 
 class FileSync(NamedTuple):
@@ -53,6 +64,19 @@ class FileSync(NamedTuple):
     def has_differences(self) -> bool:
         """Whether the messages so far show that the trees of the participants weren't equal."""
         return self.update_count > 0 or len({each for each in self.versions.values() if each.version >= 0}) > 1
+
+    def find_role(self, node: NodeSnapshot, *, is_simulated: bool) -> SyncRole | None:
+        """Return the role of a node that has announced its version, or None if the leader's version isn't known."""
+        best = self.versions.get(self.leader)
+        if node.info.nodeid == self.leader:
+            return SyncRole.LEADER
+        if best is None or best.version < 0:
+            return None
+        if self.versions[node.info.nodeid] == best:
+            return SyncRole.EQUAL
+        is_behind = is_simulated and node.version < best.version  # The leader might leave in the middle.
+        is_updated = self.finished_ns >= 0 and node.dcdb_mode == "SYNCED" and not is_behind
+        return SyncRole.UPDATED if is_updated else SyncRole.OLDER
 
 
 def is_state_transfer(body: Body) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from textual.geometry import Region
 
+from tests.oracle.checks.labels import is_not_updated
 from tests.oracle.sample import Sample, sometimes
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.cluster import scene_renderer
@@ -28,7 +29,7 @@ def find_false_words(sample: Sample, nodeid: int, text: str) -> Iterator[str]:
     claims = {
         r"\boffline|\bfenced|\brebooting": not node.is_powered,
         r"no quorum|read-only": False in node.quorum_verdicts,
-        r"fences? (\w+ )?in|\d s left": bool(node.watchdog_states & {"counting", "expired"}),
+        r"fences? (\w+ )?in|\d s left": bool(node.watchdog_states & {"counting", "expired"}) or is_not_updated(node),
         r"(?<!not )armed": "armed" in node.watchdog_states,
         r"broken": "broken" in node.watchdog_states,
         r"\bhung": node.is_disk_hung,

@@ -115,7 +115,7 @@ def is_to_be_moved(shown: Shown) -> bool:
 def shows_countdown(shown: Shown) -> bool:
     """Return whether the watchdog is counting down. `checks.forecasts` compares the deadline with the reset."""
     is_named = f" {shown.sample.scene.nodes[shown.node.nodeid].short_name} " in shown.text
-    is_counting = bool(shown.node.watchdog_states & {"counting", "expired"})
+    is_counting = bool(shown.node.watchdog_states & {"counting", "expired"}) or is_not_updated(shown.node)
     return is_counting and is_named and shown.numbers[-1] == shown.value // SECOND
 
 
@@ -340,10 +340,11 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "watchdog_clock": lambda shown: "armed" in shown.node.watchdog_states and was_clock_set_back(shown.node),
     "watchdog_overdue": lambda shown: shown.node.watchdog_states == {"armed", "counting"},
     "watchdog_fences": shows_countdown,
-    "feed_waits": lambda shown: "counting" in shown.node.watchdog_states,
+    "feed_waits": lambda shown: "counting" in shown.node.watchdog_states or is_not_updated(shown.node),
     "feed_paused": lambda shown: (
         "counting" in shown.node.watchdog_states
         and shown.node.is_blocked("pve-ha-crm" if "CRM" in shown.text else "watchdog-mux")
+        and (shown.node.is_frozen or "✕ node frozen" not in shown.label.wordings)
     ),
     "feed_clock": lambda shown: (
         "counting" in shown.node.watchdog_states and shown.node.host.processes.clock.step_ns > 0

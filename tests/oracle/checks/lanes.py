@@ -141,7 +141,10 @@ def check_watchdog_lanes(sample: Sample) -> Iterator[str]:
     for nodeid in sample.actual:
         status = sample.history.data.facts.get_fact(nodeid, Component.WATCHDOG).status
         kind = sample.scene.nodes[nodeid].watchdog.kind
-        if any((status is each) != (kind == label) for each, label in WATCHDOG_LABEL_KINDS.items()):
+        if (nodeid in threatened) != (kind == "watchdog_fences"):
+            yield f"the card of node {nodeid} has the label {kind}, but the forecasts name the nodes {threatened}"
+        differs = any((status is each) != (kind == label) for each, label in WATCHDOG_LABEL_KINDS.items())
+        if differs and nodeid not in threatened:
             yield f"the watchdog lane of node {nodeid} says {status}, but its card has the label {kind}"
         if nodeid in threatened and status in (Status.ARMED, Status.CLOCK_SET_BACK):
             yield f"the watchdog lane of node {nodeid} says {status}, but a forecast names the node"

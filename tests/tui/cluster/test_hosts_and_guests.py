@@ -51,7 +51,7 @@ def test_forecast_names_all_nodes_without_quorum_as_soon_as_it_names_one() -> No
     session = simulate(22, do.FailSwitch(at=at(20), duration=at(120)), ha=True)
     while "will fence" not in read_narration(session).partition(".")[0]:
         session.advance(at(0.5))
-    assert "gets no updates" in draw(session)
+    assert all(f"fences {name} in" in draw(session) for name in "ABC")
     assert "will fence A, B and C" in read_narration(session)
 
 

@@ -9,17 +9,21 @@ from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_guest_fact, read_watchdog_fact
 from totemviz.state.guest_recovery import classify_guest
-from totemviz.state.node import GuestSnapshot, NodeSnapshot
-from totemviz.state.stall_detection import STALL_NS, find_process_stall
-from totemviz.state.watchdog import (
-    CAUSES_WITH_RENEWED_LOCK,
-    FULL_COUNTDOWN_NS,
-    MISSED_UPDATE_NS,
-    URGENT_NS,
-    FenceCause,
-    WatchdogState,
-    read_watchdog,
+from totemviz.state.host_status import (
+    Durability,
+    PmxcfsProblem,
+    can_write,
+    classify_durability,
+    count_unapplied_changes,
+    find_applied_change,
+    find_pmxcfs_problem,
+    is_client_waiting,
+    is_lock_overdue,
+    is_lock_renewal_failing,
 )
+from totemviz.state.node import GuestSnapshot, NodeSnapshot
+from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.watchdog import FULL_COUNTDOWN_NS, FenceCause, WatchdogState, explain_late_update, read_watchdog
 from totemviz.state.watched_line import select_line
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.tui.drawing.palette import Tone
@@ -50,6 +54,35 @@ _LOCK_LABELS = {
     "expired": create_label("lock_expired", Tone.PROBLEM, "expired"),
 }
 
+_FEED_LABELS = {
+    FenceCause.EXPIRED: create_label("feed_expired", Tone.PROBLEM, "✕ updates no longer count", "✕ reset due"),
+    FenceCause.CLOCK_JUMPED: create_label("feed_clock", Tone.PROBLEM, "✕ the clock jumped ahead", "✕ clock jump"),
+    FenceCause.FROZEN: create_label("feed_paused", Tone.PROBLEM, "✕ watchdog-mux is paused", "✕ node frozen"),
+    FenceCause.MUX_PAUSED: create_label("feed_paused", Tone.PROBLEM, "✕ watchdog-mux is paused", "✕ mux paused"),
+    FenceCause.CRM_PAUSED: create_label("feed_paused", Tone.PROBLEM, "✕ the CRM is paused", "✕ CRM paused"),
+}
+
+_PMXCFS_LABELS = {
+    None: NO_LABEL,
+    PmxcfsProblem.FAILED: create_label("pmxcfs_error", Tone.PROBLEM, "failed"),
+    PmxcfsProblem.READ_ONLY: create_label("pmxcfs_read_only", Tone.PROBLEM, "read-only"),
+    PmxcfsProblem.DISCONNECTED: create_label("pmxcfs_syncing", Tone.MEMBERSHIP, "disconnected", "no CPG"),
+    PmxcfsProblem.NO_COROSYNC: create_label("pmxcfs_syncing", Tone.MEMBERSHIP, "no CPG"),
+    PmxcfsProblem.JOINING: create_label("pmxcfs_syncing", Tone.MEMBERSHIP, "joining"),
+    PmxcfsProblem.SYNCING: create_label("pmxcfs_syncing", Tone.MEMBERSHIP, "syncing"),
+}
+
+_DURABILITY_LABELS = {
+    Durability.IN_MEMORY: create_label("not_durable", Tone.DIM, "○ not written yet", "○ not written", "○"),
+    Durability.IN_PAGE_CACHE: create_label(
+        "not_durable", Tone.DIM, "○ {seq} only in page cache", "○ in page cache", "○ in cache", "○ RAM"
+    ),
+    Durability.ON_DISK: create_label(
+        "durable", Tone.SUCCESS, "✓ {seq} is durable", "✓ {seq} durable", "✓ durable", "✓"
+    ),
+    Durability.WRITE_FAILED: create_label("not_durable", Tone.PROBLEM, "✕ not written", "✕"),
+}
+
 _FUSE = create_label("fuse_idle", Tone.FAINT, "│ FUSE")
 _CPG = create_label("cpg_idle", Tone.FAINT, "│ CPG")
 
@@ -77,13 +110,16 @@ class HostLabels:
         node: The node to describe.
         now_ns: The current virtual time.
         write: The write to /etc/pve whose progress the Cluster view shows, or None.
+        is_threatened: Whether a forecast says that the node will be fenced.
     """
 
-    def __init__(self, state: ClusterState, node: NodeSnapshot, now_ns: int, write: WriteProgress | None) -> None:
+    def __init__(
+        self, state: ClusterState, node: NodeSnapshot, now_ns: int, write: WriteProgress | None, is_threatened: bool
+    ) -> None:
         self._state, self._node, self._now_ns, self._write = state, node, now_ns, write
         self._nodeid = node.info.nodeid
         self._watchdog = read_watchdog(node, now_ns)
-        self._threat = self._watchdog.cause
+        self._threat = explain_late_update(node, now_ns) if is_threatened else self._watchdog.cause
         self._pmxcfs_stall = find_process_stall(node, "pmxcfs", now_ns)
         step = state.write_step
         self._step = step if step and step.node == self._nodeid and now_ns == state.time_ns else None
@@ -107,10 +143,7 @@ class HostLabels:
     def _applied_change(self) -> FileOperationProgress | None:
         """The latest change of the current write that this node has applied."""
         write = self._state.writes[self._step.write] if self._step else self._write
-        changes = reversed(write.changes) if write and not write.failed else ()
-        return next(
-            (change for change in changes if self._nodeid in change.applied and (change.result or 0) >= 0), None
-        )
+        return find_applied_change(write, self._nodeid) if write else None
 
     @property
     def has_new_value(self) -> bool:
@@ -121,12 +154,6 @@ class HostLabels:
 
     def _is_recent(self, time_ns: int) -> bool:
         return self._now_ns - time_ns < RESULT_VISIBLE_NS
-
-    def _is_between_calls(self, write: WriteProgress) -> bool:
-        """Return whether a command that hasn't ended is doing work outside /etc/pve, such as creating disks."""
-        node = self._node
-        applied_ns = write.changes[-1].applied.get(self._nodeid, self._now_ns) if write.changes else self._now_ns
-        return self._now_ns - applied_ns > STALL_NS and node.dcdb_mode == "SYNCED" and not node.waits
 
     def _add_duration(self, since_ns: int, *texts: str) -> list[str]:
         """Return each text followed by the time since `since_ns`, or an empty list if no time has passed yet."""
@@ -195,6 +222,10 @@ class HostLabels:
             return create_label("watchdog_idle", Tone.FAINT, "not armed", "idle"), 0.0
         left_ns = watchdog.get_left_ns(self._now_ns)
         share = max(0.0, 1 - left_ns / FULL_COUNTDOWN_NS) if watchdog.reset_ns >= 0 else 0.0
+        if self._threat:
+            left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
+            wordings = [f"fences {name} in {left}", f"fence in {left}", f"{left} left", left]
+            return create_label("watchdog_fences", Tone.PROBLEM, *wordings, value=left_ns), share
         if watchdog.risk:
             return create_label("watchdog_at_risk", Tone.PROBLEM, "gets no updates", "no updates", "at risk"), share
         status = read_watchdog_fact(self._state, self._node, self._now_ns).status
@@ -203,22 +234,13 @@ class HostLabels:
             return create_label("watchdog_clock", Tone.PROBLEM, *wordings), share
         if status is Status.UPDATE_OVERDUE:
             return create_label("watchdog_overdue", Tone.PROBLEM, "update is overdue", "overdue"), share
-        if not self._threat:
-            wordings = ["armed, updates unknown"] if self._state.is_from_logs else []
-            return create_label("watchdog_armed", Tone.FAINT, *wordings, "armed"), share
-        left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
-        wordings = [f"fences {name} in {left}", f"fence in {left}", f"{left} left", left]
-        return create_label("watchdog_fences", Tone.PROBLEM, *wordings, value=left_ns), share
+        wordings = ["armed, updates unknown"] if self._state.is_from_logs else []
+        return create_label("watchdog_armed", Tone.FAINT, *wordings, "armed"), share
 
     def label_feed(self) -> Label:
         """Return the label for the line from the watchdog to the HA lock, or `NO_LABEL` if the watchdog is idle."""
-        if self._threat is FenceCause.EXPIRED:
-            return create_label("feed_expired", Tone.PROBLEM, "✕ updates no longer count", "✕ reset due")
-        if self._threat is FenceCause.CLOCK_JUMPED:
-            return create_label("feed_clock", Tone.PROBLEM, "✕ the clock jumped ahead", "✕ clock jump")
-        if self._threat in (FenceCause.FROZEN, *CAUSES_WITH_RENEWED_LOCK):
-            process = "the CRM" if self._threat is FenceCause.CRM_PAUSED else "watchdog-mux"
-            return create_label("feed_paused", Tone.PROBLEM, f"✕ {process} is paused", "✕ paused")
+        if self._threat in _FEED_LABELS:
+            return _FEED_LABELS[self._threat]
         if self._threat:
             return create_label("feed_waits", Tone.PROBLEM, "▼ waits for a lock renewal", "▼ waits for lock")
         if self._watchdog.state is not WatchdogState.ARMED:
@@ -229,16 +251,13 @@ class HostLabels:
         """Return the label for the node's HA lock, such as "renewed 3 s ago", or `NO_LABEL` if the node is off."""
         if self._node.is_powered_off:
             return NO_LABEL
-        if self._node.ha_lock == "lost" and self._node.lrm_state in ("active", "maintenance"):
-            # The LRM retries for a few seconds before it reports the loss, which is when the Timeline shows it.
+        if is_lock_renewal_failing(self._node):
             return create_label("lock_not_renewed", Tone.PROBLEM, "renewal failed", "not renewed", "failed")
         if self._node.ha_lock != "held" or self._node.ha_lock_renewed_ns < 0:
             return _LOCK_LABELS.get(self._node.ha_lock) or create_not_recorded_label(self._state)
         age_ns = self._now_ns - self._node.ha_lock_renewed_ns
         age = format_seconds(age_ns)
-        has_other_cause = self._threat in (FenceCause.EXPIRED, FenceCause.FROZEN, *CAUSES_WITH_RENEWED_LOCK)
-        is_late = age_ns > (MISSED_UPDATE_NS if self._threat else FULL_COUNTDOWN_NS - URGENT_NS)
-        if is_late or (self._threat and not has_other_cause):
+        if is_lock_overdue(self._node, self._threat, self._now_ns):
             wordings = [f"last renewed {age} ago", f"renewed {age} ago", f"{age} old"]
             return create_label("lock_overdue", Tone.PROBLEM, *wordings, value=age_ns)
         wordings = [f"renewed {age} ago", f"{age} old"] if age_ns >= SECOND else ["just renewed", "renewed"]
@@ -255,7 +274,7 @@ class HostLabels:
         if write.finished_ns < 0:
             waited = format_countdown(self._now_ns - write.started_ns)
             wordings = [f"waiting for {waited}", f"waits {waited}", "waits"]
-            if self._is_between_calls(write):
+            if not is_client_waiting(self._node, write, self._now_ns):
                 wordings = [f"running for {waited}", f"runs {waited}", "runs"]
             return LayerLabels(
                 create_label("client_waits", Tone.DATA, *wordings, solid=self._stage is WriteStage.CALLED), file
@@ -266,7 +285,7 @@ class HostLabels:
             return LayerLabels(
                 create_label("client_failed", Tone.PROBLEM, f"✕ {error}", "✕ failed", solid=is_new), file
             )
-        is_outdated = self._threat or self._pmxcfs_stall or not (self._node.quorate and self._node.replicates_files)
+        is_outdated = self._threat or not can_write(self._node, self._now_ns)
         if is_outdated and not is_new:  # A green OK would suggest that another write would succeed too.
             age = format_seconds(self._now_ns - write.finished_ns)
             return LayerLabels(create_label("client_ok", Tone.DIM, f"was OK {age} ago", "was OK"), file)
@@ -279,7 +298,7 @@ class HostLabels:
         It says whether a call is passing through, waiting, or denied. If the node is off, it is `NO_LABEL`.
         """
         write = self._own_write
-        is_writing = write is not None and write.finished_ns < 0 and not self._is_between_calls(write)
+        is_writing = write is not None and is_client_waiting(self._node, write, self._now_ns)
         if self._node.is_powered_off:
             return NO_LABEL
         if self._pmxcfs_stall and self._threat and write is not None and not is_writing:
@@ -310,7 +329,7 @@ class HostLabels:
             wordings = [*self._add_duration(stall.since_ns, word), word]
             blocked = create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=not stall.is_for_disk)
             return LayerLabels(blocked, self._label_backlog() or memdb, self._label_stall_cause(stall.is_for_disk))
-        if mode := self._label_pmxcfs_mode():
+        if mode := _PMXCFS_LABELS[find_pmxcfs_problem(self._state, node)]:
             return LayerLabels(mode, memdb, mode if mode.kind == "pmxcfs_read_only" else NO_LABEL)
         change = self._applied_change
         if change is None or not self._is_recent(change.applied[self._nodeid]):
@@ -332,28 +351,11 @@ class HostLabels:
             wordings = [*self._add_duration(stall.since_ns, "blocked"), "blocked"]
             silence = create_label("pmxcfs_silent", Tone.PROBLEM, "sends nothing (inferred)", "≈ sends nothing")
             return LayerLabels(create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=True), memdb, silence)
-        return LayerLabels(self._label_pmxcfs_mode(), memdb)
-
-    def _label_pmxcfs_mode(self) -> Label:
-        node = self._node
-        if node.dcdb_mode == "ERROR":
-            return create_label("pmxcfs_error", Tone.PROBLEM, "failed")
-        if node.quorate is False and self._state.has_pmxcfs and (node.dcdb_mode or self._state.is_from_logs):
-            return create_label("pmxcfs_read_only", Tone.PROBLEM, "read-only")
-        if node.is_pmxcfs_disconnected:
-            return create_label("pmxcfs_syncing", Tone.MEMBERSHIP, "disconnected", "no CPG")
-        if node.dcdb_mode != "SYNCED" and (node.dcdb_mode or self._state.is_simulated):
-            word = "joining" if node.dcdb_mode in ("", "START", "LEAVE") else "syncing"
-            return create_label("pmxcfs_syncing", Tone.MEMBERSHIP, word if node.corosync_alive else "no CPG")
-        return NO_LABEL
+        return LayerLabels(_PMXCFS_LABELS[find_pmxcfs_problem(self._state, self._node)], memdb)
 
     def _label_backlog(self) -> Label:
         node = self._node
-        if not node.corosync_alive or "corosync" in node.waits or node.dcdb_mode != "SYNCED":
-            return NO_LABEL  # The changes of the other nodes don't reach this pmxcfs.
-        members = (peer for peer in self._state.nodes.values() if peer.ring_id == node.ring_id)
-        count = max(member.version for member in members) - node.version
-        if count <= 0:
+        if not (count := count_unapplied_changes(self._state, node)):
             return NO_LABEL
         wordings = [f"{format_count(count, 'change')} not applied", f"{count} not applied", f"v{node.version}"]
         return create_label("memdb_backlog", Tone.TEXT, *wordings, value=count)
@@ -414,31 +416,10 @@ class HostLabels:
         node, change = self._node, self._applied_change
         if not node.pmxcfs_alive:
             return NO_LABEL
-        if change is not None and not self._is_recent(change.durable.get(self._nodeid, change.applied[self._nodeid])):
-            change = None
-        if change is not None and self._nodeid in change.durable:
-            wordings = [f"✓ {change.seq} is durable", f"✓ {change.seq} durable", "✓ durable", "✓"]
-            return create_label("durable", Tone.SUCCESS, *wordings, value=change.get_version(self._nodeid))
-        if (
-            change is not None
-            and node.dcdb_mode == "ERROR"
-            and change.get_version(self._nodeid) > node.committed_version
-        ):
-            return create_label(
-                "not_durable", Tone.PROBLEM, "✕ not written", "✕", value=change.get_version(self._nodeid)
-            )
-        if change is not None and self._stage is not WriteStage.APPLIED and not node.only_wal_header_written:
-            wordings = [f"○ {change.seq} only in page cache", "○ in page cache", "○ in cache", "○ RAM"]
-            return create_label("not_durable", Tone.DIM, *wordings, value=change.get_version(self._nodeid))
-        if change is not None:
-            return create_label(
-                "not_durable",
-                Tone.DIM,
-                "○ not written yet",
-                "○ not written",
-                "○",
-                value=change.get_version(self._nodeid),
-            )
+        if change is not None and self._is_recent(change.durable.get(self._nodeid, change.applied[self._nodeid])):
+            label = _DURABILITY_LABELS[classify_durability(node, change)]
+            wordings = [wording.format(seq=change.seq) for wording in label.wordings]
+            return label._replace(wordings=tuple(wordings), value=change.get_version(self._nodeid))
         if count := node.cached_changes:
             changes = format_count(count, "change")
             wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed"]

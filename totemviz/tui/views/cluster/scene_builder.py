@@ -9,6 +9,7 @@ from totemviz.narration.formatting import format_count, format_node, format_node
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.facts import Status, read_power_off
+from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
@@ -91,6 +92,7 @@ class _SceneBuilder:
         node_order = [nodeid for ring in self._rings for nodeid in ring.nodeids]
         self._network = NetworkLabels(state, self._now_ns, context.session.network, node_order)
         self._write = _find_current_write(state, self._now_ns)
+        self._threatened = {forecast.node for forecast in forecast_fencing(state, self._now_ns)}
         self._faulty_links: dict[int, tuple[int, int]] = {}
         self._watched, self._guarantees = find_watched_line(state), check_guarantees(state)
         self._values = ValueLabels(state, self._watched, self._guarantees[Guarantee.SAME_FILES])
@@ -147,7 +149,7 @@ class _SceneBuilder:
 
     def _build_node(self, node: NodeSnapshot, ring: RingGroup) -> NodeScene:
         state, nodeid = self._state, node.info.nodeid
-        host = HostLabels(state, node, self._now_ns, self._write)
+        host = HostLabels(state, node, self._now_ns, self._write, nodeid in self._threatened)
         corosync = CorosyncLabels(state, node, ring, self._now_ns, self._is_circling(ring))
         watchdog, watchdog_share = host.label_watchdog()
         value = self._values.label_node(nodeid, host.has_new_value)

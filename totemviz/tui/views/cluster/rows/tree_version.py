@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-from totemviz.state.file_sync import FileSync
+from totemviz.state.file_sync import FileSync, SyncRole
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.cluster.parts import Card, CardRow, Column, Space
 from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
+
+_TONES: dict[SyncRole | None, Tone] = {
+    SyncRole.LEADER: Tone.HEAD,
+    SyncRole.OLDER: Tone.DATA,
+    SyncRole.UPDATED: Tone.SUCCESS,
+}
 
 
 def _find_sync(scene: ClusterScene, nodeid: int) -> FileSync | None:
@@ -17,18 +23,9 @@ def _find_sync(scene: ClusterScene, nodeid: int) -> FileSync | None:
 
 def _describe(scene: ClusterScene, sync: FileSync, nodeid: int) -> tuple[str, str, Tone]:
     """Return a node's version, its role in a synchronization, and the tone of that role."""
-    own, leaders = sync.versions[nodeid], sync.versions.get(sync.leader)
-    if nodeid == sync.leader:
-        return str(own.version), "leader", Tone.HEAD
-    if leaders is None or leaders.version < 0:
-        return str(own.version), "", Tone.DIM
-    if own == leaders:
-        return str(own.version), "equal", Tone.DIM
-    node = scene.state.nodes[nodeid]
-    is_behind = scene.state.is_simulated and node.version < leaders.version  # The leader might leave mid-sync.
-    if sync.finished_ns >= 0 and node.dcdb_mode == "SYNCED" and not is_behind:
-        return f"{own.version} → {leaders.version}", "updated", Tone.SUCCESS
-    return str(own.version), "older", Tone.DATA
+    role = sync.find_role(scene.state.nodes[nodeid], is_simulated=scene.state.is_simulated)
+    update = f" → {sync.versions[sync.leader].version}" if role is SyncRole.UPDATED else ""
+    return f"{sync.versions[nodeid].version}{update}", role or "", _TONES.get(role, Tone.DIM)
 
 
 def _draw(card: Card) -> None:
@@ -41,7 +38,7 @@ def _draw(card: Card) -> None:
         role = ""
     name = choose_label(("version ", "v"), card.width - len(version) - len(role) - 4)
     canvas.put_line(card.x + 1, card.y, [(name, Tone.DIM), (version, Tone.HEAD)], card.right)
-    if role == "leader":
+    if role == SyncRole.LEADER:
         canvas.put_chip(card.right - len(role) - 2, card.y, role, Tone.TEXT)
     else:
         canvas.put_right(card.right - 1, card.y, role, tone, bold=tone is not Tone.DIM)
