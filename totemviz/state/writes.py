@@ -77,7 +77,7 @@ class FileOperationProgress(msgspec.Struct):
 
     def is_lost_on(self, nodeid: int) -> bool:
         """Return whether a node has lost the change. A node that never had it is only behind while another has it."""
-        return nodeid in self.lost and (nodeid in self.delivered or not self.applied)
+        return nodeid in self.lost and (nodeid in self.versions or nodeid in self.copied or not self.applied)
 
 
 class WriteProgress(msgspec.Struct):

@@ -10,6 +10,7 @@ import pytest
 from tests.tui.cluster.situations import at, seek, simulate
 from tests.tui.cluster.test_combined_states import draw
 from tests.tui.cluster.test_consistency import read_narration
+from totemviz.debugger.cursor import StepUnit
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.session.session import Session
@@ -179,10 +180,12 @@ def test_picture_follows_the_one_of_two_writes_that_the_headline_describes() -> 
     assert "only in RAM" in draw(session) and "in progress" not in draw(session)
 
 
+@pytest.mark.slow
 def test_write_that_a_node_applies_after_its_state_transfer_is_not_lost() -> None:
     reboot = do.CutPower(at=at(8), node=10), do.StartNode(at=at(22), node=10)
     stall = do.StallDisk(at=at(17), node=1, duration=at(12))
     write = do.WriteFile(at=at(19), node=1, path=PATH)
-    state = simulate(36, *reboot, stall, write, nodes=10, host_model=HostModel.MEASURED).cursor.state
-    assert 10 in state.writes[1].changes[-1].applied
-    assert not any(change.is_lost_on(10) for change in state.writes[1].changes)
+    session = simulate(28.9, *reboot, stall, write, nodes=10, host_model=HostModel.MEASURED)
+    while 10 not in session.cursor.state.writes[1].changes[-1].applied:
+        assert session.step_forward(StepUnit.EVENT)
+        assert not any(change.is_lost_on(10) for change in session.cursor.state.writes[1].changes)
