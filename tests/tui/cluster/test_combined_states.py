@@ -362,8 +362,7 @@ def test_ring_moves_as_soon_as_a_resent_token_arrives() -> None:
 @pytest.mark.slow
 def test_narrow_rows_say_on_which_side_the_network_is_cut() -> None:
     picture = draw(simulate(4, do.CutLinks(at=at(3), nodes=(6, 7)), nodes=7), 80, 20)
-    assert "cut below" in picture
-    assert "cut above" in picture
+    assert (picture.count("partition 1"), picture.count("partition 2")) == (5, 2)
     picture = draw(simulate(4, do.FailSwitch(at=at(3), duration=at(9)), nodes=7), 80, 20)
     assert picture.count("✕ isolated") == 7
 

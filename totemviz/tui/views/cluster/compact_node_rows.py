@@ -76,15 +76,18 @@ def _label_write(scene: ClusterScene, node: NodeScene) -> Label:
 
 
 def _label_network(scene: ClusterScene, node: NodeScene) -> Label:
-    if node.link or not any(node.nodeid in split for split in scene.splits):
+    """Return a node's link problem. If the network is split, the sides that aren't single nodes are numbered."""
+    if node.link or not scene.splits:
         return node.link
     if is_cut_off(scene.state, node.nodeid):
         return create_label("split", Tone.PROBLEM, "✕ isolated", "isolated")
-    side = "below" if any(node.nodeid == left for left, _ in scene.splits) else "above"
-    return create_label("split", Tone.PROBLEM, f"✕ cut {side}", f"cut {side}")
+    order = [nodeid for nodeid in scene.nodes if not is_cut_off(scene.state, nodeid)]
+    starts = [order[0], *(right for _, right in scene.splits if right in order[1:])]
+    number = sum(order.index(start) <= order.index(node.nodeid) for start in starts)
+    return create_label("split", Tone.PROBLEM, f"partition {number}") if starts[1:] else NO_LABEL
 
 
-_NETWORK = Column("network", 10, 10, _label_network)
+_NETWORK = Column("network", 12, 10, _label_network)
 _OTHER_COLUMNS = (
     Column("write", 12, 2, _label_write, "durable"),
     Column("QDevice", 10, 9, lambda _, node: node.qdevice),

@@ -29,7 +29,7 @@ _MAX_CONTENT_WIDTH, _MIN_CELL_WIDTH = 15, 13
 _MAX_CHANGES, _MAX_LATEST = 12, 4
 """The number of file changes to show, and of the latest deliveries of any kind."""
 
-_SKIP = "⋯ "
+_SKIP, _SKIP_TO_NEW_MEMBERSHIP = "⋯ ", "⋯ new membership "
 
 _ABSENCES = {
     Absence.NOT_A_MEMBER: (Tone.FAINT, ("",)),
@@ -49,7 +49,7 @@ class _Column(NamedTuple):
     item: Item
     x: int
     width: int
-    follows_skip: bool
+    skip: str
 
 
 def draw_order_block(canvas: Canvas, scene: ClusterScene, block: OrderBlock, region: Region, has_footer: bool) -> None:
@@ -181,7 +181,7 @@ class _BlockPainter:
         positions = {item: index for index, item in enumerate(self._table.columns)}
         widths: dict[Item, int] = {}
         placed: list[_Column] = []
-        skips: dict[tuple[Item, Item], bool] = {}
+        skips: dict[tuple[Item, Item], str] = {}
         for item in self._rank_columns():
             if item in widths:
                 continue
@@ -193,14 +193,20 @@ class _BlockPainter:
             for each in sorted(widths, key=positions.__getitem__):
                 pair = (columns[-1].item if columns else each), each
                 if pair not in skips:
-                    skips[pair] = bool(columns) and not self._table.is_consecutive(*pair)
-                x += len(_SKIP) * skips[pair]
+                    skips[pair] = self._label_skip(*pair) if columns else ""
+                x += len(skips[pair])
                 columns.append(_Column(each, x, widths[each], skips[pair]))
                 x += widths[each] + 1
             if x > self._region.right or widths[item] < _MIN_CELL_WIDTH // 2:
                 break
             placed = columns
         return placed
+
+    def _label_skip(self, item: Item, following: Item) -> str:
+        """Return the mark for what lies between two columns. The sequence numbers restart in each membership."""
+        if isinstance(item, Message) and isinstance(following, Message) and item.membership != following.membership:
+            return _SKIP_TO_NEW_MEMBERSHIP
+        return "" if self._table.is_consecutive(item, following) else _SKIP
 
     # Drawing
 
@@ -217,8 +223,7 @@ class _BlockPainter:
 
     def _draw_heading(self, column: _Column) -> None:
         canvas, y = self._canvas, self._region.y
-        if column.follows_skip:
-            canvas.put(column.x - len(_SKIP), y, _SKIP, Tone.FAINT)
+        canvas.put(column.x - len(column.skip), y, column.skip, Tone.FAINT if column.skip == _SKIP else Tone.MEMBERSHIP)
         if isinstance(column.item, Message):
             self._explain_message(column.item, Region(column.x, y, column.width, 1 + self._line_count))
             canvas.put(column.x + 1, y, str(column.item.seq), Tone.DIM if column.item.file_changes else Tone.FAINT)
