@@ -10,14 +10,14 @@ from totemviz.state.forecasts import Condition, Forecast, Outcome
 from totemviz.units import SECOND
 
 _CONDITIONS = {
-    Condition.DISK_RESPONDS: ("the disk responds in time", "the disks respond in time"),
+    Condition.DISK_RESPONDS: ("the disk responds {when}", "the disks respond {when}"),
     Condition.DISK_CATCHES_UP: ("the disk catches up in time", "the disks catch up in time"),
     Condition.NODE_IS_REPAIRED: ("its disk and services are fixed in time", "the disks and services are fixed in time"),
-    Condition.PAUSE_ENDS: ("the pause ends in time", "the pauses end in time"),
+    Condition.PAUSE_ENDS: ("the pause ends {when}", "the pauses end {when}"),
     Condition.QUORUM_RETURNS: ("{node} regains quorum in time", "they regain quorum in time"),
-    Condition.COROSYNC_STARTS: ("corosync starts in time",),
+    Condition.COROSYNC_STARTS: ("corosync starts {when}",),
     Condition.SERVICES_START: ("corosync and pmxcfs start in time",),
-    Condition.PMXCFS_RESTARTS: ("pmxcfs is restarted in time",),
+    Condition.PMXCFS_RESTARTS: ("pmxcfs is restarted {when}",),
     Condition.MEMBERSHIP_FORMS: ("the membership change ends in time",),
     Condition.COROSYNC_SYNCS: ("corosync finishes synchronizing in time",),
     Condition.LOCK_IS_RENEWED: ("{node} renews its HA lock in time", "they renew their HA locks in time"),
@@ -36,10 +36,15 @@ _COMMON_CONDITIONS = {
 """For each outcome, the condition whose clause also covers all its other conditions."""
 
 
-def format_condition(state: ClusterState, condition: Condition, nodeids: Sequence[int] = ()) -> str:
-    """Return a clause such as `unless C regains quorum in time`. `nodeids` has the nodes that it is about."""
+def format_condition(state: ClusterState, condition: Condition, nodeids: Sequence[int] = (), when: str = "") -> str:
+    """Return a clause such as `unless C regains quorum in time`. `nodeids` has the nodes that it is about.
+
+    `when` replaces the words `in time` for a condition that can be scheduled, such as the end of a pause.
+    """
     clause = _CONDITIONS[condition][-1 if len(nodeids) > 1 else 0]
-    return "unless " + clause.replace("{node}", format_nodes(state, nodeids) if nodeids else "the node")
+    return "unless " + clause.format(
+        node=format_nodes(state, nodeids) if nodeids else "the node", when=when or "in time"
+    )
 
 
 def format_unless(state: ClusterState, forecasts: Sequence[Forecast]) -> str:
@@ -48,13 +53,17 @@ def format_unless(state: ClusterState, forecasts: Sequence[Forecast]) -> str:
     if not conditions:
         return ""
     condition = conditions[0] if len(conditions) == 1 else _COMMON_CONDITIONS[forecasts[0].outcome]
-    return format_condition(state, condition, [forecast.node for forecast in forecasts])
+    when = "early" if all(forecast.is_repair_late for forecast in forecasts) else ""
+    return format_condition(state, condition, [forecast.node for forecast in forecasts], when)
 
 
 def format_time_left(forecasts: Sequence[Forecast], now_ns: int) -> str:
     """Return the time until the deadlines of one or more forecasts, such as `41 s`, `40 to 47 s`, or `about 11 s`."""
     left_ns = [max(0, forecast.due_ns - now_ns) for forecast in forecasts]
-    about = "about " if any(forecast.is_inferred for forecast in forecasts) else ""
+    # After a jump of the clock, the reset comes a second earlier if an HA daemon happens to wake watchdog-mux.
+    about = (
+        "about " if any(each.is_inferred or each.unless is Condition.UPDATE_IS_IN_TIME for each in forecasts) else ""
+    )
     if max(left_ns) < SECOND:
         return "about 1 s" if about else "less than 1 s"
     return about + format_seconds_range(min(left_ns), max(left_ns))

@@ -148,18 +148,21 @@ def _repeats_step(problem: Statement, step: Statement) -> bool:
     return isinstance(step, _MEMBERSHIP_STATEMENTS) and isinstance(problem, _MEMBERSHIP_STATEMENTS)
 
 
-def _omit_reported_pauses(problems: Iterable[Statement], warnings: list[Statement]) -> Iterator[Statement]:
-    """Yield the problems, except for pauses that a warning already names as its cause.
+def _omit_reported_causes(problems: Iterable[Statement], warnings: list[Statement]) -> Iterator[Statement]:
+    """Yield the problems, except for a pause or a stopped corosync that a warning already names as its cause.
 
     If such a pause blocks the synchronization of other nodes, that effect is still reported.
     """
-    causes = [each.causes for each in warnings if isinstance(each, watchdog.FencingPredicted) and not each.is_brief]
-    paused = [nodeids for each in causes for cause, nodeids in each if cause is FenceCause.PAUSED]
+    detailed = (each for each in warnings if isinstance(each, watchdog.FencingPredicted) and not each.is_brief)
+    causes = [cause for warning in detailed for cause in warning.causes]
     for problem in problems:
-        if not isinstance(problem, nodes.NodeBlocked) or problem.is_for_disk or (problem.node,) not in paused:
-            yield problem
-        elif problem.syncing_nodes:
-            yield replace(problem, is_reported=True)
+        match problem:
+            case nodes.NodeBlocked(is_for_disk=False) if (FenceCause.PAUSED, (problem.node,)) in causes:
+                yield from [replace(problem, is_reported=True)] if problem.syncing_nodes else []
+            case nodes.NodesOffline(cause="removed") if (FenceCause.NO_COROSYNC, problem.nodes) in causes:
+                pass
+            case _:
+                yield problem
 
 
 def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics) -> list[Statement]:
@@ -209,13 +212,31 @@ def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
     return problems if gathering else [*problems, *ring.report_token_timeout(state, now_ns)]
 
 
-def _prepend_total_outage(state: ClusterState, now_ns: int, ring_problems: list[Statement]) -> list[Statement]:
-    """If no guest is running, put the downtime first, because it matters more than a step of a membership change."""
-    if any(guest.runs_on for guest in state.guests.values()) or not isinstance(
-        ring_problems[0], _MEMBERSHIP_STATEMENTS
-    ):
-        return ring_problems
-    return [*guests.report_guests_down(state, now_ns)][:1] + ring_problems
+def _order_ring_problems(
+    state: ClusterState, now_ns: int, ring_problems: list[Statement], warnings: list[Statement], losses: list[Statement]
+) -> list[Statement]:
+    """Return the ring's problems together with the `warnings` about watchdogs and the predicted `losses` of quorum.
+
+    The screen has room for only a few sentences, so a warning or packet loss displaces the details of the ring.
+    """
+    packet_loss = [*ring.report_packet_loss(state)]
+    first, *others = ring_problems
+    is_forming = isinstance(first, _MEMBERSHIP_STATEMENTS)
+    is_urgent = any(not isinstance(each, watchdog.FencingPredicted) or each.is_urgent(state) for each in warnings)
+    if not is_urgent and any(isinstance(each, ring.TokenTimeoutPending) for each in others):
+        return [first, *packet_loss, *others, *warnings, *losses]  # That timeout is only seconds away.
+    leading = [replace(first, is_brief=True) if (warnings and not is_urgent) or (packet_loss and is_forming) else first]
+    if is_forming and not any(guest.runs_on for guest in state.guests.values()):
+        leading[:0] = [*guests.report_guests_down(state, now_ns)][:1]  # The outage matters more than a protocol step.
+    if packet_loss:
+        warnings = _shorten_forecasts(warnings)
+    if is_urgent:
+        return [*warnings, *losses, *leading, *packet_loss, *others]
+    return [*leading, *warnings, *packet_loss, *others, *losses]
+
+
+def _shorten_forecasts(warnings: list[Statement]) -> list[Statement]:
+    return [replace(each, is_brief=True) if isinstance(each, watchdog.FencingPredicted) else each for each in warnings]
 
 
 def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statement]) -> list[Statement]:
@@ -227,17 +248,13 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     repairs = [
         each for split in partitions if not ring_problems for each in nodes.report_restored_network(state, split)
     ]
-    if losses or repairs:
-        warnings = [
-            replace(each, is_brief=True) if isinstance(each, watchdog.FencingPredicted) else each for each in warnings
-        ]
+    # Unless a link is cut, packet loss is what keeps the partitions apart.
+    packet_loss = [*ring.report_packet_loss(state)]
+    split_causes = packet_loss if partitions and not any(link.cut for link in state.links.values()) else []
+    if losses or repairs or split_causes:
+        warnings = _shorten_forecasts(warnings)
     if ring_problems:
-        ring_problems = _prepend_total_outage(state, now_ns, ring_problems)
-        is_urgent = any(
-            not isinstance(warning, watchdog.FencingPredicted) or warning.is_urgent(state) for warning in warnings
-        )
-        problems = warnings + losses + ring_problems if is_urgent else ring_problems + warnings + losses
-        return [*problems, *ring.report_packet_loss(state)]
+        return _order_ring_problems(state, now_ns, ring_problems, warnings, losses)
     down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
     inquorate = [*nodes.report_nodes_without_quorum(state, now_ns)] or [*nodes.report_half_of_nodes(state, now_ns)]
@@ -249,25 +266,26 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     return [
         *warnings,
         *losses,
+        *split_causes,
         *repairs,
         *(each for each in broken if each.lack_locks),
         *partitions,
         *inquorate,
-        *_omit_reported_pauses(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
+        *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state),
         *(() if warnings else nodes.report_unavailable_pmxcfs(state)),
         *nodes.report_lost_writes(state, now_ns),
         *guests.report_ha_failures(state, now_ns),
         *(() if down else recovered),
         *nodes.report_blocked_node_outside_ring(state, now_ns),
-        *(() if is_fence_reported else nodes.report_offline_nodes(state, now_ns)),
+        *(() if is_fence_reported else _omit_reported_causes(nodes.report_offline_nodes(state, now_ns), warnings)),
         *watchdog.report_watchdogs_at_risk(state, now_ns),
         *down,
         *(recovered if down else ()),
         *(each for each in broken if not each.lack_locks),
         *watchdog.report_clocks_set_back(state, now_ns),
         *nodes.report_qdevice_keeps_quorum(state),
-        *ring.report_packet_loss(state),
+        *packet_loss,
         *nodes.report_link_down(state),
         *nodes.report_unreachable_qdevice(state, now_ns),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),

@@ -10,6 +10,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import NamedTuple
 
+from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
@@ -17,6 +18,7 @@ from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, get_qdevice_wait_ns, has_degraded_link
 from totemviz.state.watchdog import (
     FenceCause,
+    Watchdog,
     WatchdogState,
     explain_late_update,
     get_reset_without_locks_ns,
@@ -90,6 +92,8 @@ class Forecast(NamedTuple):
         unless: What could prevent the outcome, or None if nothing can.
         guest: The HA service ID, such as `vm:130`, if the outcome is `GUEST_STARTED`.
         is_inferred: Whether the deadline was calculated from a log message.
+        repair_ns: The virtual time at which the condition is scheduled to occur, such as the end of a pause, or -1.
+        is_repair_late: Whether that is too late to prevent the outcome.
     """
 
     outcome: Outcome
@@ -98,6 +102,8 @@ class Forecast(NamedTuple):
     unless: Condition | None
     guest: str = ""
     is_inferred: bool = False
+    repair_ns: int = -1
+    is_repair_late: bool = False
 
 
 _CONDITION_BY_CAUSE = {
@@ -138,14 +144,27 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
     watchdogs = {nodeid: read_watchdog(node, now_ns) for nodeid, node in state.nodes.items()}
     causes = {dog.cause for dog in watchdogs.values()}
     forecasts = [
-        Forecast(
-            Outcome.FENCED, nodeid, dog.reset_ns, _get_condition(state, nodeid, cause), is_inferred=dog.is_inferred
-        )
+        _forecast_reset(state, nodeid, dog, cause)
         for nodeid, dog in watchdogs.items()
         if any(causes) and (cause := explain_late_update(state.nodes[nodeid], now_ns))
         if cause in causes and dog.reset_ns >= 0
     ]
     return sorted(forecasts, key=lambda forecast: forecast.due_ns)
+
+
+def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause: FenceCause) -> Forecast:
+    node, condition = state.nodes[nodeid], _get_condition(state, nodeid, cause)
+    repairs_ns: dict[Condition | None, int] = {
+        Condition.PAUSE_ENDS: node.pause_end_ns,
+        Condition.DISK_RESPONDS: -1 if node.disk_fault == "stuck" else node.stalled_until_ns,
+        Condition.COROSYNC_STARTS: node.starts_ns.get("corosync", -1),
+        Condition.PMXCFS_RESTARTS: node.starts_ns.get("pmxcfs", -1),
+    }
+    repair_ns = repairs_ns.get(condition, -1)
+    # A paused watchdog-mux can save the node until the last moment. One that runs gives up earlier.
+    is_mux_paused = cause in (FenceCause.FROZEN, FenceCause.MUX_PAUSED)
+    is_late = repair_ns >= watchdog.reset_ns - (0 if is_mux_paused else DEVICE_TIMEOUT_S * SECOND) and repair_ns >= 0
+    return Forecast(Outcome.FENCED, nodeid, watchdog.reset_ns, condition, "", watchdog.is_inferred, repair_ns, is_late)
 
 
 def _get_condition(state: ClusterState, nodeid: int, cause: FenceCause) -> Condition | None:

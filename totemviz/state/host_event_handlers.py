@@ -219,8 +219,10 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
         node = state.get_or_add_node(event)
         node.is_booting = not node.corosync_alive and not node.is_powered_off
     elif body.action == "restart_service" and body.arguments.get("process") in ("corosync", "pmxcfs"):
-        node = state.get_or_add_node(event)
-        node.restarting |= set() if node.is_powered_off else {body.arguments["process"]}
+        node, process = state.get_or_add_node(event), body.arguments["process"]
+        node.restarting = node.restarting | ({} if node.is_powered_off else {process: body.arguments["downtime"]})
+        if not (node.corosync_alive if process == "corosync" else node.pmxcfs_alive):
+            node.schedule_start(process, event.time_ns)
     elif body.action == "pause" and body.arguments.get("process") == "host":  # A freeze extends all current pauses.
         node = state.get_or_add_node(event)
         node.schedule_pause_end(node.waits, event.time_ns + body.arguments["duration"])
@@ -274,7 +276,7 @@ def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> 
 def _mark_powered_off(state: ClusterData, node: NodeSnapshot) -> None:
     node.is_powered_off, node.is_boot_stalled, node.cached_changes, node.loaded_until_ns = True, False, 0, -1
     node.has_unsynced_wal = node.is_booting = node.is_shutting_down = False
-    node.restarting = frozenset()
+    node.restarting, node.starts_ns = {}, {}
     node.waits = {process: wait for process, wait in node.waits.items() if process in ("corosync", "pmxcfs")}
     _reset_ha(state, node)
 

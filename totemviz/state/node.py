@@ -239,8 +239,10 @@ class NodeSnapshot(msgspec.Struct):
     is_boot_stalled: bool = False
     is_booting: bool = False
     """Whether the simulated node has been started, and is about to start corosync."""
-    restarting: frozenset[str] = frozenset()
-    """The services on the simulated node that were asked to restart and haven't started again yet."""
+    restarting: dict[str, int] = {}
+    """The downtime in nanoseconds of each simulated service that was asked to restart and hasn't started yet."""
+    starts_ns: dict[str, int] = {}
+    """When each of these services starts, if it has already exited. Copies of the node share both dicts."""
     is_shutting_down: bool = False
     is_rebooting: bool = False
     """Whether the simulated node was fenced or has shut down, and is going to boot again automatically."""
@@ -299,6 +301,12 @@ class NodeSnapshot(msgspec.Struct):
             if process in processes and not wait.is_for_disk
         }
 
+    def schedule_start(self, process: str, now_ns: int) -> None:
+        """Record when a service that is down at the virtual time `now_ns` starts again, if it was asked to restart."""
+        if process in self.restarting:
+            start_ns = now_ns + self.restarting[process]
+            self.starts_ns = self.starts_ns | {process: min(start_ns, self.starts_ns.get(process, start_ns))}
+
     @property
     def ha_lock_name(self) -> str:
         """The name of the node's HA lock in /etc/pve/priv/lock."""
@@ -352,7 +360,8 @@ class NodeSnapshot(msgspec.Struct):
     def on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         """Record that the node is powered on and, if the process is corosync or pmxcfs, that it is running."""
         self.is_powered_off = False
-        self.restarting -= {body.process}
+        self.restarting = {name: downtime_ns for name, downtime_ns in self.restarting.items() if name != body.process}
+        self.starts_ns = {name: start_ns for name, start_ns in self.starts_ns.items() if name != body.process}
         if body.process == "pmxcfs":
             self.pmxcfs_alive, self.pmxcfs_exit, self.dcdb_mode, self.has_joined_group = True, "", "", False
         elif body.process == "corosync":
@@ -375,6 +384,7 @@ class NodeSnapshot(msgspec.Struct):
         `reason`, such as `killed`, becomes the node's `state_text`.
         """
         self.corosync_alive, self.is_inferred = False, event.inferred
+        self.schedule_start("corosync", event.time_ns)
         self.state, self.state_text, self.state_since_ns = "DOWN", reason, event.time_ns
         self.commit_token = self.aru_readings = None
         self.token_deadline_ns = -1
@@ -395,6 +405,7 @@ class NodeSnapshot(msgspec.Struct):
     def on_pmxcfs_exited(self, event: ev.Event, body: pmxcfs.PmxcfsExited | ev.ProcessKilled) -> None:
         """Record that pmxcfs is no longer running, and whether it stopped cleanly."""
         self.pmxcfs_alive = False
+        self.schedule_start("pmxcfs", event.time_ns)
         self.pmxcfs_exit = "killed" if isinstance(body, ev.ProcessKilled) else "crashed" if body.signal else "stopped"
         self.dcdb_mode = ""
 

@@ -112,6 +112,8 @@ def check_forecasts_come_true(sample: Sample) -> Iterator[str]:
         # The processes of a frozen host resume in separate steps of one instant, so the whole instant counts.
         first = bisect_left(range(promise.event_id + 1), promise.time_ns, key=lambda index: timeline[index].time_ns)
         events = map(timeline.__getitem__, range(first, len(timeline)))
+        if forecast.is_repair_late:  # The scheduled end of the fault doesn't count.
+            events = (each for each in events if each.time_ns < forecast.repair_ns or is_outcome(each, forecast))
         is_kept = any(is_outcome(event, forecast) or is_condition(event, forecast) for event in events)
         if not is_kept and not has_new_fault(sample, promise.time_ns):
             yield (

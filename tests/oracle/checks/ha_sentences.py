@@ -13,9 +13,12 @@ from tests.oracle.actual import Actual
 from tests.oracle.checks.labels import cannot_write, is_not_updated
 from tests.oracle.checks.ring_sentences import count_spare_votes
 from tests.oracle.sample import Sample
+from totemviz.corosync.effects import DaemonExited
 from totemviz.ha.file_formats import get_guest_config_path
 from totemviz.narration.statements import Statement, guests, watchdog
+from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
+from totemviz.sim.interventions import RestartService
 from totemviz.totem.effects import Log
 from totemviz.totem.states import OPERATIONAL
 from totemviz.trace import events as ev
@@ -169,6 +172,21 @@ def ends_stall_in_time(claim: Claim) -> bool:
     return claim.seconds < 0 or (device.is_unresponsive(end_ns - 1) and not device.is_unresponsive(end_ns + SECOND))
 
 
+def starts_in_time(claim: Claim, process: str) -> bool:
+    """Return whether a service is stopped, and a restart will start it after the stated time."""
+    sample, nodeid = claim.sample, claim.node.nodeid
+    exits = sample.list_events(ev.ProcessKilled, DaemonExited if process == "corosync" else PmxcfsExited)
+    exits_ns = [
+        each.time_ns for each in exits if (each.node, getattr(each.body, "process", process)) == (nodeid, process)
+    ]
+    restarts = (each.intervention for each in sample.world.applied if isinstance(each.intervention, RestartService))
+    return not claim.node.host.processes.is_alive(process) and any(
+        (max(restart.at, *exits_ns) + restart.downtime - sample.now_ns) // SECOND == claim.seconds
+        for restart in restarts
+        if (restart.node, restart.process) == (nodeid, process)
+    )
+
+
 def has_blocked_daemon(node: Actual) -> bool:
     return node.is_blocked("pmxcfs") or node.is_blocked("corosync")
 
@@ -218,7 +236,7 @@ _REST = "(?: for another <seconds>)?"
 
 SENTENCES: dict[str, Callable[[Claim], Any]] = {
     # Watchdogs
-    r"The watchdog will fence <nodes> in (?:[\d to]+|less than 1) s unless .*": is_update_late,
+    r"The watchdog will fence <nodes> in (?:(?:about )?[\d to]+|less than 1) s unless .*": is_update_late,
     r"The watchdog will reset <nodes> in (?:[\d to]+|less than 1) s": lambda claim: (
         "expired" in claim.node.watchdog_states
     ),
@@ -256,6 +274,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         and claim.sample.now_ns - find_last_corosync_start(claim).time_ns <= 10 * SECOND
     ),
     "<nodes> <has> no quorum" + _NO_RENEWAL: lambda claim: claim.node.ring and False in claim.node.quorum_verdicts,
+    **{
+        f"{name} on <nodes> is stopped{_REST}{_NO_RENEWAL}": lambda claim, name=name: starts_in_time(claim, name)
+        for name in ("corosync", "pmxcfs")
+    },
     "corosync isn't running on <nodes>" + _NO_RENEWAL: lambda claim: claim.node.ring is None,
     "The disk on <nodes> is full and pmxcfs isn't working" + _NO_RENEWAL: lambda claim: (
         "full" in claim.node.disk_faults and claim.node.pmxcfs_mode in ("", "ERROR")

@@ -382,7 +382,9 @@ def check_visible_headline(sample: Sample) -> Iterator[str]:
     if any(len(sample.find_guest_nodes(guest)) > 1 for guest in sample.state.guests):
         yield from () if "at the same time" in visible else [f"no warning that a guest runs twice: {visible}"]
         return
+    is_token_overdue = any(isinstance(statement, ring.TokenTimeoutPending) for statement in sample.statements)
     warnings = " ".join(re.findall(r"will (?:fence|reset) (.*?) in ", visible))
     for nodeid, node in sample.actual.items():
-        if node.must_warn_of_reset and node not in parse_nodes(sample, warnings):
+        has_countdown = sample.scene.nodes[nodeid].watchdog.kind == "watchdog_fences" and not is_token_overdue
+        if (node.must_warn_of_reset or has_countdown) and node not in parse_nodes(sample, warnings):
             yield f"no warning that node {nodeid} is about to be fenced: {visible}"

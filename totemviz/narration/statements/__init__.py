@@ -52,16 +52,21 @@ def render_statement_sentences(subject: object, state: ClusterState, **overrides
     return [_UNNAMED_NODE.sub(lambda match: match[0].capitalize(), text) for text in texts]
 
 
-class Statement(msgspec.Struct, frozen=True):
+class Statement(msgspec.Struct, frozen=True, kw_only=True):
     """The base class for facts about the cluster that the narration can state in English.
 
     A subclass holds the data in its fields. Its text comes from the table that is named after the class in
     `statements.toml`, `token_statements.toml`, or `write_statements.toml`.
+
+    Attributes:
+        is_brief: Whether to leave out the details, because the next statement needs the space.
     """
+
+    is_brief: bool = False
 
     def render_sentences(self, state: ClusterState) -> list[str]:
         """Return the main sentence, followed by any details. `state` supplies the node labels."""
-        return render_statement_sentences(self, state)
+        return render_statement_sentences(self, state)[: 1 if self.is_brief else None]
 
     def render(self, state: ClusterState) -> str:
         """Return the statement's sentences as one English paragraph. `state` supplies the node labels."""

@@ -37,16 +37,11 @@ class FencingPredicted(Statement, frozen=True):
         forecasts: The forecast for each node, with the earliest reset first. Either all have a condition, or none has.
         causes: Pairs of a reason for the missing updates, and the IDs of the nodes to which it applies.
         now_ns: The current virtual time.
-        is_brief: Whether to leave out the details, because the next statement needs the space.
     """
 
     forecasts: tuple[Forecast, ...]
     causes: tuple[tuple[FenceCause, tuple[int, ...]], ...]
     now_ns: int
-    is_brief: bool = False
-
-    def render_sentences(self, state: ClusterState) -> list[str]:
-        return super().render_sentences(state)[: 1 if self.is_brief else None]
 
     @property
     def nodes(self) -> tuple[int, ...]:
@@ -131,7 +126,7 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
                 by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))
             is_unexplained = has_ring_problem and state.is_simulated and {*by_cause} == {FenceCause.UNKNOWN}
             is_brief = is_unexplained or (is_certain and group != tuple(forecasts))
-            yield FencingPredicted(group, tuple(by_cause.items()), now_ns, is_brief)
+            yield FencingPredicted(group, tuple(by_cause.items()), now_ns, is_brief=is_brief)
     managed = [guest for guest in state.guests.values() if guest.state != "ignored"]
     ha_nodes = {nodeid for guest in managed for nodeid in (guest.home, *guest.runs_on)}
     for forecast in forecasts if state.guests and state.is_simulated else ():
