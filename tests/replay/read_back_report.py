@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import permutations
 from math import inf
 
 from tests.replay.exported_runs import (
@@ -32,7 +33,7 @@ _DAY_S = 86_400
 _NODE_LIST = r"(?:pve|[Nn]odes? )\d+(?:(?:, | and )(?:pve|nodes? )?\d+(?: more)?)*"
 _CLOCK = r"(?:about )?(\d\d):(\d\d):(\d\d)(?:\.\d)?"
 _DURATION = r"(?:(\d+) min)? ?(?:([\d.]+) s)?"
-_OPENING = re.compile(rf"(?:Earlier, |Separately, |In addition, )?((?:[Aa]t|After) [^,]*{_CLOCK}, )?(.*)")
+_OPENING = re.compile(rf"(?:Earlier, |Separately, |In addition, )?((?:[Aa]t|After|Between) [^,]*{_CLOCK}, )?(.*)")
 _LOSES_PEERS = "loses peers, is removed"
 _NO_LINK = f"{SILENT}, {STOPPED}, starts"
 _DISTURBED = f"{NOT_WRITABLE}, {_LOSES_PEERS}, times out, token_timeout"
@@ -48,6 +49,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "corosync on N was paused.*": (PAUSED, 0, 0),
     "corosync on N reported a pause": (_DISTURBED, DETECTION_S, 0),
     "N joined the membership": ("joins", 0, 0),
+    "N rejoined( and regained quorum)?": ("joins", 0, 0),
     "N (was|were) isolated from the other nodes": (CUT, DETECTION_S, 0),
     "N split off from the other nodes": (_LOSES_PEERS, 0, 2 * DETECTION_S),
     "N left without a leave message and rejoined in the same membership change": ("is removed", 0, 0),
@@ -161,6 +163,20 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         return has_joined and int(recovery[1] or 2) <= len(run.nodes)
     if guests := re.findall(r"vm:\d+", clause):
         return _is_true_of_guests(run, clause, guests)
+    if clause.startswith("It was up again at"):
+        (time_s,) = _parse_times_s(run, clause)
+        pairs = permutations(run.nodes, 2)
+        ends_s = (end_s for pair in pairs for _, end_s in run.periods.get((pair, "link is down: True"), ()))
+        return any(abs(end_s - time_s) <= DETECTION_S for end_s in ends_s)
+    if regained := re.fullmatch(rf"({_NODE_LIST}) (rejoined and )?regained quorum", clause):
+        for node in _parse_nodes(regained[1]):
+            if not any(
+                since_s - TOLERANCE_S <= start_s <= until_s
+                for start_s, _ in run.periods.get((node, "quorum quorate"), ())
+            ):
+                return False
+        if not regained[2]:
+            return True
     listed = re.search(_NODE_LIST, clause)
     shape = re.sub(_NODE_LIST, "N", clause)
     for claims, nodes, quantifier in (

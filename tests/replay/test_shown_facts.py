@@ -234,7 +234,7 @@ def test_summary_keeps_two_failures_apart(tmp_path: Path) -> None:
     assert "vm:130" not in inputs.build_report().headline, "its failover belongs to the earlier failure"
     assert "pve2 fenced at" in draw_lanes(inputs.timeline)
     witness = open_files(*(path for path in paths if path.stem.endswith("1")))
-    assert "unexpectedly. At about 22:17:39, pve2 dropped out" in witness.build_report().headline
+    assert "pve3 rejoined. At about 22:17:39, pve2 dropped out" in witness.build_report().headline
 
 
 @pytest.mark.slow

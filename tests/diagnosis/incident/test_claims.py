@@ -85,7 +85,8 @@ def test_token_timeout_of_an_earlier_failure_does_not_date_a_later_one():
         "00:20 pve1 [QUORUM] Members[3]: 1 2 3",
         *lose("01:07", "pve1", "1 3", "2"),
     )
-    assert "At about 10:00:00, node 3 dropped out of the cluster unexpectedly. At 10:01:07, node 2" in render(diagnosis)
+    assert "At about 10:00:00, node 3 dropped out" in render(diagnosis)
+    assert "At 10:00:20, node 3 rejoined. At 10:01:07, node 2" in render(diagnosis)
 
 
 def test_wait_for_all_at_a_normal_start_is_not_a_problem():

@@ -1,18 +1,32 @@
-"""Selection of the main failure in a diagnosis, with its causes and effects."""
+"""Selection of the main failure in a diagnosis, with its causes, its effects, and the recoveries from them."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from itertools import chain
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from totemviz.diagnosis.incident.diagnosis import Diagnosis, is_same_incident
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
-from totemviz.diagnosis.incident.time_windows import REACTION_S
+from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S
+from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.membership_changes import RingChange
+from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.units import SECOND
 
 _NODE_LOSSES = ("node_vanished", "corosync_gave_up")
+_ABSENCES = (
+    *_NODE_LOSSES,
+    "split",
+    "node_left_in_order",
+    "process_not_scheduled",
+    "fenced_by_watchdog",
+    "node_crashed",
+)
+_CASES_WITH_REJOIN = ("kept_running", "rejoined_quickly", "rejoined_immediately", "corosync_restart")
 
 
 class IncidentChain(NamedTuple):
@@ -98,6 +112,46 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     named = resolve(node for finding in chain(cause, *groups[:2]) for node in finding.nodes)
     lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES and not named & resolve(each.nodes))
     return [*groups[:2], *_group_by_kind(lost), *(group for group in groups[2:] if group[0].kind == "quorum_lost")]
+
+
+def find_recoveries(
+    diagnosis: Diagnosis, steps: Sequence[Sequence[Finding]], final: RingChange | None, others: Iterable[Finding] = ()
+) -> list[list[Finding]]:
+    """Return findings for the nodes that rejoined or regained quorum after the `steps`, grouped by time and case.
+
+    A recovery is left out if it is part of the membership `final`, or if the summary omits a later failure of the node.
+    `others` holds the findings that the summary describes in addition to the `steps`.
+    """
+    resolve, shown = diagnosis.history.resolve_names, [*chain(*steps, others)]
+    losses = [each for each in diagnosis.events if each.kind in (*_ABSENCES, "quorum_lost")]
+    ends = []
+    for step in steps:
+        for node, loss in {node: each for each in reversed(step) for node in resolve(each.nodes)}.items():
+            line = _find_end(diagnosis, loss, node)
+            if line is None or (final and abs(final.time_ns - line.time_ns) <= REACTION_S * SECOND):
+                continue
+            relapses = [each for each in losses if each.began_ns > line.time_ns and node in resolve(each.nodes)]
+            if not relapses or any(each in shown for each in relapses):
+                case = "quorate" if loss.kind == "quorum_lost" else "rejoined"
+                ends.append(Finding((node,), [line], case, kind="node_joined"))
+    groups = defaultdict(list)
+    for index, moment in enumerate(split_at_gaps(sorted(ends, key=lambda end: end.time_ns), SAME_MOMENT_S * SECOND)):
+        for end in moment:
+            has_both = any(other.nodes == end.nodes and other.case != end.case for other in moment)
+            case = "rejoined_quorate" if has_both else end.case
+            groups[index, case].append(replace(end, case=case))
+    return [*groups.values()]
+
+
+def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None:
+    """Return the line in which a node recovered from a finding, or None if there is none or the finding says that."""
+    if loss.time_ns == NO_TIME or loss.case in _CASES_WITH_REJOIN or "is_brief" in loss.values:
+        return None
+    if loss.kind not in _ABSENCES:
+        return until if loss.kind == "quorum_lost" and isinstance(until := loss.values.get("until"), LogEntry) else None
+    since_ns = max(line.time_ns for line in loss.evidence)
+    joins = (each for each in diagnosis.events if each.kind == "node_joined" and each.time_ns >= since_ns)
+    return next((join.first_entry for join in joins if node in diagnosis.history.resolve_names(join.nodes)), None)
 
 
 def _group_by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.time_windows import REACTION_S, WATCHDOG_S, get_window_s
-from totemviz.replay.logs import NO_TIME
+from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.units import SECOND
@@ -73,6 +73,13 @@ class FindingGraph:
 
     def _are_separate(self, finding: Finding, sign: _Sign) -> bool:
         """Return whether a finding is about another change of the membership than a sign of a node's absence."""
+        update, until = finding.values.get("last_update"), sign.finding.values.get("until")
+        if (
+            sign.finding.kind == "quorum_lost"
+            and isinstance(update, TimeRelativeToEntry)
+            and isinstance(until, LogEntry)
+        ):
+            return until.time_ns < update.time_ns  # The watchdog was updated after quorum had returned.
         if finding.kind not in _MEMBERSHIP_EFFECTS or sign.finding.kind not in _ABSENCES or finding.is_current:
             return False
         if NO_TIME in (finding.time_ns, sign.time_ns):
@@ -84,7 +91,7 @@ class FindingGraph:
             return True  # The token had been circulating again.
         if finding.kind == "node_vanished" and not absence.nodes:  # Only the time can tell.
             return abs(finding.time_ns - absence.time_ns) > REACTION_S * SECOND
-        if isinstance(update := finding.values.get("last_update"), TimeRelativeToEntry):
+        if isinstance(update, TimeRelativeToEntry):
             if absence.began_ns - update.time_ns > WATCHDOG_S * SECOND / 2:
                 return True  # Something else had already stopped the updates of the watchdog.
             return sign.time_ns < update.time_ns and bool(self._history.find_full_ring(update.time_ns, sign.time_ns))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from itertools import dropwhile
+from itertools import dropwhile, groupby
 
 from msgspec.structs import replace
 
@@ -14,7 +14,7 @@ from totemviz.diagnosis.incident.diagnosis import (
     is_same_incident,
 )
 from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutdown, is_deliberate_excerpt
-from totemviz.diagnosis.incident.failure_chain import IncidentChain, build_incident_chain
+from totemviz.diagnosis.incident.failure_chain import IncidentChain, build_incident_chain, find_recoveries
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.rules.membership import HOST_SHUTDOWN_CASES
 from totemviz.diagnosis.incident.templates import (
@@ -38,13 +38,15 @@ from totemviz.diagnosis.incident.time_windows import (
 )
 from totemviz.diagnosis.incident.unexplained_lines import is_full_journal, might_have_caused
 from totemviz.logcatalog.matcher import HARMLESS_TEMPLATES, catalog
-from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, TOKEN_DELAYED
+from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
+from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.units import MS, SECOND
 
 _MAX_CLAUSES = 3
 _MAX_MINOR_EVENTS = 5
+_LASTING_KINDS = ("link_flapping", "no_stable_ring")
 OTHER_STACK_NOTICE = (
     "This looks like a Pacemaker cluster rather than Proxmox VE, so only the messages about corosync, quorum, and "
     "self-fencing were analyzed."
@@ -53,18 +55,19 @@ OTHER_STACK_NOTICE = (
 
 def summarize_incident(diagnosis: Diagnosis) -> str:
     """Return a paragraph that says what happened, how it affected guests, and what the state is now."""
-    chain, happened, others, stops = build_incident_chain(diagnosis), "", list[str](), list[Finding]()
+    chain, happened, others = build_incident_chain(diagnosis), "", list[str]()
+    stops = [] if chain is None else _find_later_stops(diagnosis, chain)
+    ring = _find_final_recovery(diagnosis, stops)
     if chain is not None:
-        stops = _find_later_stops(diagnosis, chain)
-        happened = _describe_incident(diagnosis, chain, stops)
-        others = [_describe_earlier_failure(diagnosis, chain), _describe_separate_failure(diagnosis, chain)]
+        happened = _describe_incident(diagnosis, chain, stops, ring)
+        others = [_describe_earlier_failure(diagnosis, chain, ring), _describe_separate_failure(diagnosis, chain)]
     elif diagnosis.history.logs.file_stats or any(not finding.is_current for finding in diagnosis.events):
         happened = _describe_minor_events(diagnosis)
     sentences = [
         happened,
         _describe_guest_downtime(diagnosis, chain),
-        _describe_recovery(diagnosis, stops),
         *others,
+        "" if ring is None else _describe_full_ring(ring),
         _describe_current_state(diagnosis, happened),
         OTHER_STACK_NOTICE if diagnosis.is_other_stack else "",
     ]
@@ -118,6 +121,8 @@ def _merge_values(value: FindingValue, other: FindingValue | None) -> FindingVal
     """Return the union of two collections, or the value if both values are equal, or else None."""
     if _as_set(value) and _as_set(other):
         return sort_nodes(_as_set(value) | _as_set(other))
+    if isinstance(value, LogEntry) and isinstance(other, LogEntry):  # Each node logs the same event.
+        return value if abs(value.time_ns - other.time_ns) < SAME_MOMENT_S * SECOND else None
     is_same = (
         isinstance(value, float) and isinstance(other, float) and format_duration_ms(value) == format_duration_ms(other)
     )
@@ -202,20 +207,32 @@ def finish_sentence(history: LogHistory, text: str) -> str:
 # What happened
 
 
-def _describe_incident(diagnosis: Diagnosis, chain: IncidentChain, stops: Sequence[Finding]) -> str:
-    last_ns = max(finding.began_ns for group in chain.groups for finding in group)
-    groups = filter(None, [*chain.groups, [stop for stop in stops if stop.began_ns <= last_ns]])
-    steps = [step for group in groups for step in _split_by_onset(diagnosis.history, group)]
+def _describe_incident(
+    diagnosis: Diagnosis, chain: IncidentChain, stops: Sequence[Finding], final: RingChange | None
+) -> str:
+    """Describe the failures, stops, and recoveries in time order. The `final` recovery has a sentence of its own."""
+    history, recurrences = diagnosis.history, _find_recurrences(diagnosis, chain)
+    steps = [step for group in chain.groups for step in _split_by_onset(history, group)]
+    onsets = [onset for step in steps for onset in _find_onsets(history, step)]
+    omitted = [group for group in recurrences if not any(finding in onsets for finding in group)]
+    is_series = len(omitted) >= _MAX_CLAUSES
+    steps += [] if is_series else omitted
+    last_ns = max(onset.began_ns for step in steps for onset in _find_onsets(history, step))
+    for _, group in groupby(stops, lambda stop: stop.began_ns > last_ns):
+        steps += _split_by_onset(history, [*group])
+    steps += find_recoveries(diagnosis, steps, final)
     # Sort a stop before failures in the same second, because the stop probably caused them.
     steps[1:] = sorted(steps[1:], key=lambda step: min(each.began_ns - (each in stops) * SECOND for each in step))
-    sentences = [_describe_in_sequence(diagnosis, steps), _describe_recurrences(diagnosis, chain)]
+    later = [step for step in steps[1:] if min(finding.began_ns for finding in step) > last_ns]
+    sentences = [_describe_in_sequence(diagnosis, [step for step in steps if step not in later])]
+    if is_series:
+        sentences.append(_describe_in_sequence(diagnosis, recurrences[-1:]))
+        sentences.append(f"That was the last of at least {len(recurrences) + 1} such failures.")
     if might_have_caused(diagnosis.unexplained_lines, chain.first):
         sentences.append("This might be only a symptom, because totemviz can't account for the lines below.")
     elif not chain.is_explained:
         sentences.append(f"{_name_evidence(diagnosis.history)} don't show the root cause.")
-    if later := [stop for stop in stops if stop.began_ns > last_ns]:
-        sentences.append(_describe_in_sequence(diagnosis, _split_by_onset(diagnosis.history, later)))
-    return " ".join(filter(None, sentences))
+    return " ".join(filter(None, [*sentences, _describe_in_sequence(diagnosis, later)]))
 
 
 def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> str:
@@ -244,7 +261,7 @@ def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> st
     return finish_sentence(diagnosis.history, f"{opening}, {when}{describe_briefly(diagnosis, [worst])}")
 
 
-def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain) -> str:
+def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, final: RingChange | None) -> str:
     """Return a sentence about a recent failure or stop that hit other nodes or was over before the incident, or ""."""
     history, first = diagnosis.history, chain.first
     described = [finding for group in chain.groups for finding in group]
@@ -267,7 +284,8 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain) -> str
     worst = min(earlier, key=lambda finding: (finding.type.rank, finding.time_ns))
     same = [finding for finding in earlier if finding.kind == worst.kind]
     when = _format_time(worst, spans_multiple_days(diagnosis.events))
-    return finish_sentence(history, f"Earlier, {when}{describe_briefly(diagnosis, same)}")
+    recoveries = _describe_in_sequence(diagnosis, find_recoveries(diagnosis, [same], final, described))
+    return f"{finish_sentence(history, f'Earlier, {when}{describe_briefly(diagnosis, same)}')} {recoveries}".strip()
 
 
 def _find_later_stops(diagnosis: Diagnosis, chain: IncidentChain) -> list[Finding]:
@@ -276,7 +294,8 @@ def _find_later_stops(diagnosis: Diagnosis, chain: IncidentChain) -> list[Findin
         finding
         for finding in diagnosis.events
         if finding.kind == "node_left_in_order" and not any(finding in group for group in chain.groups)
-        if finding.began_ns > chain.first.began_ns > NO_TIME and is_same_incident(finding, chain.first)
+        if finding.began_ns + SAME_MOMENT_S * SECOND >= chain.first.began_ns > NO_TIME
+        and is_same_incident(finding, chain.first)
     ]
 
 
@@ -327,8 +346,7 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
             when, stated = _format_time(first, dates), None if is_spread else first
             if is_spread:
                 since, until = _format_time(first, dates, "").rstrip(", "), _format_time(last, dates, "")
-                continues = first.kind == "link_flapping"  # Flapping continues after its last onset.
-                when = f"starting {when}" if continues else f"at different times between {since} and {until}"
+                when = f"{'' if first.kind in _LASTING_KINDS else 'at different times '}between {since} and {until}"
             elif _might_predate_packets(diagnosis.history, first):
                 when = f"by {_format_time(first, dates, '')}"
         sentences.append(finish_sentence(diagnosis.history, f"{when}{describe_briefly(diagnosis, group)}"))
@@ -348,7 +366,13 @@ def _might_predate_packets(history: LogHistory, finding: Finding) -> bool:
 
 
 def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Finding:
-    """Return the finding that reached its nodes last. A harmless event counts each time that it happens."""
+    """Return the finding that reached its nodes last. A harmless event counts each time that it happens.
+
+    For a lasting problem, the result is a copy that has only the last line of evidence.
+    """
+    if findings[0].kind in _LASTING_KINDS:
+        findings = [replace(finding, evidence=[line]) for finding in findings for line in finding.evidence]
+        return max(findings, key=lambda finding: finding.began_ns)
     counted = findings if findings[0].type.category is FindingCategory.HARMLESS else _find_onsets(history, findings)
     return max(counted, key=lambda finding: finding.began_ns)
 
@@ -412,23 +436,19 @@ def _format_time(finding: Finding, dates: bool, at: str = "at ") -> str:
     return f"{date}{at}{mark_estimate(finding.earlier_ms)}{format_time(first, finding.earlier_ms).partition('.')[0]}, "
 
 
-def _describe_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> str:
-    """Return a sentence about the last recurrence of the worst failure, with a count if there are several."""
-    history, later = diagnosis.history, list[Finding]()
-    described = [onset for group in chain.groups for onset in _find_onsets(history, group)]
+def _find_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> list[list[Finding]]:
+    """Return the findings for each later occurrence of the worst failure."""
+    groups = [[chain.worst]]
     for finding in diagnosis.filter_by_category(FindingCategory.FAILURE):
-        last = later[-1] if later else chain.worst
-        if finding.kind != last.kind or finding.is_current or finding.time_ns <= last.time_ns:
+        last = groups[-1][0]
+        if finding.kind != last.kind or finding.is_current or finding.time_ns < last.time_ns:
             continue
         is_much_later = finding.time_ns - last.time_ns > INCIDENT_S // 2 * SECOND
-        if is_much_later or history.find_full_ring(last.time_ns - 1, finding.time_ns):  # A node can rejoin quickly.
-            later.append(finding)
-    if not later or later[-1] in described:
-        return ""
-    same = [each for each in diagnosis.events if each.kind == chain.worst.kind and not each.is_current]
-    same = [each for each in same if 0 <= each.time_ns - later[-1].time_ns <= REACTION_S * SECOND]
-    count = f" That was the last of at least {len(later) + 1} such failures." if later[1:] else ""
-    return f"{_describe_in_sequence(diagnosis, [same])}{count}"
+        if is_much_later or diagnosis.history.find_full_ring(last.time_ns - 1, finding.time_ns):
+            groups.append([finding])
+        elif finding.time_ns - last.time_ns <= REACTION_S * SECOND:
+            groups[-1].append(finding)
+    return groups[1:]
 
 
 # Consequences
@@ -469,18 +489,22 @@ def _merge_outages(diagnosis: Diagnosis, outages: Sequence[Finding]) -> Finding:
     return replace(merged, case="", values={**merged.values, **values, **shortest, "longest": lengths[-1]})
 
 
-def _describe_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> str:
-    """Return a sentence that says when all nodes had rejoined after the failures and `stops`, or "" if unknown."""
+def _find_final_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> RingChange | None:
+    """Return the membership in which all nodes had rejoined after the failures and `stops`, or None if unknown."""
     history, failures = diagnosis.history, diagnosis.filter_by_category(FindingCategory.FAILURE)
     times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin or each.kind == "fenced_by_watchdog"]
     if not times_ns or history.latest_ring is None or any(finding.is_current for finding in diagnosis.findings):
-        return ""
+        return None
     times_ns += [line.time_ns for stop in stops for line in stop.evidence]
     last_ns = max(*times_ns, *(max(each.time_ns, each.began_ns) for each in failures))  # A reset follows its last line.
     end_ns = max(last_ns, history.latest_ring.time_ns + REACTION_S * SECOND)
     ring = history.find_full_ring(last_ns, end_ns) or history.latest_full_ring
     if ring is None or ring.size == 1 or ring.time_ns <= max(times_ns) or (ring.ring_id and not ring.joined):
-        return ""
+        return None
+    return ring
+
+
+def _describe_full_ring(ring: RingChange) -> str:
     nodes = "Both nodes" if ring.size == 2 else f"All {ring.size} known nodes"
     return f"{nodes} were in the membership again at {format_time(ring.entries[0])}."
 

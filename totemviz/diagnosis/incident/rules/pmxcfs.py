@@ -13,7 +13,7 @@ from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import ClusterMembersFile, QuorumStatus
 from totemviz.replay.logs.membership_changes import SEQ_STEP
 from totemviz.replay.logs.node_history import CLEAN_STOP_TEMPLATES, HostLog, LogHistory, parse_number
-from totemviz.replay.logs.time_index import TimeIndexedList
+from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
 from totemviz.units import SECOND
 
 MIN_BLOCKED_RETRIES = 20
@@ -190,10 +190,17 @@ def detect_unavailable_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Fi
         case = "exited" if restart is None else "restarted"
         yield make_finding([host.name], ended, case, restarted_at=restart, killed=killed or None)
         return
-    tries = sorted(host.iter_entries(*catalog.NO_PMXCFS), key=lambda entry: entry.time_ns)
-    answered = [entry for entry in host.entries if entry.process == PMXCFS]
-    if tries and not (answered and answered[-1].time_ns > tries[0].time_ns - SETTLING_S * SECOND):
-        yield make_finding([host.name], tries)
+    refusals = (line for line in host.iter_entries(*catalog.HA_WITHOUT_PMXCFS) if phrases.REFUSED.search(line.text))
+    tries = sorted((*host.iter_entries(*catalog.NO_PMXCFS), *refusals), key=lambda entry: entry.time_ns)
+    answers = TimeIndexedList(entry for entry in host.entries if entry.process == PMXCFS)
+    for series in split_at_gaps(
+        [entry for entry in tries if entry.time_ns != NO_TIME or not answers], SERIES_S * SECOND
+    ):
+        answer = answers.find_first_since(series[0].time_ns - SETTLING_S * SECOND + 1)
+        is_lasting = series[-1].time_ns - series[0].time_ns > SETTLING_S * SECOND
+        if answer is None or (is_lasting and answer.time_ns >= series[-1].time_ns):
+            yield make_finding([host.name], series, "" if answer is None else "over")
+            return
 
 
 def _find_pmxcfs_crashes(host: HostLog) -> list[LogEntry]:

@@ -61,7 +61,8 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     if not (lost or host.select(*catalog.QUORATE)):  # The CRM also waits for quorum when only its lock is refused.
         lost = [entry for entry in host.iter_entries(*catalog.HA_STATUS) if _is_ha_quorum_loss(host, entry)]
     for entry in lost:
-        regained = host.select(*_QUORUM_GAINED_MESSAGES).find_first_since(entry.time_ns + 1)
+        gains = host.select(*_QUORUM_GAINED_MESSAGES).iter_since(entry.time_ns)  # Many logs have only whole seconds.
+        regained = next((gain for gain in gains if gain.time_ns > entry.time_ns or _follows(gain, entry)), None)
         soon = regained is not None and regained.time_ns <= entry.time_ns + RESTART_S * SECOND
         restarted = soon and host.select(*catalog.COROSYNC_GONE).has_any_within(
             entry.time_ns, REACTION_S, SAME_MOMENT_S
@@ -75,6 +76,10 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
             values = _count_remaining_nodes(history, host, entry) | _explain_qdevice_vote(history, host, entry)
             is_brief = regained and entry.stamp and regained.stamp and regained.time_ns - entry.time_ns < SECOND
             yield make_finding([host.name], [entry], "", values, until=regained, is_brief=is_brief or None)
+
+
+def _follows(entry: LogEntry, other: LogEntry) -> bool:
+    return entry.file == other.file and entry.line > other.line
 
 
 def _find_ring_change(host: HostLog, loss: LogEntry) -> RingChange | None:
