@@ -19,6 +19,8 @@ START_FAILED_FINDING = "guest_start_failed"
 """The `finding` of the `ProblemReported` event for a logged failure to start a guest."""
 QDEVICE_LOST_FINDING = "qdevice_unreachable"
 """The `finding` of the `ProblemReported` event for a logged loss of the QDevice."""
+PMXCFS_MISSING_FINDING = "pmxcfs_missing"
+"""The `finding` of the `ProblemReported` event that says that pmxcfs isn't running."""
 PLANNED_STOP_FINDING = "node_left_in_order"
 """The `finding` of the `ProblemReported` event that says that a recorded node was stopped on purpose."""
 

@@ -120,6 +120,10 @@ def _read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     return Fact(Status.VOTES_FOR_SOME, supported) if supported else Fact(Status.VOTES_FOR_NONE)
 
 
+def _is_absent(node: NodeSnapshot) -> bool:
+    return node.state_text == REMOVED or node.state == "SILENT"
+
+
 class _Network:
     """The faults of all links at one point in time.
 
@@ -220,10 +224,9 @@ class _Network:
         running = {peer for peer, other in state.nodes.items() if other is not node and other.state != "DOWN"}
         reported = {peer for witness, peer, _ in state.host_links if witness == nodeid}
         is_shown = not state.is_from_logs or running <= {*reported, *fact.nodes, *node.members}
-        is_absent = node.state_text == REMOVED or node.state == "SILENT"
         if down := self._unanswered[nodeid] | (state.nodes.keys() - running - {nodeid}):
             fact = Fact(Status.OTHER_LINKS_UP, tuple(sorted({*fact.nodes, *down})))
-        return fact if running - down and is_shown and not is_absent else UNKNOWN_FACT
+        return fact if running - down and is_shown and not _is_absent(node) else UNKNOWN_FACT
 
     def _read_links(self, nodeid: int) -> Fact:
         if not (self._cuts[nodeid] or self._losses[nodeid] or self._delays[nodeid] or self._reports[nodeid]):
@@ -256,7 +259,9 @@ class _Network:
         number, *others = {self._reports[nodeid][peer] for peer in peers}
         name = "" if others or number == _ALL_LINKS else str(number)
         is_whole_link = name and self._state.is_simulated and self._find_running_peers(nodeid) <= {*peers}
-        return Fact(Status.KNET_LINK_DOWN, () if is_whole_link else peers, name)
+        # Fewer peers report an absent node when one of them stops, which doesn't mean that a link has come back.
+        is_unnamed = is_whole_link or (self._state.is_from_logs and _is_absent(self._state.nodes[nodeid]))
+        return Fact(Status.KNET_LINK_DOWN, () if is_unnamed else peers, name)
 
     def _find_running_peers(self, nodeid: int) -> set[int]:
         return {peer for peer, node in self._state.nodes.items() if peer != nodeid and self._answers_pings(node)}

@@ -10,7 +10,13 @@ from totemviz.corosync import effects as corosync
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, RESET_AFTER_EXPIRY_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state import outdated_facts
-from totemviz.state.cluster_data import PLANNED_STOP_FINDING, QDEVICE_LOST_FINDING, START_FAILED_FINDING, ClusterData
+from totemviz.state.cluster_data import (
+    PLANNED_STOP_FINDING,
+    PMXCFS_MISSING_FINDING,
+    QDEVICE_LOST_FINDING,
+    START_FAILED_FINDING,
+    ClusterData,
+)
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import MIGRATING_STATES, STATES_THAT_KEEP_STOPPED, STOPPED_STATES, GuestSnapshot, NodeSnapshot
 from totemviz.state.token import TokenPosition
@@ -449,11 +455,13 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
 
 
 def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
-    """Record a finding from a log: the reason that a guest can't run, a planned node stop, or a lost QDevice."""
+    """Record a finding from a log: the reason that a guest can't run, a stop, or a lost QDevice or pmxcfs."""
     if body.finding == PLANNED_STOP_FINDING and event.node in state.nodes:
         outdated_facts.apply_planned_stop(state, event)
     if body.finding == QDEVICE_LOST_FINDING and event.node in state.nodes:
         on_qdevice_voted(state, event, ev.QdeviceVoted("silent", 0))
+    if body.finding == PMXCFS_MISSING_FINDING and event.node in state.nodes:
+        state.nodes[event.node].pmxcfs_alive, state.nodes[event.node].dcdb_mode = False, ""
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
     # A guest can keep running if it is frozen, can't migrate, or is in the error state.
     is_down = body.finding == START_FAILED_FINDING or guest.stop_reason or guest.problem or guest.is_being_recovered

@@ -36,6 +36,7 @@ def forget_corosync(state: ClusterData, node: NodeSnapshot) -> None:
     The mode of pmxcfs becomes unknown too, because it depends on corosync.
     """
     node.reported_quorate, node.dcdb_mode = None, ""
+    _forget_lost_qdevice(state, node)
     for peer in state.nodes:
         _forget_links(state, node.info.nodeid, peer)
 
@@ -157,10 +158,18 @@ def apply_quorum(state: ClusterData, event: ev.Event, body: QuorumChanged) -> No
                 forget_host(state, peer, event.time_ns)
     elif state.is_from_logs and node.state == "GATHER":  # Votes are counted only in a complete membership.
         forget_membership(state, node, event.time_ns)
+    if body.quorate and node.reported_quorate is False:
+        _forget_lost_qdevice(state, node)
     for peer in state.nodes.values():
         if peer.is_inferred and peer.info.nodeid in node.members and peer.quorate != body.quorate:
             peer.quorate = None
     node.reported_quorate = body.quorate
+
+
+def _forget_lost_qdevice(state: ClusterData, node: NodeSnapshot) -> None:
+    """Forget that a node has lost the QDevice. Logs don't show its return, so only other changes can outdate that."""
+    if state.is_from_logs:
+        node.qdevice_vote = ""
 
 
 def _carry_over_quorum(state: ClusterData, quorate: bool | None, members: tuple[int, ...]) -> bool | None:
@@ -221,6 +230,7 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
     if reason and (peer.is_inferred or peer.get_silence(event.time_ns) != "cut off"):  # An isolated peer keeps logging.
         forget_ha(peer)
         peer.forget_waits()
+        _forget_lost_qdevice(state, peer)
     if peer.state not in ("DOWN", "STARTING") and (peer.state or not peer.state_text):
         forget_membership(state, peer, event.time_ns, reason)
 

@@ -199,11 +199,12 @@ class StepBuilder:
         )
         time_ns = self._data.facts.state.nodes[node].startup_end_ns if is_interrupted else None
         was_lost_before = any(step.kind == "quorum_lost" and node in step.nodes for step in self._chain.steps)
-        step = self._chain.add("quorum_lost", event, [node], time_ns=time_ns)
+        is_at_start = was_lost_before and not had_quorum
+        causes: list[IncidentStep] | None = [] if is_at_start and self._data.source is TimelineSource.LOG else None
+        step = self._chain.add("quorum_lost", event, [node], causes=causes, time_ns=time_ns)
         # Log lines within the same second can be out of order.
         step.causes = [cause for cause in step.causes if cause.kind != "rejoined"]
-        is_at_start = was_lost_before and not had_quorum and self._data.is_simulation
-        _set_detail(step, event, "no quorum at start" if is_at_start else "")
+        _set_detail(step, event, "no quorum at start" if is_at_start and self._data.is_simulation else "")
 
     def _add_daemon_change(self, change: FactChange, event: ev.Event) -> None:
         chain, daemon, new = self._chain, change.key.component, change.fact.status
@@ -519,7 +520,7 @@ class StepBuilder:
     def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
         if body.new == "lost_agent_lock":
             self._add("lock_lost", event)
-        elif (body.old, body.new) == ("lost_agent_lock", "active") and self._data.is_simulation:
+        elif (body.old, body.new) == ("lost_agent_lock", "active"):
             causes = self._find_recovery_causes(event)
             loss = self._find_recurring_fault("lock_lost", causes)
             self._chain.add("lock_regained", event, [event.node], causes=causes, ends=loss)

@@ -36,9 +36,6 @@ MIN_REPORTED_WAIT_NS = 20 * MS
 SHOW_LOST_WRITE_NS = 60 * SECOND
 """How long a lost write is reported."""
 
-SHOW_QDEVICE_LOSS_NS = 600 * SECOND
-"""How long a logged loss of the QDevice is reported. The replay can't tell when the node reconnects."""
-
 SHOW_REFUSAL_NS = 5 * SECOND
 """How long a failed command or write is reported."""
 
@@ -665,7 +662,7 @@ def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
 def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a warning if a log reports a lost QDevice, or if quorate nodes have lost it and have no spare vote."""
     lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")
-    if logged := tuple(node.info.nodeid for node in lost if 0 < now_ns - node.qdevice_voted_ns < SHOW_QDEVICE_LOSS_NS):
+    if logged := tuple(node.info.nodeid for node in lost if now_ns > node.qdevice_voted_ns):
         yield QdeviceLossLogged(logged)
     connected = state.qdevice.nodes if state.qdevice is not None else (*state.nodes,)
     disconnected = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and nodeid not in connected]

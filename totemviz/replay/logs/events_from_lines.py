@@ -281,7 +281,7 @@ class _LineReader:
                 yield PmxcfsExited(), False
         elif entry.template in catalog.GUEST_RECOVERED:
             if self._guest_states.get(entry.values[0]) != "recovery":  # An excerpt can omit the state change.
-                yield ev.HaStateChanged("service", entry.values[0], "fence", "recovery"), True
+                yield ev.HaStateChanged("service", entry.values[0], "fence", "recovery"), False
         elif (body := _read_ha_line(entry)) is not None:
             if isinstance(body, ev.HaStateChanged) and body.subject == "service":
                 self._guest_states[body.name] = body.new

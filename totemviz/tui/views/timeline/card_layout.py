@@ -34,6 +34,9 @@ _FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent
 _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed", "node_silent", "node_isolated"})
 """The steps whose time a capture might only imply. A silence, for example, begins before a packet goes unanswered."""
 
+_DATED_BY_THEIR_LINES = frozenset({"lock_expired", "guest_restarted"})
+"""The steps whose `inferred_verb` says only what a log line states at that time."""
+
 _WORST_OUTCOMES = frozenset({"fenced", "guest_duplicated", "guest_given_up", "write_lost"})
 """The kinds of steps whose cards are among the last to collapse."""
 
@@ -119,8 +122,10 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
         outcomes = (card for card in others if card.step.type.is_outcome)
         opened, merges = set(essential[:1]), not lay_out({*essential, *outcomes}, NARROW_GAP, merges=False)[2]
         for card in (*essential[1:], *others):
-            if lay_out(opened | {card}, NARROW_GAP, merges=merges)[2]:
-                opened.add(card)
+            # Without the card for its recovery, a brief loss of quorum would appear to last.
+            wanted = {card, *(other for other in cards if _ends_immediately(other.step, card.step))}
+            if lay_out(opened | wanted, NARROW_GAP, merges=merges)[2]:
+                opened |= wanted
     row, gaps, fits = lay_out(opened, WIDE_GAP, merges=merges)
     if not fits:
         row, gaps, _ = lay_out(opened, NARROW_GAP, merges=merges)
@@ -155,8 +160,8 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         step, weight = card.step, card.step.type.weight
         if len(scene.runs) > 1 and step not in matched:  # A comparison is about the differences.
             return weight * 2
-        if step.kind == "quorum_lost" and any(_ends_immediately(other.step, step) for other in cards):
-            return 0  # Without the recovery card, quorum would appear to stay lost.
+        if any(_ends_immediately(other.step, step) for other in cards):
+            return 0
         if descendants[step]:  # Another root cause
             return weight + 4
         if effect_counts[step] > 1:  # Two chains begin here.
@@ -169,7 +174,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
 
 def _ends_immediately(step: IncidentStep, loss: IncidentStep) -> bool:
     """Return whether `step` restores quorum within one second on all nodes that lost it in `loss`."""
-    is_recovery = step.kind == "quorum_regained" and set(loss.nodes) <= set(step.nodes)
+    is_recovery = (loss.kind, step.kind) == ("quorum_lost", "quorum_regained") and set(loss.nodes) <= set(step.nodes)
     return is_recovery and loss.order < step.order and loss.last_ns <= step.time_ns < loss.time_ns + SECOND
 
 
@@ -240,7 +245,8 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         time = ""
     elif step.kind == "note" and step.event_id < 0:
         time = "not recorded"
-    elif step.spread_ns >= SECOND:  # The time applies only to the first node.
+    elif step.spread_ns >= SECOND or (not surface.data.is_simulation and step.last_ns - step.time_ns >= SECOND):
+        # The time applies only to the first node or the first occurrence.
         time = f"from {'≈ ' if is_time_inferred(surface, step) else ''}{time.removeprefix('at ')}"
     elif is_time_inferred(surface, step):
         time = f"≈ {time}"
@@ -271,6 +277,8 @@ def is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:
     """Return whether a recording only implies the time of a step."""
     if any(0 <= step.time_ns - end_ns <= SECOND for end_ns in surface.data.gap_ends_ns):
         return True  # It might have happened while nothing was captured.
+    if step.kind in _DATED_BY_THEIR_LINES:
+        return False
     can_be_stated = surface.data.source is TimelineSource.LOG or step.kind in _INFERABLE_KINDS
     return can_be_stated and step.event_id >= 0 and surface.run.history.timeline[step.event_id].inferred
 

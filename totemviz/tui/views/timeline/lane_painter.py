@@ -19,6 +19,8 @@ from totemviz.tui.views.timeline.run_canvas import RunCanvas
 _FLAT_FILLS = {LaneSeverity.FAULT: "█", LaneSeverity.WARNING: "▒"}
 """The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
 
+_MAX_LEFT_LABEL_WIDTH = 24
+
 _GLOSSARY_TERMS = {Component.HOST: "fencing", Component.GUEST: "guests"}
 """The glossary entries of the lanes whose entry doesn't have the same name."""
 
@@ -134,7 +136,7 @@ class LanePainter:
         """
         surface, known = self._surface, len(self._surface.edges_ns) - 1
         unlabeled: _Label | None = None
-        for label in self._labels:
+        for previous, label in zip([None, *self._labels], self._labels, strict=False):
             span, y, choices, color = label
             if unlabeled and (unlabeled.y, unlabeled.span.end) == (y, span.start) and not span.state.is_problem:
                 span = self._label_from_right(unlabeled, span)
@@ -147,6 +149,8 @@ class LanePainter:
                 # The state has only just begun, so use the empty future.
                 room, is_line = surface.find_room(y, known + 1, surface.axis.width), False
                 text = choose_label(choices[-2:], len(room))
+            if not text and span.is_current and span.state.is_problem:
+                self._label_from_left(label, previous)
             unlabeled = label if span.state.is_problem and not text else None
             if not text:
                 continue
@@ -156,6 +160,16 @@ class LanePainter:
                 surface.put(column - 1, y, f" {text} ", color)
             else:
                 surface.put(column, y, text, color)
+
+    def _label_from_left(self, bar: _Label, previous: _Label | None) -> None:
+        """Draw the label of a short bar at the end of a lane before the bar, unless it would cover another bar."""
+        start = previous.span.start if previous is not None and previous.y == bar.y else 0
+        if previous is not None and previous.y == bar.y and previous.span.state.is_problem:
+            start = previous.span.end
+        room = self._surface.find_room(bar.y, max(start + 1, bar.span.start - _MAX_LEFT_LABEL_WIDTH), bar.span.start)
+        text = choose_label((f" {choice} ▸" for choice in bar.choices[-2:]), len(room))
+        if text and room.stop >= bar.span.start - 3:  # A step's number can be in between.
+            self._surface.put(room.stop - cell_len(text), bar.y, text, bar.color)
 
     def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
         """Draw the label of a short bar at the start of the following span, and return the rest of that span.

@@ -1,0 +1,88 @@
+"""Tests that the summary, the cards, and the lanes of logs show when a problem ends, and no recovery before that."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.diagnosis.incident.test_claims import NO_QUORUM, QUORATE, diagnose_lines, lose, render
+from tests.diagnosis.incident.test_evidence import diagnose_text
+from tests.replay.exported_runs import ExportedRun
+from tests.replay.read_back_causes import find_false_claims
+from tests.replay.test_exported_wording import simulate
+from tests.replay.test_read_back import fold
+from tests.replay.test_shown_causes import list_cards
+from tests.replay.test_shown_facts import draw_lanes
+from totemviz.analysis.history import History
+from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
+from totemviz.narration.headline import render_headline
+from totemviz.replay.logs.to_timeline import build_log_timeline
+from totemviz.state.facts import Component, FactKey
+
+
+def summarize(run: ExportedRun) -> str:
+    assert not find_false_claims(run, run.nodes)
+    return run.open_logs(run.nodes).build_report().headline
+
+
+@pytest.mark.slow
+def test_recovery_is_shown_although_another_node_stays_offline() -> None:
+    faults = "power_loss node=2 at=10s", "partition nodes=5 at=20s", "heal at=30s", "stop_services node=3 at=37s"
+    run = simulate(5, 1, *faults)
+    assert re.search(
+        r"pve5 lost quorum.*22:13:5\d, pve5 rejoined and regained quorum.*pve3 was stopped", summarize(run)
+    )
+    inputs = run.open_logs(run.nodes)
+    history = History(inputs.timeline)
+    history.update()
+    states = history.data.lanes[FactKey(2, Component.NETWORK)].states
+    assert len({state.labels for state in states if state.is_problem}) == 1, "no link to pve2 comes back"
+    assert "stopped" in draw_lanes(inputs.timeline), "the last bar has a label"
+
+
+@pytest.mark.slow
+def test_fencing_is_not_blamed_on_a_loss_of_quorum_that_was_over() -> None:
+    run = simulate(3, 80, "partition nodes=3 at=10s", "heal at=28s", "kill node=3 process=pmxcfs at=50s", ha=True)
+    summary = summarize(run)
+    assert re.match(r"At \S+ pmxcfs wasn't running on pve3. At about \S+ pve3 was fenced", summary)
+    assert re.search(r"Earlier, at \S+ pve3 lost quorum. At \S+ pve3 regained quorum", summary)
+    assert "pve3 HA lock back" in list_cards(run.open_logs(run.nodes))
+
+
+@pytest.mark.slow
+def test_lost_qdevice_is_reported_until_quorum_returns() -> None:
+    run = simulate(2, 30, "fail_switch duration=20s at=10s", qdevice=True)
+    timeline = run.open_logs(run.nodes).timeline
+    assert any("lost contact with the QDevice" in render_headline(fold(timeline, event.time_ns)) for event in timeline)
+    assert "QDevice" not in render_headline(fold(timeline))
+
+
+def test_quorum_that_returns_within_the_same_second_was_lost_briefly() -> None:
+    lines = *lose("00:07", "pve1", "1", "2"), f"00:07 pve1 {NO_QUORUM}", f"00:07 pve1 {QUORATE}"
+    assert "pve1 briefly lost quorum" in render(diagnose_lines(*lines))
+
+
+def test_summary_says_when_a_link_was_up_again() -> None:
+    lines = "00:07 pve1 [KNET  ] link: host: 2 link: 1 is down", "00:19 pve1 [KNET  ] rx: host: 2 link: 1 is up"
+    assert "was down. It was up again at 10:00:19." in render(diagnose_lines(*lines))
+
+
+def test_summary_gives_the_period_of_an_unstable_membership() -> None:
+    lines = (f"0{index}:00 pve1 [TOTEM ] A new membership (1.{index}0) was formed. Members" for index in range(1, 6))
+    assert "Between 10:01:00 and 10:05:00, pve1 couldn't form" in render(diagnose_lines(*lines))
+
+
+def test_logged_steps_of_the_ha_master_are_not_marked_as_inferred() -> None:
+    lines = (
+        "00:10 pve1 pve-ha-crm[7]: node 'pve3': state changed from 'online' => 'unknown'",
+        "01:00 pve1 pve-ha-crm[7]: service 'vm:106': state changed from 'started' to 'fence'",
+        "01:00 pve1 pve-ha-crm[7]: node 'pve3': state changed from 'unknown' => 'fence'",
+        "02:00 pve1 pve-ha-crm[7]: fencing: acknowledged - got agent lock for node 'pve3'",
+        "02:00 pve1 pve-ha-crm[7]: recover service 'vm:106' from fenced node 'pve3' to node 'pve2'",
+        "02:00 pve1 pve-ha-crm[7]: service 'vm:106': state changed from 'fence' to 'started'  (node = pve2)",
+    )
+    timeline = build_log_timeline(derive_timeline_events(diagnose_text("".join(f"Jan 05 10:{x}\n" for x in lines))))
+    lanes = draw_lanes(timeline)
+    assert "assigned to pve2" in lanes
+    assert "≈ 10:02:00" not in lanes
