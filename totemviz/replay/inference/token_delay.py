@@ -511,14 +511,13 @@ class TokenDelayDetector:
         if kind in ("stalled", "ended"):  # Evidence of a stall or an exit applies only to the node that shows it.
             return kind, tuple(node for node in nodes if kinds[node] == kind), quiet
         rings = facts.list_members_between(quiet.asked_ns + self._token_ns // 2, quiet.until_ns)
-        if any(ring & {*nodes} and ring - silent.keys() for ring in rings):
-            return None
-        if kind == "cut off" and len({*members} - silent.keys()) > 1 and not any(len(ring) > 1 for ring in rings):
-            return None  # If the nodes were isolated, the others would have formed a membership without them.
-        if kind == "cut off" and len(members) == 2:
-            return kind, tuple(members), quiet  # Neither node is more isolated than the other.
-        is_seen_from_minority = kind == "cut off" and 0 < len(others) < len(nodes)
-        return kind, others if is_seen_from_minority else nodes, quiet
+        has_link = any(ring & {*nodes} and ring - silent.keys() for ring in rings)
+        if kind == "cut off":
+            # If the nodes were isolated, the others would have formed a membership without them.
+            has_link |= len({*members} - silent.keys()) > 1 and not any(len(ring) > 1 for ring in rings)
+            minority = others if 0 < len(others) < len(nodes) else nodes
+            nodes = tuple(members) if len(members) == 2 else minority  # Of two nodes, neither is more isolated.
+        return None if has_link else (kind, nodes, quiet)
 
     def _find_silent_nodes(self, wait: _TokenWait, members: Sequence[int]) -> tuple[dict[int, _SilentPeriod], bool]:
         """Return the silent members during a wait, and whether their own captures show that they heard nothing."""
