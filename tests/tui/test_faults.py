@@ -97,6 +97,13 @@ async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> Non
         assert [(each.node, each.fault) for each in list_applied(session)] == [(3, "stuck")]
 
 
+async def test_typing_keeps_a_node_that_was_chosen_after_the_search_named_another() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("x", "b", "space", "right")
+        await user.type("stall")
+        assert "Stall the disk on C" in user.text
+
+
 def test_search_terms_match_only_the_beginning_of_a_word() -> None:
     assert [fault.label for fault in ALL_FAULTS if fault.contains(["hang"], "")] == [
         "Hang the disk on {node} permanently"

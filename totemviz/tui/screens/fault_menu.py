@@ -92,6 +92,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._groups, self._cluster_nodes, self._check, self._task_text = groups, nodes, check, task_text
         self._labels = {node.info.nodeid: get_node_letter(node) for node in nodes}
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
+        self._named_nodeid: int | None = None
         self._requested, self._search = requested, search
         self._items: list[MenuItem[FaultMenuEntry]] = []
         self._list = OptionList(compact=True)
@@ -142,7 +143,9 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             if matches and name:
                 self._items.append(MenuItem(None, name))
             self._items += [MenuItem(fault, fault.label) for fault in matches]
-        self.nodeid = next((names[word] for word in reversed(words) if word in names), self._chosen_nodeid)
+        named = next((names[word] for word in reversed(words) if word in names), None)
+        if named is None or named != self._named_nodeid:  # Otherwise, typing would undo a later choice.
+            self.nodeid, self._named_nodeid = named or self._chosen_nodeid, named
         labels = ((index, item.label) for index, item in enumerate(self._items) if item.value is not None)
         self._fill_list(next((index for index, label in labels if contains_search_terms(label, terms)), None))
 
