@@ -42,7 +42,7 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation) 
     assert rows["C"].differs and rows["C"].second == "down"
     assert rows["A"].first.endswith("of A, B and C, quorum")
     assert rows["A"].second.endswith("of A and B, quorum")
-    assert (rows["VM 130 downtime"].first, rows["VM 130 downtime"].second) == ("none", "11.0 s so far")
+    assert (rows["VM 130 downtime"].first, rows["VM 130 downtime"].second) == ("none", "11 s so far")
     assert "VM 110 downtime" not in rows
     early = {row.label: row for row in compare_runs(main.cursor, branch.cursor, 9 * SECOND).rows}
     assert early["longest time in which no node received a token"].differs, "it is missing still"

@@ -8,12 +8,13 @@ import msgspec
 
 from totemviz.analysis.value_origins import NODE_VALUE_FORMATTERS
 from totemviz.debugger.cursor import Cursor
-from totemviz.narration.formatting import format_duration, format_guest, format_node_state, format_nodes
+from totemviz.narration.formatting import format_duration, format_guest, format_node_state, format_nodes, format_seconds
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import STARTUP_NS, GuestSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
 
 
 class DiffRow(msgspec.Struct, frozen=True):
@@ -93,13 +94,15 @@ def _describe_node(cluster: ClusterState, nodeid: int) -> str:
 
 
 def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
-    """Format the total downtime of a guest, or return an empty string if it had none."""
+    """Format a guest's total downtime, rounded down as in the headline, or return an empty string if it had none."""
     guest = state.guests.get(name) or GuestSnapshot(name)
+    downtime_ns = guest.get_downtime_ns(now_ns)
+    text = format_seconds(downtime_ns) if downtime_ns >= SECOND else format_duration(downtime_ns)
     if len(guest.runs_on) > 1:
-        return f"{format_duration(guest.total_downtime_ns) if guest.total_downtime_ns else 'none'}, but it runs twice"
+        return f"{text if downtime_ns else 'none'}, but it runs twice"
     if guest.down_since_ns >= 0:
-        return f"{format_duration(guest.total_downtime_ns + now_ns - guest.down_since_ns)} so far"
-    return format_duration(guest.total_downtime_ns) if guest.total_downtime_ns else ""
+        return f"{text} so far"
+    return text if downtime_ns else ""
 
 
 def _format_membership_count(state: ClusterState, timeline: Timeline) -> str:
