@@ -7,10 +7,13 @@ import pytest
 from tests.analysis.histories import list_arrows, simulate
 from tests.analysis.test_event_to_explain import HA, START, ask_why
 from tests.sim.runs import seconds
+from tests.tui.timeline.situations import show
+from tests.tui.timeline.test_pictures import get_text
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component
 from totemviz.trace import events as ev
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
 pytestmark = pytest.mark.slow
 
@@ -171,3 +174,36 @@ def test_a_write_waits_for_a_paused_pmxcfs_only_if_it_delays_the_synchronization
         do.WriteFile(at=seconds(13 if root == "power_loss" else 22), node=1),
     )
     assert history.data.chain.get_latest("write_slow").root.kind == root
+
+
+def test_an_expired_lock_is_marked_only_on_the_guests_of_its_node():
+    faults = do.CutPower(at=START, node=4), do.CutPower(at=seconds(40), node=5)
+    history = simulate(140, *faults, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 4, 5)))
+    assert [step.guests for step in history.steps if step.kind == "lock_expired"] == [["vm:140"]]
+
+
+def test_a_lock_that_is_regained_after_a_warning_has_a_card_after_that_warning():
+    faults = do.CutLinks(at=START, nodes=(4, 5)), do.RestoreLinks(at=seconds(48.5))
+    history = simulate(57, *faults, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 4, 5)))
+    assert [(step.kind, step.nodes) for step in history.steps[-2:]] == [
+        ("watchdog_warned", [4]),
+        ("lock_regained", [4]),
+    ]
+
+
+def test_a_leave_message_that_a_blocked_node_reads_late_is_no_second_departure():
+    faults = (
+        do.StallDisk(at=START, node=2, duration=seconds(20)),
+        do.RestartService(at=seconds(8), node=1, process="corosync"),
+    )
+    history = simulate(28, *faults)
+    assert [(step.nodes, step.repeats_ns) for step in history.steps if step.kind == "left"] == [([1], [])]
+    assert "no timeout" not in get_text(draw_timeline(show(history), 200, 50).canvas), "B was removed"
+
+
+def test_a_recovery_never_precedes_the_command_that_caused_it():
+    commands = (do.SetExpectedVotes(at=seconds(time_s), node=node, votes=1) for time_s, node in ((25, 1), (28, 2)))
+    history = simulate(
+        40, do.CutLinks(at=seconds(10), nodes=(2,)), *commands, cluster=TWO_NODES, ha=HaSpec((1, 2)), seed=1
+    )
+    assert [step.nodes for step in history.steps if step.kind == "lock_regained"] == [[1], [2]]

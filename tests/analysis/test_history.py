@@ -59,7 +59,7 @@ STORIES = {
         network 50 µs delay
         network loss ends > C rejoined
         C rejoined > C quorate
-        C rejoined > C HA lock back""",
+        C rejoined > C HA lock regained""",
     5: """network links cut
         network links cut > token lost
         token lost > token timeout
@@ -78,7 +78,7 @@ STORIES = {
         B services start requested
         B services start requested > B rejoined
         corosync.conf edit on A > B corosync exits
-        B corosync exits > B left cleanly""",
+        B corosync exits > B left""",
     7: """C clock 70 s ahead
         C clock 70 s ahead > C watchdog warns
         C watchdog warns > C watchdog expires
@@ -201,7 +201,7 @@ WRITES = do.WriteFile(at=seconds(6), node=3, count=3)
         (19, [do.PauseProcess(at=START, node=3, duration=seconds(9))], {}, "C corosync resumes > C rejoined"),
         (12, [do.KillProcess(at=START, node=3, process="corosync")], HA, "C corosync killed > C HA lock lost"),
         (12, [do.StopClusterServices(at=START, node=3)], HA, "C services stop requested > C HA lock lost"),
-        (69, [do.ShutDownNode(at=START, node=3)], HA, "C shuts down > VM 130 recovery"),
+        (69, [do.ShutDownNode(at=START, node=3)], HA, "C shuts down > VM 130 in recovery"),
         (78, [do.ShutDownNode(at=START, node=3, reboot=True)], HA, "C shuts down > C boots"),
         (12, [do.CutLinks(at=START, nodes=(3,)), WRITES], {}, "C no quorum > write on C fails"),
         (
@@ -228,7 +228,7 @@ def test_a_broken_watchdog_explains_the_duplicate_guest_but_not_its_own_expiry()
     faults = do.BreakWatchdog(at=START, node=3), do.CutLinks(at=START, nodes=(3,))
     arrows = list_arrows(simulate(160, *faults, **HA))
     assert "C watchdog breaks > C watchdog expires" not in arrows
-    assert {"C watchdog breaks > VM 130 started twice", "VM 130 recovery > VM 130 started twice"} <= set(arrows)
+    assert {"C watchdog breaks > VM 130 started twice", "VM 130 in recovery > VM 130 started twice"} <= set(arrows)
 
 
 def test_rejected_writes_share_one_step_that_counts_them():

@@ -68,7 +68,7 @@ def test_an_action_that_the_cards_show_as_a_cause_is_not_listed_as_meanwhile():
 @pytest.mark.slow
 def test_a_node_that_gets_its_lock_back_has_a_card_that_is_explained():
     history = simulate(35, do.CutLinks(at=START, nodes=(3,)), do.RestoreLinks(at=seconds(20)), ha=HA)
-    assert list_arrows(history)[-1].endswith("> C HA lock back")
+    assert list_arrows(history)[-1].endswith("> C HA lock regained")
     chain = ask_why(history, 35)
     assert (chain.first.time_ns, chain.last.body) == (seconds(20), ev.LrmStateChanged("lost_agent_lock", "active"))
 

@@ -103,7 +103,7 @@ async def test_playback_says_when_a_recording_has_ended(end_ns: int, advice: str
 
 
 @pytest.mark.slow
-async def test_demo_loses_its_title_to_an_intervention_and_seeks_past_key_events_after_its_end() -> None:
+async def test_demo_qualifies_its_title_after_an_intervention_and_seeks_past_key_events_after_its_end() -> None:
     faults = do.CutPower(at=at(3), node=3), do.CutPower(at=at(6), node=2)
     scenario = Scenario(title="Two nodes fail", stop_after=at(4), interventions=faults)
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_demo(scenario))) as user:
@@ -120,9 +120,14 @@ async def test_demo_loses_its_title_to_an_intervention_and_seeks_past_key_events
         await user.press("g", *"10", "enter")
         await user.wait_until(lambda: user.workspace.session.cursor_time_ns >= at(8.9))
         assert user.workspace.session.cursor_time_ns <= at(9)
+        user.workspace.session.cursor.move_to(len(user.workspace.session.timeline) - 1)  # So that no branch begins.
         user.workspace.simulation.intervene(do.StartNode(node=3))
         await user.press("2")
-        assert "Two nodes fail" not in user.text
+        assert "Based on “Two nodes fail”" in user.lines[0]
+        assert user.text.count("Two nodes fail") == 1
+        for command in ("undo", "redo"):
+            await user.command(command)
+        assert "Based on “Two nodes fail”" in user.lines[0]
 
 
 async def test_explanation_of_the_article_model_does_not_replace_the_name_of_the_run() -> None:

@@ -66,6 +66,8 @@ class ClusterData:
         """The virtual time at which a link was last cut or restored, or the QDevice's connections changed."""
         self.link_restored_ns = -1
         """The virtual time at which a cut link between two nodes was last restored, or -1 if none was."""
+        self.is_script_modified = False
+        """Whether the run has both scripted interventions and those of the user."""
         self.is_ha_overridden = False
         """Whether ha-manager was run or a service was restarted. Either can take effect much later, without notice."""
         self.qdevice: ev.QnetdConnectionsChanged | None = None

@@ -207,9 +207,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     For `power_loss`, also mark the node as powered off. Separate events for each process and guest follow.
     """
     previous = state.last_intervention and state.last_intervention.body
-    if state.run is not None and isinstance(previous, ev.Intervened) and previous.is_scripted != body.is_scripted:
-        # A demo's title describes the scripted outcome, which the user's action can change.
-        state.run = msgspec.structs.replace(state.run, title="")
+    state.is_script_modified |= isinstance(previous, ev.Intervened) and previous.is_scripted != body.is_scripted
     state.last_intervention, state.refused_command = event, None
     state.is_ha_overridden |= body.action in ("ha_manager", "restart_service")
     if body.action == "power_loss":

@@ -79,11 +79,12 @@ class MembershipChanges:
         is_already_split = (
             not is_majority and bool(removed) and removed == failed and bool((running & self.departed) - members)
         )
+        left = {nodeid for nodeid in gone - failed if not _has_joined_others(state, nodeid, event.node)}
         rejoined = self.departed & members if is_majority else set()
-        self.departed = (self.departed | removed | (gone - failed)) - rejoined
+        self.departed = (self.departed | removed | left) - rejoined
         return MembershipChange(
             removed=tuple(sorted(removed)),
-            left=tuple(sorted(gone - failed)),
+            left=tuple(sorted(left)),
             rejoined=tuple(sorted(rejoined)) if body.joined or not state.is_from_logs else (),
             joined=self._find_newcomers(state, event, body),
             is_split=bool(removed) and (running | members) <= self.departed,
@@ -114,6 +115,12 @@ class MembershipChanges:
         for nodeid in (*body.members, *body.left):
             seen_ns.setdefault(nodeid, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
         return newcomers if is_settled else ()
+
+
+def _has_joined_others(state: ClusterState, nodeid: int, observer: int) -> bool:
+    """Return whether a simulated node has restarted and joined others before `observer` reports that it left."""
+    node = state.nodes[nodeid] if state.is_simulated else None
+    return node is not None and node.corosync_alive and len(node.members) > 1 and observer not in node.members
 
 
 def _might_be_running(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:

@@ -241,7 +241,7 @@ REPORTS: dict[str, Reporter] = {
     "token timeout": reported(totem.StateEntered, lambda body, _: body.reason == GatherReason.TOKEN_LOST_OPERATIONAL),
     "NODES removed(?: by OTHERS)?": list_removals,
     "cluster splits": list_splits,
-    "NODES left cleanly": list_membership_changes(lambda body: set(body.left) - set(body.unannounced)),
+    "NODES left(?: cleanly)?": list_membership_changes(lambda body: set(body.left) - set(body.unannounced)),
     "NODES joined": list_first_memberships,
     "NODES (?:had )?rejoined": list_membership_changes(lambda body: set(body.members) if body.joined else set()),
     "NODES (?:no quorum|no quorum at start|quorate|was quorate)": list_quorum_changes,
@@ -257,7 +257,7 @@ REPORTS: dict[str, Reporter] = {
     "write on NODES fails: name in use": reported(ev.WriteFinished, lambda body, _: body.result == -Errno.EEXIST),
     "NODES adopts? newer files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
     "write on NODES lost on every node": list_lost_writes,
-    "NODES (?:HA lock back|had its HA lock)": reported(
+    "NODES (?:HA lock regained|had its HA lock)": reported(
         ev.LrmStateChanged, lambda body, _: (body.old, body.new) == ("lost_agent_lock", "active")
     ),
     "NODES HA lock lost": reported(ev.LrmStateChanged, lambda body, _: body.new == "lost_agent_lock"),
@@ -265,7 +265,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES watchdog expires": reported(ev.WatchdogExpired),
     "NODES fenced": reported(ev.NodeFenced),
     "NODES HA lock (?:expires|found expired)": list_lock_expiries,
-    "GUESTS recovery": reported(ev.HaStateChanged, lambda body, _: body.new == "recovery"),
+    "GUESTS in recovery": reported(ev.HaStateChanged, lambda body, _: body.new == "recovery"),
     "GUESTS HA error state": reported(ev.HaStateChanged, lambda body, _: body.new == "error"),
     "GUESTS started on NODES": reported(ev.GuestStarted, lambda body, _: not body.source),
     "GUESTS migrated to NODES": reported(ev.GuestStarted, lambda body, _: body.source),
@@ -302,7 +302,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "network links cut": {"action": "partition"},
     ".+ → .+ cut one way": {"action": "partition_one_way"},
     "switch fails": {"action": "fail_switch", "node": 0},
-    "switch port fails": {"action": "fail_switch"},
+    "switch port of NODES fails": {"action": "fail_switch"},
     "network (?P<percent>.+)% loss": {"action": "loss"},
     "network loss ends": {"action": "loss", "percent": 0},
     "network .*(?:delay|jitter|delay ends)": {"action": "delay"},

@@ -9,15 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.analysis.histories import list_arrows, run_demo, simulate
+from tests.analysis.histories import index_world, list_arrows, run_demo, simulate
 from tests.sim.runs import find_events, seconds
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, read_files, show
 from tests.tui.timeline.test_pictures import get_text, get_tints
 from totemviz.analysis.history import History
+from totemviz.session.disk_comparison import DiskTrial
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.sim.scenario import ClusterSpec, HaSpec, build_cluster_conf
+from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
@@ -68,8 +70,8 @@ def test_an_event_has_one_number_in_both_runs_and_a_shared_one_has_one_card(size
     assert list_cards(draw_timeline(compare_models(), *size).canvas) == [
         *(("1", "C disk hangs"), ("2", "C pmxcfs blocked"), ("3", "C watchdog warns"), ("4", "C watchdog expires")),
         ("5", "node C fenced"),
-        *(("6", "token lost"), ("7", "token timeout"), ("8", "node C removed")),
-        *(("9", "C corosync blocked"), ("6", "token stuck at C"), ("7", "token timeout"), ("8", "node C removed")),
+        *(("7", "token lost"), ("8", "token timeout"), ("9", "node C removed")),
+        *(("6", "C corosync blocked"), ("7", "token stuck at C"), ("8", "token timeout"), ("9", "node C removed")),
     ]
 
 
@@ -77,7 +79,7 @@ def test_an_event_has_one_number_in_both_runs_and_a_shared_one_has_one_card(size
 def test_a_small_comparison_draws_a_shared_lane_once_and_keeps_the_lane_that_differs(height):
     text = get_text(draw_timeline(compare_models(), 80, height).canvas)
     assert len(re.findall(r" watchdog .*counting", text)) == 1
-    assert re.search(r"corosync ─ running(.*\n)+.*corosync ─+9 blocked", text)
+    assert re.search(r"corosync ─ running(.*\n)+.*corosync ─+6 blocked", text)
 
 
 def test_a_recording_and_a_simulation_share_numbers_but_no_panel():
@@ -223,3 +225,38 @@ def test_the_actions_of_the_user_stay_open_in_a_long_incident():
     )
     texts = {text for _, text in list_cards(draw_timeline(show(simulate(45, *actions, ha=HA)), 80, 19).canvas)}
     assert {"", "node C loses power", "node B loses power", "node B started"} <= texts
+
+
+def test_the_key_has_the_text_of_each_folded_card():
+    scene = get_scene("failover")
+    canvas = draw_timeline(scene, 80, 34).canvas
+    assert not all(text for _, text in list_cards(canvas))
+    opened, key = {number for number, text in list_cards(canvas) if text}, get_text(canvas)
+    for number, step in enumerate(scene.steps[0], 1):
+        words = " ".join(scene.runs[0].history.describe(step))
+        assert str(number) in opened or re.search(f" {number} (node )?{words}", key)
+
+
+@pytest.mark.slow
+def test_a_process_that_blocks_again_at_the_instant_of_resuming_has_not_recovered():
+    scenario = DiskTrial("sd-card", HostModel.MEASURED, backup=True).create_scenario()
+    world = World(scenario, build_cluster_conf(scenario))
+    world.run_until(seconds(70))
+    texts = [text for _, text in list_cards(draw_timeline(show(index_world(world)), 120, 34).canvas)]
+    assert "C pmxcfs had resumed" in texts
+
+
+def test_a_clock_is_corrected_only_if_it_was_wrong():
+    offsets = (SignedDuration(seconds(offset_s)) for offset_s in (0, 1, 0))
+    history = simulate(5, *(do.SkewClock(at=seconds(2 + n), node=1, offset=each) for n, each in enumerate(offsets)))
+    assert list_arrows(history)[::2] == ["A clock already correct", "A clock corrected"]
+
+
+def test_labels_of_the_token_plot_keep_their_distance():
+    text = get_text(draw_timeline(replace(show(run_demo(2, 40), can_grow=True), is_compact=True), 120, 7).canvas)
+    assert re.search(r"longest wait 6.9 s(?! \w)", text)
+
+
+def test_the_lane_of_a_frozen_guest_counts_it_as_down():
+    history = simulate(9, do.PauseProcess(at=seconds(8), node=3, process="host", duration=seconds(5)), ha=HA)
+    assert history.data.get_state("vm:130", Component.GUEST).labels[0] == "down: frozen with C"

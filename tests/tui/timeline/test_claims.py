@@ -124,7 +124,7 @@ def test_the_card_of_a_restart_names_the_daemon(process):
 
 def test_a_failed_port_is_not_a_failed_switch():
     history = simulate(6, do.FailSwitch(at=START, node=2, duration=seconds(5)))
-    assert list_arrows(history)[0] == "switch port fails"
+    assert list_arrows(history)[0] == "switch port of B fails"
 
 
 def test_a_shared_row_says_that_only_some_watchdogs_are_armed():

@@ -94,7 +94,7 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
         await user.wait_until(lambda: user.simulator.comparison.run.end_ns == 16 * SECOND)
         assert not user.simulator.comparison.run.history.steps
         await user.press("c")
-        assert user.text.count(" MODEL ") == 1
+        assert user.text.count(" MODEL") == 1
     assert (session.timeline.digest(), len(session.branches)) == (digest, 1)
 
 

@@ -51,7 +51,7 @@ _PER_CAUSE_KINDS = frozenset({"lock_lost", "watchdog_warned", "lock_expired"})
 _FAULTS_BY_RECOVERY = {
     "quorum_regained": ("quorum_lost",),
     "rejoined": ("removed", "split"),
-    "lock_regained": ("lock_lost",),
+    "lock_regained": ("lock_lost", "watchdog_warned"),
 }
 """The kinds that a recovery ends. It can't be part of a step before such a fault, which would then seem to last."""
 
@@ -192,8 +192,9 @@ class IncidentStep:
             if step is self.ends or (step.is_problem and step.type.place == self.type.place and step.order < self.order)
             if not set(step.nodes).isdisjoint(self.nodes)
         )
+        min_gap_ns = 0 if self.kind == "resumed" else 1  # A process can block again at the instant at which it resumes.
         return any(
-            fault._find_latest_ns(node, now_ns) > self._find_latest_ns(node, now_ns)
+            fault._find_latest_ns(node, now_ns) - self._find_latest_ns(node, now_ns) >= min_gap_ns
             for fault in faults
             for node in self.nodes
             if node in fault.nodes
@@ -276,7 +277,8 @@ class StepChain:
             causes = [cause for cause in causes if cause.kind != kind]  # One retransmit doesn't cause the next.
             is_near |= not causes and step is not None and self._is_recurrence(step, time_ns)
         if step is not None and not set(nodes) <= set(step.nodes):  # A node's effect can't precede its own action.
-            actions = (cause for cause in causes if cause.type.role is StepRole.ACTION or cause.kind == "left")
+            origins = (*causes, *(cause.root for cause in causes))
+            actions = (origin for origin in origins if origin.type.role is StepRole.ACTION or origin.kind == "left")
             is_near &= not any(action.time_ns > step.time_ns for action in actions)
             if kind in _PER_CAUSE_KINDS and causes and step.causes:
                 is_near &= causes[0].kind == step.causes[0].kind

@@ -388,7 +388,8 @@ class StepBuilder:
         chain, change = self._chain, self._data.facts.membership_change
         stops = self._find_stops(event, change.removed) if change.left else []
         if change.left:
-            chain.add("left", event, change.left, causes=stops)
+            has_failed = any(stop.kind == "corosync_exited" for stop in stops)  # It still sends a leave message.
+            _set_detail(chain.add("left", event, change.left, causes=stops), event, "" if has_failed else "cleanly")
         if change.removed:
             causes = self._find_removal_causes(event, change.removed, stops)
             step = chain.add("removed", event, change.removed, causes=causes)
@@ -540,7 +541,8 @@ class StepBuilder:
             step = self._chain.add("lock_expired", event, nodes)
             if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
                 step.detail = "found expired"
-            step.guests = sorted(name for name, guest in state.guests.items() if guest.state == "fence")
+            waiting = (guest for guest in state.guests.values() if guest.state == "fence")
+            step.guests = sorted(guest.name for guest in waiting if guest.home in (0, *step.nodes))
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if (body.subject, body.new) == ("service", "recovery"):

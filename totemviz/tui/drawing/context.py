@@ -63,11 +63,9 @@ class RenderContext(msgspec.Struct, frozen=True):
 
     @property
     def branch_name(self) -> str:
-        """The display name of the current branch (a variant of the simulation), or "" unless there are several."""
+        """The display name of the current branch (a variant of the simulation), or "" for the original run."""
         branch = self.session.branch
-        return (
-            replace_node_ids(branch.name, self.nodes) if branch is not None and len(self.session.branches) > 1 else ""
-        )
+        return "" if branch is None or branch.parent is None else replace_node_ids(branch.name, self.nodes)
 
     @property
     def is_recording(self) -> bool:

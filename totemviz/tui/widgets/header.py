@@ -76,7 +76,9 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
     if context.in_lesson:  # A beginner needs to know the model only if it isn't realistic.
         return "", "article model" if run.host_model == "article" else ""
     kind = f"{run.host_model} model" if run.host_model else ""
-    return run.display_title if context.branch_name in ("", kind) else context.branch_name, kind
+    # A demo's title describes the scripted outcome, which the user's action can change.
+    title = f"Based on “{run.title}”" if run.title and context.state.is_script_modified else run.display_title
+    return title if context.branch_name in ("", kind) else context.branch_name, kind
 
 
 def _explain_model(name: str, title: str, width: int, *, has_own_title: bool) -> str:

@@ -37,7 +37,7 @@ _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_cra
 _DATED_BY_THEIR_LINES = frozenset({"lock_expired", "guest_restarted"})
 """The steps whose `inferred_verb` says only what a log line states at that time."""
 
-_WORST_OUTCOMES = frozenset({"fenced", "guest_duplicated", "guest_given_up", "write_lost"})
+_WORST_OUTCOMES = frozenset({"fenced", "corosync_exited", "guest_duplicated", "guest_given_up", "write_lost"})
 """The kinds of steps whose cards are among the last to collapse."""
 
 _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
@@ -89,7 +89,7 @@ class StepCard:
     @property
     def named_badges(self) -> str:
         """The numbers of the causes that are written in front of the card instead of an arrow, such as `2,4`, or ""."""
-        return ",".join(cause.badge for cause in self.named_causes)
+        return ",".join(cause.badge for cause in sorted(self.named_causes, key=lambda cause: cause.step.order))
 
 
 def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_row: bool) -> list[StepCard]:
@@ -137,6 +137,27 @@ def make_shared_cards(surface: RunCanvas, panel: Panel) -> list[StepCard]:
     """Return a gray card without a position for each step of a panel's run that has its card in the shared panel."""
     shared = (step for step in panel.steps if step not in panel.card_steps)
     return [replace(_make_card(surface, panel, step, 1), is_gray=True) for step in shared]
+
+
+def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[StepCard]]:
+    """Return the rows of the key, which lists the texts of the folded `cards` in at most `width` columns.
+
+    Each entry has its column in `x`. If the entries need more than `max_rows` rows, the least important are left out.
+    """
+    entries = [replace(part) for card in cards for part in card.folded]
+    while True:
+        rows: list[list[StepCard]] = []
+        x = width
+        for entry in entries:
+            entry.width = cell_len(f"{entry.badge} {entry.subject} {entry.verb}")
+            if x + entry.width >= width:
+                rows.append([])
+                x = 1
+            rows[-1].append(entry)
+            entry.x, x = x, x + entry.width + WIDE_GAP
+        if len(rows) <= max_rows:
+            return rows
+        entries.remove(min(entries, key=lambda entry: entry.step.type.weight))
 
 
 def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCard], list[StepCard]]:
@@ -193,10 +214,10 @@ def _fold(cards: list[StepCard], opened: set[StepCard], *, merges: bool) -> list
 
 
 def _measure_named_causes(card: StepCard, height: int) -> int:
-    """Return the columns in front of a card for `from 2 ▶`, which is split into two rows if the card is tall enough."""
+    """Return the columns in front of a card for `due to 2 ▶`, which has two rows if the card is tall enough."""
     if not card.named_causes:
         return 0
-    return len(f" from {card.named_badges} ▶") if height == 1 else max(len(" from "), len(f" {card.named_badges} ▶ "))
+    return len(f" due to {card.named_badges} ▶") if height == 1 else max(len(" due to "), len(card.named_badges) + 4)
 
 
 def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:
@@ -206,7 +227,8 @@ def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:
     is_known = (
         surface.data.source is not TimelineSource.LOG and surface.scene.explanation is None and not panel.is_shared
     )
-    if not is_known or not kinds & _TOKEN_THREATS or kinds & {"token_timeout", "watchdog_due", "fenced"}:
+    has_gone_wrong = kinds & {"token_timeout", "removed", "split", "watchdog_due", "fenced"}
+    if not is_known or not kinds & _TOKEN_THREATS or has_gone_wrong:
         return []
     if surface.data.token_timeouts.get_count(steps[0].time_ns, surface.edges_ns[-1]):
         return []  # Its card belongs to another incident.

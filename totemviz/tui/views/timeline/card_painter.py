@@ -75,6 +75,15 @@ def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[StepCard])
                 surface.canvas.put(start, top - 1, f"╭{'─' * (end - start - 1)}▼", _get_arrow_color(card))
 
 
+def draw_key(surface: RunCanvas, top: int, rows: list[list[StepCard]]) -> None:
+    """Draw the number and the text of each folded card, as placed by `arrange_key`, from the canvas row `top`."""
+    for y, row in enumerate(rows, top):
+        for card in row:
+            color = Tone.DIM if card.is_ahead else Tone.TEXT
+            surface.canvas.put(card.x + len(card.badge) + 1, y, f"{card.subject} {card.verb}", color)
+            draw_badge(surface, card.x, y, card)
+
+
 def _get_arrow_color(effect: StepCard) -> Tone:
     return Tone.FAINT if effect.is_ahead else Tone.DIM
 
@@ -108,9 +117,9 @@ def _draw_card(surface: RunCanvas, top: int, height: int, card: StepCard) -> Non
 def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard) -> None:
     canvas, color = surface.canvas, _get_arrow_color(card)
     if card.named_causes and height == 1:
-        canvas.put_right(card.x, top, f"from {card.named_badges} ▶", color)
+        canvas.put_right(card.x, top, f"due to {card.named_badges} ▶", color)
     elif card.named_causes:
-        canvas.put_right(card.x - 1, top, "from", color)
+        canvas.put_right(card.x - 1, top, "due to", color)
         canvas.put_right(card.x - 1, top + 1, f"{card.named_badges} ▶", color)
 
 

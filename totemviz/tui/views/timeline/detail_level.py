@@ -17,6 +17,7 @@ class DetailLevel:
 
     Attributes:
         card_height: The rows of a card, from 1 to 3.
+        key_height: The maximum rows for the texts of the cards that are folded to their numbers.
         connector_height: The rows for the lines from the cards to the lanes, or 0 to omit these lines.
         token_height: The rows of the token plot, or 0 to omit the plot.
         plot_height: The rows of each other plot.
@@ -35,6 +36,7 @@ class DetailLevel:
     """
 
     card_height: int = 1
+    key_height: int = 0
     connector_height: int = 0
     token_height: int = 0
     plot_height: int = 1
@@ -61,6 +63,7 @@ _UPGRADES: tuple[dict[str, Any], ...] = (
     {"show_guests": True},
     {"show_cluster": True},
     {"card_height": 3},
+    *({"key_height": rows} for rows in range(1, 5)),
     {"show_context": True},
     {"connector_height": 1},
     {"token_height": 4},

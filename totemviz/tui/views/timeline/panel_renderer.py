@@ -14,8 +14,14 @@ from totemviz.state.node import HA_DAEMONS
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_label
-from totemviz.tui.views.timeline.card_layout import StepCard, arrange_cards, is_time_inferred, make_shared_cards
-from totemviz.tui.views.timeline.card_painter import draw_badge, draw_cards
+from totemviz.tui.views.timeline.card_layout import (
+    StepCard,
+    arrange_cards,
+    arrange_key,
+    is_time_inferred,
+    make_shared_cards,
+)
+from totemviz.tui.views.timeline.card_painter import draw_badge, draw_cards, draw_key
 from totemviz.tui.views.timeline.card_to_lane_connectors import Connector, draw_connectors
 from totemviz.tui.views.timeline.detail_level import DetailLevel
 from totemviz.tui.views.timeline.lane_painter import LanePainter
@@ -63,6 +69,7 @@ class PanelRenderer:
         threatened = {node for step in steps if step.kind == "watchdog_due" for node in step.nodes}
         self.rows = LaneRows(surface.data, surface.edges_ns, owner_width, threatened)
         self._row_cache: dict[tuple[bool, ...], tuple[list[LaneRow], list[LaneRow]]] = {}
+        self._card_cache: dict[tuple[int, bool], list[StepCard]] = {}
         has_plots = surface.data.has_times and not panel.is_shared
         self._plots = choose_plots(surface, steps) if has_plots else []
         is_log, edges_ns = surface.data.source is TimelineSource.LOG, surface.edges_ns
@@ -103,6 +110,17 @@ class PanelRenderer:
         """Return the rows above the cards, which also hold the arrows that pass over a card."""
         return max(0 if self._panel.is_shared else detail.top_padding, detail.show_arrow_row and self._has_side_chains)
 
+    def _arrange_cards(self, detail: DetailLevel) -> list[StepCard]:
+        key = height, has_arrow_row = self._measure_cards(detail)[0], self._measure_padding(detail) > 0
+        if height and key not in self._card_cache:
+            self._card_cache[key] = arrange_cards(self.surface, self._panel, height, has_arrow_row=has_arrow_row)
+        return self._card_cache.get(key, [])
+
+    def _arrange_key(self, detail: DetailLevel) -> list[list[StepCard]]:
+        if not detail.key_height or self.surface.scene.is_compact:
+            return []
+        return arrange_key(self._arrange_cards(detail), self.surface.canvas.width, detail.key_height)
+
     def _list_plots(self, detail: DetailLevel) -> list[Plot]:
         return self._plots[: detail.plot_count]
 
@@ -117,7 +135,7 @@ class PanelRenderer:
         height = len(above) + len(below) + sum(heights) + self._measure_padding(detail)
         height += detail.section_gap * max(0, sections - 1)
         height += detail.lane_gap * (sum(not row.owners for row in above) + max(0, len(below) - 1))
-        height += sum(self._measure_cards(detail))
+        height += sum(self._measure_cards(detail)) + len(self._arrange_key(detail))
         return height + (not self.surface.scene.is_compact) + self._has_legend(detail)
 
     def _has_legend(self, detail: DetailLevel) -> bool:
@@ -132,11 +150,9 @@ class PanelRenderer:
         """
         surface, bottom = self.surface, top + height
         surface.canvas.fill(Region(0, top, surface.canvas.width, height), Tone.CARD)
-        padding, cards = self._measure_padding(detail), []
-        cards_top = top + (not surface.scene.is_compact) + padding
+        cards, key = self._arrange_cards(detail), self._arrange_key(detail)
+        cards_top = top + (not surface.scene.is_compact) + len(key) + self._measure_padding(detail)
         card_height, connector_height = self._measure_cards(detail)
-        if card_height:
-            cards = arrange_cards(surface, self._panel, card_height, has_arrow_row=padding > 0)
         lanes_top = cards_top + card_height + connector_height
         above, below = self._scroll_rows(*self._list_rows(detail), self.measure(detail) - height)
         y = self._draw_rows(lanes_top, above, detail)
@@ -146,6 +162,7 @@ class PanelRenderer:
             self._draw_title(top)
         if self._has_legend(detail):
             self._draw_legend(bottom - 1)
+        draw_key(surface, top + 1, key)
         draw_cards(surface, cards_top, card_height, cards)
         connectors = self._draw_badges(cards)
         self._draw_labels(detail)
@@ -192,7 +209,7 @@ class PanelRenderer:
             return
         chip = _RECORDING_CHIPS.get(surface.data.source, f"{start.host_model.upper()} MODEL")
         x = canvas.put_chip(0, y, chip, Tone.DIM if surface.data.is_simulation else Tone.HEAD) + 1
-        titles = [(surface.data.facts.state.run or start).display_title]
+        titles = [""]  # A scenario's title can describe an outcome that this branch doesn't have.
         if surface.run.label:
             titles = [surface.run.label, f"{surface.run.label[: max(0, canvas.width - x - 3)]}…"]
         elif surface.data.is_simulation and self._compares_models():
@@ -203,7 +220,7 @@ class PanelRenderer:
             day = datetime.fromtimestamp(shown_s, UTC).strftime(form) if shown_s > FIRST_DATED_S else ""
             titles = [" · ".join(filter(None, (day, start.title))), day]
         if incident := self._describe_incident():
-            titles = [f"{titles[0]} · {incident}", *(titles if surface.run.label else [incident])]
+            titles = [" · ".join(filter(None, (titles[0], incident))), *(titles if surface.run.label else [incident])]
         reserved = cell_len(surface.run.label) + 2  # The label says what is being compared, so it comes first.
         summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
         canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)

@@ -9,10 +9,6 @@ from typing import TypeAlias
 from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.step_graph import find_nearest_causes
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
-from totemviz.units import MS
-
-SAME_TIME_NS = 250 * MS
-"""Two runs share a step if it happens in both within this time."""
 
 Causes: TypeAlias = dict[IncidentStep, list[IncidentStep]]
 
@@ -48,7 +44,7 @@ class Panel:
 
 def divide_into_panels(scene: TimelineScene) -> list[Panel]:
     """Return the panels of a scene from top to bottom. If there is a shared panel, it comes first."""
-    shared = _find_shared_steps(scene)
+    shared = scene.shared_steps
     own_panels = [
         Panel(run, steps, [step for step in steps if step not in shared and step not in shared.values()], _link(steps))
         for run, steps in zip(scene.runs, scene.steps, strict=True)
@@ -59,20 +55,6 @@ def divide_into_panels(scene: TimelineScene) -> list[Panel]:
     in_second = {(shared[cause], shared[step]) for step, causes in _link(second).items() for cause in causes}
     in_both = {step: [cause for cause in causes if (cause, step) in in_second] for step, causes in _link(first).items()}
     return [Panel(scene.runs[0], first, first, in_both, is_shared=True), *own_panels]
-
-
-def _find_shared_steps(scene: TimelineScene) -> dict[IncidentStep, IncidentStep]:
-    """Map each step of the second run to the same step at the same time in the first run, if both are simulated."""
-    is_simulated = all(run.history.data.is_simulation for run in scene.runs)
-    if len(scene.runs) != 2 or not is_simulated or scene.is_compact or scene.explanation is not None:
-        return {}
-    first, second = scene.runs
-    return {
-        other: step
-        for other, step in scene.matches.items()
-        if abs(other.time_ns - second.origin_ns - step.time_ns + first.origin_ns) <= SAME_TIME_NS
-        and (other.kind, other.detail, len(other.repeats_ns)) == (step.kind, step.detail, len(step.repeats_ns))
-    }
 
 
 def _link(steps: list[IncidentStep]) -> Causes:

@@ -145,8 +145,10 @@ def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], 
 
 def _annotate(surface: RunCanvas, y: int, allowed: list[bool], labels: Sequence[str], color: Paint) -> bool:
     """Write the first label that fits in the longest empty stretch of the allowed columns. Return whether one fits."""
-    cells = (surface.canvas.get_cell(surface.left + x, y)[0] for x in range(len(allowed)))
-    room = find_longest_true_streak(ok and cell in " ╌─" for ok, cell in zip(allowed, cells, strict=True))
+    room = find_longest_true_streak(
+        is_allowed and surface.canvas.get_cell(x, y)[0] in " ╌─" and surface.is_clear(x, y)
+        for x, is_allowed in enumerate(allowed, surface.left)
+    )
     text = choose_label((f" {label} " for label in labels), len(room))
     surface.put(room.start + (len(room) - len(text)) // 2, y, text, color)
     return bool(text)
@@ -311,4 +313,4 @@ class TokenPlot:
         reduced = [severity is LaneSeverity.WARNING for severity in severities]
         _annotate(surface, y, reduced, ["the new membership has its own token", "a new token circulates"], Tone.DIM)
         split = [severity is LaneSeverity.FAULT for severity in severities]
-        _annotate(surface, y, split, ["a token circulates, but no node has quorum", "no quorum"], Tone.DIM)
+        _annotate(surface, y, split, ["a token circulates, but no node has quorum"], Tone.DIM)

@@ -12,10 +12,13 @@ from totemviz.analysis.history.index import INCIDENT_GAP_NS
 from totemviz.analysis.history.step_matching import match_steps
 from totemviz.narration.formatting import format_seconds, format_time_of_day
 from totemviz.state.facts import Component
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 WHOLE_SECONDS_NS = 100 * SECOND
 """The shortest duration that cards and the arrows between them round down to whole seconds."""
+
+SAME_TIME_NS = 250 * MS
+"""Two runs share a step if it happens in both within this time."""
 
 
 @dataclass(frozen=True)
@@ -140,18 +143,38 @@ class TimelineScene:
             return {}
         return match_steps(self._incidents[0], self._incidents[1], self.runs[1].origin_ns - self.runs[0].origin_ns)
 
-    def find_number(self, step: IncidentStep) -> int | None:
-        """Return the number of a step of any run, or None if it isn't a recorded step, such as a prediction.
+    @cached_property
+    def shared_steps(self) -> dict[IncidentStep, IncidentStep]:
+        """The `matches` that happen at the same time in two simulations, and therefore get only one card."""
+        is_simulated = all(run.history.data.is_simulation for run in self.runs)
+        if not is_simulated or self.is_compact or self.explanation is not None:
+            return {}
+        offset_ns = self.runs[-1].origin_ns - self.runs[0].origin_ns
+        return {
+            other: step
+            for other, step in self.matches.items()
+            if abs(other.time_ns - step.time_ns - offset_ns) <= SAME_TIME_NS
+            and (other.kind, other.detail, len(other.repeats_ns)) == (step.kind, step.detail, len(step.repeats_ns))
+        }
 
-        The first run assigns the numbers, so an event has the same one in both runs and without the comparison. An
-        event that only another run has takes the next free number.
-        """
-        history = self.runs[0].history
-        if (number := history.find_number(self.matches.get(step, step))) or step.event_id < 0:
-            return number
-        others = (other for incident in self._incidents[1:] for other in incident if other.event_id >= 0)
-        unmatched = [other for other in others if other not in self.matches]
-        return len(history.steps) + 1 + unmatched.index(step) if step in unmatched else None
+    @cached_property
+    def _comparison_numbers(self) -> dict[IncidentStep, int]:
+        """The numbers of the steps of two runs. Matching steps share one, unless that would put a row out of order."""
+        merged, twins, start = list(self.runs[0].history.steps), dict(self.shared_steps), 0
+        pending: list[IncidentStep] = []
+        for step in self._incidents[1]:
+            if self.matches.get(step) in merged[start:]:
+                twins[step] = self.matches[step]
+                index = merged.index(twins[step])
+                merged[index:index], start, pending = pending, index + len(pending) + 1, []
+            elif step.event_id >= 0 and step not in twins:
+                pending.append(step)
+        numbers = {step: number for number, step in enumerate((*merged, *pending), 1)}
+        return numbers | {step: numbers[twin] for step, twin in twins.items() if twin in numbers}
+
+    def find_number(self, step: IncidentStep) -> int | None:
+        """Return the number of a step of any run, or None if it isn't a recorded step, such as a prediction."""
+        return self._comparison_numbers.get(step) if self.runs[1:] else self.runs[0].history.find_number(step)
 
     @cached_property
     def steps(self) -> tuple[list[IncidentStep], ...]:
