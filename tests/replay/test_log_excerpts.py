@@ -309,7 +309,7 @@ def test_headline_names_all_nodes_whose_nic_has_failed(tmp_path: Path) -> None:
 
 def test_range_of_nodes_skips_no_id(tmp_path: Path) -> None:
     timeline = open_lines(tmp_path, "00 oak corosync[5]: [QUORUM] Members[7]: 2 23 24 25 26 27 28")
-    assert "oak and node 23–node 28" in draw_cluster(timeline, 0)
+    assert "oak and nodes 23–28" in draw_cluster(timeline, 0)
 
 
 @pytest.mark.parametrize(("other", "is_proxmox"), [("sshd", False), ("pmxcfs", True)])
@@ -365,7 +365,7 @@ def test_shutdown_is_not_over_when_it_begins(tmp_path: Path) -> None:
 
 def test_range_of_nodes_has_no_unrelated_name_at_its_end(tmp_path: Path) -> None:
     timeline = open_lines(tmp_path, "00 oak corosync[5]: [QUORUM] Members[7]: 1 2 3 4 5 6 7")
-    assert "oak and node 2–node 7" in draw_cluster(timeline, 0)
+    assert "oak and nodes 2–7" in draw_cluster(timeline, 0)
 
 
 def test_departure_is_not_the_cause_of_regained_quorum(tmp_path: Path) -> None:

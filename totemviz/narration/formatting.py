@@ -168,8 +168,13 @@ def format_rules(rules: Iterable[str]) -> str:
 
 
 def format_nodes(state: ClusterState, nodeids: Collection[int]) -> str:
-    """Format node IDs as `A, B and C` or `A and C–F`. An empty collection gives `nobody`."""
-    return join_with_and(list_node_labels(state, nodeids))
+    """Format node IDs as `A, B and C`, `A and C–F`, or `pve2 and nodes 1 and 3–7`. No IDs give `nobody`."""
+    unnamed = [nodeid for nodeid in nodeids if format_node(state, nodeid) == f"node {nodeid}"]
+    if len(unnamed) < 2:
+        return join_with_and(list_node_labels(state, nodeids))
+    numbers = join_with_and(label.replace("node ", "") for label in list_node_labels(state, unnamed))
+    named = list_node_labels(state, [nodeid for nodeid in nodeids if nodeid not in unnamed])
+    return join_with_and([*named, f"nodes {numbers}"])
 
 
 def format_seqs(seqs: Iterable[int]) -> str:

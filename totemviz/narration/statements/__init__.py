@@ -27,7 +27,7 @@ from totemviz.narration.templates import load_templates, render_template
 from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import Event
 
-_UNNAMED_NODE = re.compile(r"^(?:node (?=\d)|this node)")
+_UNNAMED_NODE = re.compile(r"^(?:nodes? (?=\d)|this node)")
 _TEMPLATES = {
     name: (table["template"], *table.get("details", ()))
     for file in ("statements", "token_statements", "write_statements")
