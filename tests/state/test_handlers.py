@@ -8,6 +8,7 @@ import pytest
 
 from totemviz.state import data_event_handlers, host_event_handlers, ring_event_handlers
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.watched_line import select_line
 from totemviz.state.writes import WriteTracker
 from totemviz.trace.events import BODY_BY_KIND
 
@@ -21,3 +22,8 @@ def test_every_handler_is_named_after_an_event(owner: object) -> None:
     handled = {match[1].title().replace("_", "") for match in matches if match}
     assert handled
     assert handled <= {body.__name__ for body in BODY_BY_KIND.values()}
+
+
+def test_binary_file_has_no_line_of_text() -> None:
+    assert select_line(bytes(range(255, 0, -1)), "memory") == "(binary data)"
+    assert select_line("name: caf\xe9-server\n".encode("latin-1"), "memory").startswith("name: caf")

@@ -66,8 +66,9 @@ class WatchedValue(NamedTuple):
 
 
 def _split_lines(content: bytes) -> list[str]:
-    lines = content[:MAX_KEPT_BYTES].decode(errors="replace").splitlines()
-    return [line.strip() for line in lines if line.strip()]
+    text = content[:MAX_KEPT_BYTES].decode(errors="replace")
+    is_binary = text.count("\N{REPLACEMENT CHARACTER}") > len(text) / 10
+    return ["(binary data)"] if is_binary else [line.strip() for line in text.splitlines() if line.strip()]
 
 
 def select_line(content: bytes, key: str) -> str:
