@@ -121,7 +121,11 @@ def test_a_lost_qdevice_vote_is_a_cause_of_the_lost_quorum(tmp_path: Path) -> No
 
 def test_the_shutdown_of_a_whole_cluster_is_no_incident() -> None:
     inputs = open_files(*COLDBOOT, COLDBOOT[0].with_name("partition-pmxcfs.conf"))
-    assert list_steps(inputs) == ["left pve1 pve2", "left pve1 pve2 > quorum_lost pve3"]
+    assert list_steps(inputs) == [
+        "node_left_in_order pve1 pve2",
+        "node_left_in_order pve1 pve2 > left pve1 pve2",
+        "left pve1 pve2 > quorum_lost pve3",
+    ]
     stopped = {node for finding in inputs.diagnosis.events if "left" in finding.kind for node in finding.nodes}
     assert stopped == {"1", "2"}
     assert "quorum_lost" not in list_findings(inputs)

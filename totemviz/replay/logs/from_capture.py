@@ -100,7 +100,7 @@ def convert_capture_to_logs(recording: Recording, history: LogHistory | None = N
             continue
         lines = [*_iter_equivalent_lines(event, started, timeouts_ms, links)]
         # A peer that misses the leave message logs a failure, and only the capture can correct that.
-        if isinstance(event.body, DaemonExited) and history is not None and not history.find_host(str(event.node)):
+        if isinstance(event.body, DaemonExited) and not (history and history.find_host(str(event.node))):
             lines.append((event.node, catalog.EXITS_NORMALLY[0], ()))
         for line in lines:
             add_entry(started.epoch_ns + event.time_ns, describe_event(replace(event, inferred=False), state), line)

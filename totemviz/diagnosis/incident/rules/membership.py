@@ -352,7 +352,7 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
                 for node in find_clean_leavers(history, host, ring)
                 if history.names.get(node, node) not in reported and not did_node_keep_running(history, node, ring)
             }
-            if left and not host.is_stopping(ring.time_ns):
+            if left and not host.is_stopping(ring.time_ns, after_s=0):
                 frozen = _find_guest_freezes(history, ring)
                 yield make_finding(
                     sorted(left), [*frozen[:1], *ring.entries], "restarted" if frozen else "leave_message"
