@@ -43,12 +43,15 @@ class Viewpoint(NamedTuple):
     Attributes:
         nodes: The nodes that run tcpdump. If there are none, the capture is the one that `--pcap` exports.
         has_logs: Whether the logs of all nodes are opened together with the captures.
+        tolerance_s: How far the time of a claim can be off. A failure is dated by the first ping that gets no answer,
+            and a large cluster pings only every 1.6 s.
     """
 
     nodes: tuple[int, ...]
     since_s: float
     until_s: float
     has_logs: bool = False
+    tolerance_s: float = 2
 
 
 class CapturedRun(NamedTuple):

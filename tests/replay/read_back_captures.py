@@ -16,21 +16,21 @@ from types import SimpleNamespace
 from typing import Any
 
 from tests.replay.captured_runs import CapturedRun, Viewpoint, capture_run, choose_captured_options
-from tests.replay.exported_runs import name_fact
+from tests.replay.exported_runs import ExportedRun, name_fact
 from tests.replay.read_back_causes import CUT, DEAD, DETECTION_S, PAUSED, SILENT, STOPPED
 from totemviz.analysis.history import History
 from totemviz.diagnosis.incident import Finding
 from totemviz.narration.headline import select_statements
+from totemviz.narration.statements import nodes as node_statements
 from totemviz.narration.statements import ring
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
+from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
 
-TOLERANCE_S = 2
-"""A failure is dated by the first ping that gets no answer, and a large cluster pings only every 1.6 s."""
 _MAX_DELAY_S = 1
 _KNET_HEADER_SIZE = 14
 UNREACHABLE = f"{SILENT}, {STOPPED}"
@@ -41,22 +41,22 @@ NOT_RUNNING = f"{DEAD}, {STOPPED}"
 class Judge:
     """The truth about a run, at the time of a claim in a capture."""
 
-    def __init__(self, run: CapturedRun, view: Viewpoint, shown_nodes: Iterable[int], time_s: float) -> None:
-        self.truth, self.view, self.shown_nodes, self.time_s = run.truth, view, shown_nodes, time_s
+    def __init__(self, truth: ExportedRun, view: Viewpoint, shown_nodes: Iterable[int], time_s: float) -> None:
+        self.truth, self.view, self.shown_nodes, self.time_s = truth, view, shown_nodes, time_s
 
     def each(self, nodes: Iterable[Hashable], conditions: str, before_s: float = 0, after_s: float = 0) -> bool:
         """Return whether one of some comma-separated conditions holds for each node."""
-        since_s, until_s = self.time_s - before_s - TOLERANCE_S, self.time_s + after_s + TOLERANCE_S
+        since_s, until_s = self.time_s - before_s - self.view.tolerance_s, self.time_s + after_s + self.view.tolerance_s
         return all(self.truth.holds(node, conditions, since_s, until_s) for node in nodes)
 
     def any(self, conditions: str, before_s: float = 0, after_s: float = 0) -> bool:
         """Return whether one of the conditions holds for any node."""
         return any(self.each([node], conditions, before_s, after_s) for node in self.truth.nodes)
 
-    def are_silent(self, nodes: Iterable[int]) -> bool:
+    def are_silent(self, nodes: Iterable[int], after_s: float = 0) -> bool:
         """Return whether a fault keeps the packets of each node from a capturing node. Its links return later."""
         is_deaf = any(self.each([node], CUT, 3) for node in self.view.nodes or self.truth.nodes)
-        return is_deaf or self.each(nodes, UNREACHABLE, 1)
+        return is_deaf or self.each(nodes, UNREACHABLE, 1, after_s)
 
     def is_dropping_out(self, node: int) -> bool:
         """Return whether a node is silent, or is about to be removed without having a fault of its own."""
@@ -106,7 +106,8 @@ def _is_unchecked(judge: Judge, claim: object) -> bool:
 
 def _are_links_up(judge: Judge, change: FactChange) -> bool:
     """The claim is about the nodes on the screen. knet notices a failed link after about two pings."""
-    node, since_s, until_s = change.key.owner, judge.time_s - 2 * TOLERANCE_S, judge.time_s + TOLERANCE_S
+    node, tolerance_s = change.key.owner, judge.view.tolerance_s
+    since_s, until_s = judge.time_s - 2 * tolerance_s, judge.time_s + tolerance_s
     peers = (
         peer for peer in judge.shown_nodes if peer not in change.fact.nodes and not judge.each([peer], UNREACHABLE)
     )
@@ -161,6 +162,22 @@ def _is_gather_true(judge: Judge, statement: ring.NodeGathering) -> bool:
     return judge.each(node, "is forming: True") and (not reason or judge.each(node, reason, DETECTION_S))
 
 
+def _are_offline(judge: Judge, said: node_statements.NodesOffline) -> bool:
+    ago_s = said.ago_ns / SECOND
+    if said.cause == "out":
+        return judge.each(said.nodes, "is removed", ago_s if ago_s >= 0 else judge.time_s)
+    if said.cause == "left_cleanly" and 0 < ago_s < 1:  # The words give this time in milliseconds.
+        left_s = judge.time_s - ago_s
+        if not all(judge.truth.holds(node, "leaves", left_s - 0.15, left_s + 0.15) for node in said.nodes):
+            return False
+    if said.cause == "removed" and said.has_quorate_peer:  # The words say that the cluster continues.
+        others = (node for node in judge.truth.nodes if node not in said.nodes)
+        since_s = judge.time_s + 0.05  # The other nodes need a moment to count their votes.
+        if not any(judge.truth.holds(node, "quorum quorate", since_s, since_s + _MAX_DELAY_S) for node in others):
+            return False
+    return judge.each(said.nodes, NOT_RUNNING)
+
+
 STATEMENTS: dict[str, Check] = {
     "EventOccurred": _is_event_true,
     "NodesSilent": lambda judge, said: judge.is_silence_true("cut off" if said.are_isolated else "silent", said.nodes),
@@ -170,13 +187,10 @@ STATEMENTS: dict[str, Check] = {
     "RingFormed (not new)": lambda judge, said: judge.is_membership(said.members),
     "FilesSynchronized": lambda judge, said: judge.any("joins", DETECTION_S),
     "TokenTimeoutPending": lambda judge, said: judge.is_ring_disturbed(),
+    "TokenOverdue": lambda judge, said: judge.is_ring_disturbed(),
     "TokenCirculating": lambda judge, said: judge.any("corosync running"),
     "NodeBlocked": lambda judge, said: judge.each([said.node], f"{PAUSED}, pmxcfs paused, pmxcfs blocked_in_fsync"),
-    "NodesOffline": lambda judge, said: (
-        judge.each(said.nodes, "is removed", said.ago_ns / SECOND if said.ago_ns >= 0 else judge.time_s)
-        if said.cause == "out"
-        else judge.each(said.nodes, NOT_RUNNING)
-    ),
+    "NodesOffline": _are_offline,
     "AllNodesDown": lambda judge, said: judge.each(judge.truth.nodes, NOT_RUNNING),
     "ClusterPartitioned": lambda judge, said: all(judge.each(side, "corosync running") for side in said.partitions),
     "NodesWithoutQuorum": _all("quorum no_quorum"),
@@ -188,7 +202,7 @@ STATEMENTS: dict[str, Check] = {
 """The claim of each statement in the headline, apart from those that only repeat the fields of a packet."""
 
 CARDS: dict[str, Check] = {
-    "node_silent": lambda judge, step: judge.are_silent(step.nodes),
+    "node_silent": lambda judge, step: judge.are_silent(step.nodes, step.spread_ns / SECOND),
     "node_isolated": _all(CUT),
     "node_stalled": _all(PAUSED),
     "token_held": _all(PAUSED),
@@ -252,35 +266,42 @@ def find_false_claims(run: CapturedRun, view: Viewpoint) -> list[str]:
     """Return a description of each claim about the captures of a viewpoint that the run contradicts."""
     if (inputs := run.open(view)) is None:
         return []
-    history = History(inputs.timeline)
+    false = judge_views(run.truth, view, inputs.timeline)
+    shown_nodes = [info.nodeid for info in inputs.timeline[0].body.nodes]
+    for finding in () if view.has_logs else inputs.diagnosis.events:
+        name, time_s = f"{finding.kind}.{finding.case}", finding.began_ns / SECOND - run.truth.epoch_s
+        check = FINDINGS.get(name) or FINDINGS.get(finding.kind)
+        if check is None or not check(Judge(run.truth, view, shown_nodes, time_s), _number_nodes(finding)):
+            false.setdefault(f"finding {name} {finding.nodes}{'' if check else ' (no check)'}", []).append(time_s)
+    if time_s := _find_false_arrival(run, inputs):
+        false["arrival"] = [time_s]
+    return [f"{text} from {min(times_s):.1f} to {max(times_s):.1f} s" for text, times_s in false.items()]
+
+
+def judge_views(truth: ExportedRun, view: Viewpoint, timeline: Timeline) -> dict[str, list[float]]:
+    """Return the times at which each false lane, headline, or card is shown, by its kind and its subject."""
+    history = History(timeline)
     history.update()
-    offset_s = inputs.timeline[0].body.epoch_ns / SECOND - run.truth.epoch_s
-    claims = [*_list_lanes(history), *_list_headlines(inputs), *_list_cards(history)]
+    offset_s = timeline[0].body.epoch_ns / SECOND - truth.epoch_s
+    claims = [*_list_lanes(history), *_list_headlines(timeline), *_list_cards(history)]
     false: dict[str, list[float]] = {}
     for table, name, subject, time_ns, claim in claims:
         time_s = time_ns / SECOND + offset_s
         # The logs have their own checks, which know more kinds of claims.
         check = table.get(name, _is_unchecked if view.has_logs else None)
         is_captured = view.since_s <= time_s <= view.until_s
-        if is_captured and (check is None or not check(Judge(run, view, history.data.names, time_s), claim)):
+        if is_captured and (check is None or not check(Judge(truth, view, history.data.names, time_s), claim)):
             false.setdefault(f"{name} {subject}{'' if check else ' (no check)'}", []).append(time_s)
-    for finding in () if view.has_logs else inputs.diagnosis.events:
-        name, time_s = f"{finding.kind}.{finding.case}", finding.began_ns / SECOND - run.truth.epoch_s
-        check = FINDINGS.get(name) or FINDINGS.get(finding.kind)
-        if check is None or not check(Judge(run, view, history.data.names, time_s), _number_nodes(finding)):
-            false.setdefault(f"finding {name} {finding.nodes}{'' if check else ' (no check)'}", []).append(time_s)
-    if time_s := _find_false_arrival(run, inputs, offset_s):
-        false["arrival"] = [time_s]
-    return [f"{text} from {min(times_s):.1f} to {max(times_s):.1f} s" for text, times_s in false.items()]
+    return false
 
 
 _Claim = tuple[dict[str, Check], str, object, int, object]
 """The table of checks, the key in that table, a description of the subject, the time, and the checks' argument."""
 
 
-def _find_false_arrival(run: CapturedRun, inputs: Inputs, offset_s: float) -> float:
+def _find_false_arrival(run: CapturedRun, inputs: Inputs) -> float:
     """Return the time of the first packet that is shown to arrive although it was lost, or 0."""
-    arrivals_s = defaultdict(list)
+    arrivals_s, offset_s = defaultdict(list), inputs.timeline[0].body.epoch_ns / SECOND - run.truth.epoch_s
     for packet in run.packets:
         if packet.seen_by == packet.target:
             arrivals_s[packet.target, packet.data[_KNET_HEADER_SIZE:]].append(packet.time_ns / SECOND)
@@ -306,8 +327,8 @@ def _list_lanes(history: History) -> Iterator[_Claim]:
                 yield LANES, f"{key.component} {fact.status}", key.owner or fact.memberships, time_ns, change
 
 
-def _list_headlines(inputs: Inputs) -> Iterator[_Claim]:
-    """Yield the statements at regular times, and at each step of a membership change."""
+def _list_headlines(timeline: Timeline) -> Iterator[_Claim]:
+    """Yield the statements at regular times, at each step of a membership change, and at the end."""
     state, next_ns = ClusterState(), 0
 
     def list_statements(now_ns: int) -> Iterator[_Claim]:
@@ -317,13 +338,14 @@ def _list_headlines(inputs: Inputs) -> Iterator[_Claim]:
                 is_old = isinstance(said, ring.RingFormed) and not re.search("new|forms", said.render(state))
                 yield STATEMENTS, type(said).__name__ + " (not new)" * is_old, subject, now_ns, said
 
-    for event in inputs.timeline:
+    for event in timeline:
         while next_ns < event.time_ns:
             yield from list_statements(next_ns)
             next_ns += SECOND // 2
         state.apply(event)
         if isinstance(event.body, StateEntered | MembershipInstalled | ev.NodeSilent):
             yield from list_statements(event.time_ns)
+    yield from list_statements(state.time_ns + 1)
 
 
 def _list_cards(history: History) -> Iterator[_Claim]:

@@ -1,6 +1,7 @@
 """Tests that a capture's position in the network doesn't put the blame on the wrong node or component."""
 
-from itertools import takewhile
+import re
+from itertools import groupby, takewhile
 
 import pytest
 
@@ -9,9 +10,13 @@ from tests.replay.captured_runs import Viewpoint, capture_run
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from tests.replay.test_unknown_to_captures import list_silences
+from totemviz.analysis.history import History
+from totemviz.analysis.history.state_lanes import UNKNOWN_STATE
 from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
+from totemviz.state.facts import Component, FactKey
 from totemviz.state.rings import find_rings
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -58,6 +63,49 @@ def test_node_that_is_down_has_no_network_fault(fault: str) -> None:
 def test_minority_with_unknown_quorum_is_pointed_out() -> None:
     inputs = capture(5, 5, "shutdown node=1 at=5s", "shutdown node=2 at=7s", "shutdown node=3 at=9s")
     assert "quorum needs a majority of the nodes" in draw_cluster(inputs.timeline, 12)
+
+
+def list_statuses(inputs: Inputs, owner: int, component: Component) -> list[str]:
+    history = History(inputs.timeline)
+    history.update()
+    changes = (change for change in history.data.facts.changes if change.key == (owner, component))
+    return [status for status, _ in groupby(change.fact.status for change in changes)]
+
+
+def test_token_stays_overdue_after_a_paused_node_answers_pings_again() -> None:
+    inputs = capture(5, 1, "pause node=4 duration=3s at=5s", after_s=8)
+    (silence,) = list_silences(inputs)
+    assert draw_cluster(inputs.timeline, silence.until_ns / SECOND + 0.1).startswith("The token is overdue.")
+
+
+def test_restart_of_the_capturing_node_shows_in_the_summary_and_the_lanes() -> None:
+    inputs = capture(
+        3, 3, "stop_services node=2 at=4s", "stop_services node=3 at=7s", "restart node=3 at=9s", after_s=6
+    )
+    summary = summarize_incident(inputs.diagnosis)
+    assert re.search(r"between [\d:]+ and [\d:]+, corosync on nodes 2 and 3 was stopped cleanly", summary)
+    assert list_statuses(inputs, 3, Component.NETWORK)[-1] in ("links_up", "other_links_up")
+    assert list_statuses(inputs, 0, Component.MEMBERSHIP)[:2] == ["complete", "incomplete"]
+
+
+@needs_lab_recordings
+def test_majority_keeps_running_when_the_isolated_node_is_the_first_to_give_up() -> None:
+    inputs = open_files(*sorted(TRACES.glob("e-partition/*.pcap.gz")))
+    assert list_statuses(inputs, 2, Component.COROSYNC) == ["running", "stopped"]
+
+
+@needs_lab_recordings
+def test_isolated_node_does_not_know_that_its_peers_are_running() -> None:
+    history = History(open_files(TRACES / "e-partition/pve3.pcap.gz").timeline)
+    history.update()
+    assert history.data.lanes[FactKey(1, Component.COROSYNC)].get_state(12 * SECOND) == UNKNOWN_STATE
+
+
+@needs_lab_recordings
+def test_failed_link_has_an_inferred_time_and_names_all_its_connections() -> None:
+    timeline = open_files(TRACES / "k-two-links/pve2.pcap.gz", TRACES / "k-two-links/authkey").timeline
+    assert draw_lanes(timeline).count("≈ 16:27:35") == 2
+    assert "Other connections on link 0 are down too." in draw_cluster(timeline, 12)
 
 
 @needs_lab_recordings

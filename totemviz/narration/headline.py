@@ -208,6 +208,7 @@ def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
         or [*ring.report_lost_token(state, now_ns)]
         or [*nodes.report_token_sent_to_down_node(state, now_ns)]
         or [*nodes.report_all_nodes_down(state, now_ns)]
+        or [*ring.report_overdue_token(state, now_ns)]
     )
     return problems if gathering else [*problems, *ring.report_token_timeout(state, now_ns)]
 

@@ -37,7 +37,7 @@ from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
 BRIEF_NS = 250 * MS
-"""In a simulation, an interruption that is shorter than this is routine, such as a block or a membership change."""
+"""A simulated or captured membership change that is shorter than this is routine, and so is a simulated block."""
 
 
 NEVER_NS = 2**62
@@ -310,8 +310,8 @@ class FactLog:
             return 0 if old_status is Status.QUORATE else node.startup_end_ns
         if status is Status.KNET_LINK_DOWN and self.state.is_from_logs and self._is_reconnecting(change):
             return change.time_ns + RECONNECT_NS
-        is_interruption = status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE
-        if not (self.state.is_simulated and (is_interruption or status in _MEMBERSHIP_CHANGES)):
+        is_interruption = self.state.is_simulated and status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE
+        if self.state.is_from_logs or not (is_interruption or status in _MEMBERSHIP_CHANGES):
             return 0
         if old_status is Status.OTHER_LINKS_UP and change.fact.nodes == self.get_fact(*change.key).nodes:
             return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.

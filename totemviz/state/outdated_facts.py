@@ -221,9 +221,9 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
     has_moved_on = peer.state in ("COMMIT", "RECOVERY") or (peer.ring_members and event.node not in peer.members)
     has_later_ring = peer.ring_id is not None and peer.ring_id.seq > body.ring_id.seq and not state.is_from_logs
     has_started = body.joined == (event.node,) == body.members
-    if has_moved_on or has_later_ring or (has_started and peer.state == "GATHER" and not state.is_from_logs):
-        return
     is_minority = has_started or (len(body.unannounced) > len(body.members) and peer.state != "SILENT")
+    if has_moved_on or has_later_ring or (is_minority and peer.state == "GATHER" and not state.is_from_logs):
+        return
     reason = LEFT_CLEANLY if nodeid in body.left and nodeid not in body.unannounced else "" if is_minority else REMOVED
     if not (state.is_from_logs or body.left):
         reason = ""  # The capture doesn't show when the node was removed.

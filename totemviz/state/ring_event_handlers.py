@@ -277,6 +277,8 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
     node.state_since_ns = event.time_ns
     if node.ring_id != body.ring_id:
         node.last_token = None
+    if body.state == "OPERATIONAL" and node.quorate and not (body.proc or state.is_simulated or state.is_from_logs):
+        node.quorate = None  # The capture doesn't show who is in this membership.
     node.ring_id = body.ring_id
     node.corosync_alive, node.is_inferred = True, False
     if body.state == "OPERATIONAL":

@@ -42,8 +42,7 @@ def measure_token_wait_ns(state: ClusterData, node: NodeSnapshot, now_ns: int) -
         return 0
     if find_process_stall(node, "corosync", now_ns):
         return 0
-    silence = state.silence_event and state.silence_event.body
-    if state.are_timeouts_assumed and not (isinstance(silence, NodeSilent) and silence.is_ongoing_at(now_ns)):
+    if state.are_timeouts_assumed and not _is_token_known_to_be_late(state, node, now_ns):
         return 0  # With a longer token timeout than assumed, an idle ring holds the token longer too.
     waited_ns, timeout_ns = now_ns - node.token_armed_ns, node.token_deadline_ns - node.token_armed_ns
     assumed_ms = state.run.timeouts_ms.get("hold", 0) if state.run else 0
@@ -51,6 +50,14 @@ def measure_token_wait_ns(state: ClusterData, node: NodeSnapshot, now_ns: int) -
     if 0 < node.token_ms * MS < timeout_ns:  # The timeouts were shortened, but the current hold might still be long.
         hold_ns = hold_ns * timeout_ns // (node.token_ms * MS)
     return waited_ns if waited_ns > HOLD_TOLERANCE * hold_ns > 0 else 0
+
+
+def _is_token_known_to_be_late(state: ClusterData, node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether a silence is ongoing, or a node has had no token since the latest silence began."""
+    event = state.silence_event
+    if event is None or not isinstance(event.body, NodeSilent):
+        return False
+    return event.body.is_ongoing_at(now_ns) or node.token_armed_ns <= event.time_ns
 
 
 def is_token_on_slow_link(state: ClusterData, position: TokenPosition | None, now_ns: int) -> bool:

@@ -266,7 +266,8 @@ def _classify_offline_node(state: ClusterState, node: NodeSnapshot, now_ns: int)
     running_count = sum(map(is_corosync_running, state.nodes.values()))
     if peers := find_peers_with_node_as_member(state, node.info.nodeid):
         return _classify_unnoticed_exit(node) if len(peers) == running_count else ""
-    return "removed" if running_count or state.is_from_logs else ""
+    is_any_unknown = not state.is_simulated and not all(peer.state for peer in state.nodes.values())
+    return "removed" if running_count or state.is_from_logs or is_any_unknown else ""
 
 
 def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffline]:
@@ -277,8 +278,9 @@ def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffl
             ago_ns = now_ns - (node.fenced_ns if node.is_fenced else node.state_since_ns)
             groups.setdefault((cause, node.is_powered_off), {})[nodeid] = ago_ns
     has_quorate_peer = any(
-        node.quorate and is_corosync_running(node) and (not state.is_simulated or can_keep_quorum(state, nodeid))
+        can_keep_quorum(state, nodeid) if state.is_simulated else state.is_from_logs or node.state == "OPERATIONAL"
         for nodeid, node in state.nodes.items()
+        if node.quorate and is_corosync_running(node)
     )
     for (cause, is_powered_off), ages_ns in groups.items():
         ago_ns = min(ages_ns.values()) if len({age_ns // SECOND for age_ns in ages_ns.values()}) == 1 else -1

@@ -225,6 +225,16 @@ def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement
         yield TokenTimeoutPending(first.info.nodeid, first.token_deadline_ns - now_ns, is_on_slow_link)
 
 
+class TokenOverdue(Statement, frozen=True):
+    """A statement that a captured node is waiting for the token for longer than an idle ring would explain."""
+
+
+def report_overdue_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement if the token is overdue in a capture, which can last longer than the silence that caused it."""
+    if state.silence_event and any(measure_token_wait_ns(state, node, now_ns) for node in state.nodes.values()):
+        yield TokenOverdue()
+
+
 class TokenLost(Statement, frozen=True):
     """A statement that the token was lost.
 

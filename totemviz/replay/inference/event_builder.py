@@ -318,6 +318,7 @@ class EventBuilder:
         if isinstance(body, ProcessStarted):  # Its first Totem message must not count as another start.
             self._observers[node].handle_restart()
             self._observers[node].assume_running()
+            self._links[node].handle_restart()
             self._last_knet_seqs[node] = 0
 
     def _find_reloads(self, messages: MessageTable) -> Iterator[tuple[int, int, Body]]:
@@ -457,12 +458,13 @@ class EventBuilder:
     def _plan_loss_of_sight(self, silence: NodeSilent, since_ns: int) -> None:
         """If all capturing nodes are silent until the ring breaks, make the state of the other nodes unknown.
 
-        This applies only to knet, which sends nothing but pings to a host that doesn't answer.
+        An isolated node receives nothing, and knet sends nothing but pings to a host that doesn't answer.
         """
-        broken_ns = since_ns + self._token_ms * MS + SECOND
+        broken_ns, is_isolated = since_ns + self._token_ms * MS + SECOND, silence.silence_kind == "cut off"
         is_blind = silence.is_attributed and self._quorum.captured_nodes <= set(silence.nodes)
-        if is_blind and any(self._last_knet_seqs.values()) and silence.is_ongoing_at(broken_ns - self.pending.epoch_ns):
-            unseen_ns = since_ns + MAX_UNSEEN_NS if silence.silence_kind == "cut off" else broken_ns
+        is_blind &= is_isolated or any(self._last_knet_seqs.values())
+        if is_blind and silence.is_ongoing_at(broken_ns - self.pending.epoch_ns):
+            unseen_ns = since_ns + MAX_UNSEEN_NS if is_isolated else broken_ns
             unseen = [(unseen_ns, node) for node in self._observers if node not in silence.nodes]
             self._capture_ends = sorted(self._capture_ends + unseen)
 

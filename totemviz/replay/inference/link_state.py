@@ -101,6 +101,11 @@ class LinkObserver:
             times_ns.append(time_ns)
         self._previewed_until_ns = max(self._previewed_until_ns, time_ns)
 
+    def handle_restart(self) -> None:
+        """Forget the state of all links, because a new corosync process has to bring them up again."""
+        self._links.clear()
+        self._active_links.clear()
+
     def handle_ping(self, time_ns: int, host: int, link: int, stamp: bytes, *, is_starting: bool) -> None:
         """Record that the observed node sent a ping.
 

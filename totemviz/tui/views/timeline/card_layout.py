@@ -15,6 +15,7 @@ from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
+from totemviz.trace.events import NodeSilent, ProblemReported
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.timeline.panels import Panel
 from totemviz.tui.views.timeline.run_canvas import ROLE_TONES, RunCanvas
@@ -31,8 +32,8 @@ _TOKEN_THREATS = frozenset(
 _FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
 """The kinds of steps that count every repetition in a simulation. Other kinds skip rapid repetitions."""
 
-_INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed", "node_silent", "node_isolated"})
-"""The steps whose time a capture might only imply. A silence, for example, begins before a packet goes unanswered."""
+_INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed"})
+"""The steps whose time a capture might only imply, apart from those of silences and findings."""
 
 _DATED_BY_THEIR_LINES = frozenset({"lock_expired", "guest_restarted"})
 """The steps whose `inferred_verb` says only what a log line states at that time."""
@@ -301,8 +302,11 @@ def is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:
         return True  # It might have happened while nothing was captured.
     if step.kind in _DATED_BY_THEIR_LINES:
         return False
-    can_be_stated = surface.data.source is TimelineSource.LOG or step.kind in _INFERABLE_KINDS
-    return can_be_stated and step.event_id >= 0 and surface.run.history.timeline[step.event_id].inferred
+    if step.event_id < 0 or not (event := surface.run.history.timeline[step.event_id]).inferred:
+        return False
+    # A fault begins before a packet goes unanswered, but a packet dates the other steps of a capture.
+    is_fault = step.kind in _INFERABLE_KINDS or isinstance(event.body, NodeSilent | ProblemReported)
+    return is_fault or surface.data.source is TimelineSource.LOG
 
 
 def _link_cards(
