@@ -31,7 +31,7 @@ from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
 
-_MAX_DELAY_S = 1
+_MAX_DELAY_S, _COUNTING_S = 1, 0.05
 _KNET_HEADER_SIZE = 14
 UNREACHABLE = f"{SILENT}, {STOPPED}"
 _LOSSES = "network isolated, network links_cut, network packet_loss, network knet_link_down"
@@ -162,6 +162,14 @@ def _is_gather_true(judge: Judge, statement: ring.NodeGathering) -> bool:
     return judge.each(node, "is forming: True") and (not reason or judge.each(node, reason, DETECTION_S))
 
 
+def _is_quorate_without(judge: Judge, node: int, absent: Iterable[int]) -> bool:
+    """Return whether a node is quorate after it has had a moment to count its votes without some other nodes."""
+    earlier_s = judge.time_s - _COUNTING_S
+    has_counted = all(judge.truth.holds(node, f"lacks {other}", earlier_s, earlier_s) for other in absent)
+    since_s = earlier_s if has_counted else judge.time_s + _COUNTING_S
+    return judge.truth.holds(node, "quorum quorate", since_s, since_s + _MAX_DELAY_S)
+
+
 def _are_offline(judge: Judge, said: node_statements.NodesOffline) -> bool:
     ago_s = said.ago_ns / SECOND
     if said.cause == "out":
@@ -172,8 +180,7 @@ def _are_offline(judge: Judge, said: node_statements.NodesOffline) -> bool:
             return False
     if said.cause == "removed" and said.has_quorate_peer:  # The words say that the cluster continues.
         others = (node for node in judge.truth.nodes if node not in said.nodes)
-        since_s = judge.time_s + 0.05  # The other nodes need a moment to count their votes.
-        if not any(judge.truth.holds(node, "quorum quorate", since_s, since_s + _MAX_DELAY_S) for node in others):
+        if not any(_is_quorate_without(judge, node, said.nodes) for node in others):
             return False
     return judge.each(said.nodes, NOT_RUNNING)
 

@@ -119,7 +119,7 @@ def apply_guest_request(state: ClusterData, body: ev.HaStateChanged) -> None:
 def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstalled) -> None:
     """Update all nodes and links from a membership that the event's node has just installed."""
     node = state.get_or_add_node(event)
-    node.quorate = _carry_over_quorum(state, node.reported_quorate, body.members)
+    node.quorate = carry_over_quorum(state, node.reported_quorate, body.members)
     node.are_members_assumed = state.is_from_logs and event.inferred
     old_members = {nodeid: peer.members for nodeid, peer in state.nodes.items()}
     # One log line stands for this event and for the change of state that follows it.
@@ -172,7 +172,7 @@ def _forget_lost_qdevice(state: ClusterData, node: NodeSnapshot) -> None:
         node.qdevice_vote = ""
 
 
-def _carry_over_quorum(state: ClusterData, quorate: bool | None, members: tuple[int, ...]) -> bool | None:
+def carry_over_quorum(state: ClusterData, quorate: bool | None, members: tuple[int, ...]) -> bool | None:
     """Return a node's quorum in a new membership, given its quorum before. corosync logs quorum only if it changes.
 
     An excerpt might lack that line, so the result is None if the size of the membership suggests a change.
@@ -205,7 +205,7 @@ def _infer_member(state: ClusterData, event: ev.Event, body: MembershipInstalled
     peer.state, peer.state_text, peer.state_since_ns = "OPERATIONAL", "", event.time_ns
     peer.ring_id, peer.members = body.ring_id, body.members
     peer.are_members_assumed = state.nodes[event.node].are_members_assumed
-    peer.quorate = _carry_over_quorum(state, peer.quorate, body.members)
+    peer.quorate = carry_over_quorum(state, peer.quorate, body.members)
     peer.forget_token()
     state.multicasts.install_ring(peer.info.nodeid, body.ring_id, ev.UNKNOWN)
 

@@ -277,8 +277,6 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
     node.state_since_ns = event.time_ns
     if node.ring_id != body.ring_id:
         node.last_token = None
-    if body.state == "OPERATIONAL" and node.quorate and not (body.proc or state.is_simulated or state.is_from_logs):
-        node.quorate = None  # The capture doesn't show who is in this membership.
     node.ring_id = body.ring_id
     node.corosync_alive, node.is_inferred = True, False
     if body.state == "OPERATIONAL":
@@ -287,6 +285,8 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
         node.members = body.proc
         if not state.is_simulated:
             _forget_token_of_silent_node(state, event, body)
+            if node.quorate and not state.is_from_logs:  # `proc` is empty if the capture doesn't show the members.
+                node.quorate = outdated_facts.carry_over_quorum(state, node.quorate, body.proc)
     if body.state == "GATHER":
         state.multicasts.discard_provisional(event.node)
         node.proc, node.failed, node.answered = body.proc, body.failed, frozenset((event.node,))
