@@ -127,7 +127,7 @@ def test_the_shutdown_of_a_whole_cluster_is_no_incident() -> None:
         "left pve1 pve2 > quorum_lost pve3",
     ]
     stopped = {node for finding in inputs.diagnosis.events if "left" in finding.kind for node in finding.nodes}
-    assert stopped == {"1", "2"}
+    assert stopped == {"pve1", "pve2"}
     assert "quorum_lost" not in list_findings(inputs)
 
 
