@@ -68,3 +68,11 @@ def test_compare_nodes_says_first_that_a_node_is_blocked() -> None:
     session.intervene(PauseProcess(node=2, duration=Duration(9 * SECOND)))
     session.advance(SECOND)
     assert compare_nodes(session.cursor.state, 1, 2)[0] == DiffRow("blocked", "–", "corosync")
+
+
+def test_the_time_without_a_token_continues_while_all_nodes_are_off() -> None:
+    scenario = Scenario(interventions=tuple(CutPower(at=Duration(SECOND), node=node) for node in (1, 2, 3)))
+    session = Simulation(scenario, build_cluster_conf(scenario))
+    session.advance(31 * SECOND)
+    rows = {row.label: row for row in compare_runs(session.cursor, session.cursor, 31 * SECOND).rows}
+    assert rows["longest time in which no node received a token"].first.startswith("30.")

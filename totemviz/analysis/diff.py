@@ -69,7 +69,7 @@ def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> RunComparison:
             rows.append(DiffRow(f"{format_guest(guest)} downtime", first_text or "none", second_text or "none"))
     for label, format_value in _RUN_ROWS.items():
         first_text, second_text = (
-            format_value(state, cursor.timeline) for state, cursor in zip(states, (first, second), strict=True)
+            format_value(state, cursor.timeline, time_ns) for state, cursor in zip(states, (first, second), strict=True)
         )
         rows.append(DiffRow(label, first_text, second_text))
     for nodeid in sorted({*states[0].nodes, *states[1].nodes}):
@@ -105,7 +105,7 @@ def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
     return text if downtime_ns else ""
 
 
-def _format_membership_count(state: ClusterState, timeline: Timeline) -> str:
+def _format_membership_count(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     """Format the number of distinct memberships, without those in which a simulation's nodes first find each other."""
     is_change: dict[object, bool] = {}
     is_starting = state.is_simulated
@@ -116,7 +116,7 @@ def _format_membership_count(state: ClusterState, timeline: Timeline) -> str:
     return str(sum(is_change.values()))
 
 
-def _format_longest_token_gap(state: ClusterState, timeline: Timeline) -> str:
+def _format_longest_token_gap(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     """Format the longest time in which no node accepted a token, after the first token."""
     longest, before_ns = 0, -1
     for index in range(state.event_id + 1):
@@ -126,17 +126,17 @@ def _format_longest_token_gap(state: ClusterState, timeline: Timeline) -> str:
                 longest = max(longest, event.time_ns - before_ns)
             before_ns = event.time_ns
     if before_ns >= 0:
-        longest = max(longest, state.time_ns - before_ns)  # The token might still be missing.
+        longest = max(longest, now_ns - before_ns)  # The token might still be missing.
     return format_duration(longest)
 
 
-def _format_write_counts(state: ClusterState, timeline: Timeline) -> str:
+def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     done = [write for write in state.writes.values() if write.finished_ns >= 0 and not write.failed]
     failed = sum(write.failed for write in state.writes.values())
     return f"{len(done)} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
 
 
-def _format_write_latency(state: ClusterState, timeline: Timeline) -> str:
+def _format_write_latency(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     from statistics import median  # noqa: PLC0415 - slow to import and rarely needed
 
     latencies_ns = [
@@ -151,7 +151,7 @@ def _format_write_latency(state: ClusterState, timeline: Timeline) -> str:
     )
 
 
-_RUN_ROWS: dict[str, Callable[[ClusterState, Timeline], str]] = {
+_RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
     "memberships since startup": _format_membership_count,
     "longest time in which no node received a token": _format_longest_token_gap,
     "your writes": _format_write_counts,
