@@ -9,6 +9,8 @@ from tests.analysis.test_event_to_explain import HA, START, ask_why
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
+from totemviz.analysis.causal_chain import build_causal_chain
+from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component
@@ -207,3 +209,22 @@ def test_a_recovery_never_precedes_the_command_that_caused_it():
         40, do.CutLinks(at=seconds(10), nodes=(2,)), *commands, cluster=TWO_NODES, ha=HaSpec((1, 2)), seed=1
     )
     assert [step.nodes for step in history.steps if step.kind == "lock_regained"] == [[1], [2]]
+
+
+def test_the_end_of_packet_loss_neither_hides_an_outage_nor_is_marked_on_an_offline_node():
+    losses = (do.SetPacketLoss(at=seconds(time_s), percent=percent) for time_s, percent in ((5, 1), (25, 0)))
+    history = simulate(45, *losses, do.CutPower(at=seconds(10), node=1), ha=HA)
+    explained = history.timeline[find_event_to_explain(history, len(history.timeline) - 1)]
+    assert isinstance(explained.body, ev.GuestStopped)
+    number = history.find_number(history.data.chain.get_latest("loss"))
+    (row,) = (row for row in get_text(draw_timeline(show(history), 200, 50).canvas).split("\n") if " A " in row[:3])
+    assert f" {number} " not in row
+
+
+def test_a_link_to_a_paused_node_goes_down_because_of_the_pause_and_not_a_later_setting():
+    pause = do.PauseProcess(at=START, node=3, process="corosync", duration=seconds(5))
+    history = simulate(7, pause, do.SetTimeout(at=seconds(5.1), key="token", value=1000))
+    down = next(
+        event for event in history.timeline if getattr(event.body, "change", "") == "down" and event.time_ns > START
+    )
+    assert build_causal_chain(history.graph, down.id).first.body.action == "pause"

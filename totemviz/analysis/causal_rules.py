@@ -189,6 +189,8 @@ class CausalRules(CausalIndex):
             pairs = (event.node, body.host), (body.host, event.node)
             fault = self._find_link_fault(pairs, change)
             was_dead = fault >= 0 and _loses_everything(self.timeline[fault].body)
+            if is_harmless and fault < 0:
+                return Cause(self._find_ongoing_block("corosync", body.host, event), "pings go unanswered")
             return Cause(fault, "pings are lost") if is_harmless or was_dead else None
         down = self._find_previous(ev.HostLinkChanged, (event.node, body.host, "down"), event)
         ended = self._find_end_of_fault(event, body.host)

@@ -260,3 +260,11 @@ def test_labels_of_the_token_plot_keep_their_distance():
 def test_the_lane_of_a_frozen_guest_counts_it_as_down():
     history = simulate(9, do.PauseProcess(at=seconds(8), node=3, process="host", duration=seconds(5)), ha=HA)
     assert history.data.get_state("vm:130", Component.GUEST).labels[0] == "down: frozen with C"
+
+
+@pytest.mark.slow
+def test_a_lane_names_its_state_before_the_numbers_of_later_steps():
+    faults = do.BreakWatchdog(at=seconds(8), node=3), do.CutLinks(at=seconds(12), nodes=(3,))
+    assert re.search(
+        r"watchdog +─+1 broken", get_text(draw_timeline(show(simulate(110, *faults, ha=HA)), 120, 34).canvas)
+    )

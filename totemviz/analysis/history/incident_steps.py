@@ -140,6 +140,7 @@ class IncidentStep:
         repeats_ns: The virtual times of the later repetitions.
         reports_ns: The virtual times of all reports, by node ID. Only nodes with a merged report are included.
         spread_ns: The time from `time_ns` until the step has reached the last of its nodes.
+        ends_fault: Whether the step is an intervention whose value ends a fault, such as 0% packet loss.
         causes: The earlier steps that led to this one.
         ends: The step whose condition this one ends, or None. For example, a resume ends a block.
         custom_type: The type to use instead of `STEP_TYPES[kind]`, such as that of a finding in logs, or None.
@@ -155,6 +156,7 @@ class IncidentStep:
     repeats_ns: list[int] = field(default_factory=list)
     reports_ns: dict[int, list[int]] = field(default_factory=dict, repr=False)
     spread_ns: int = 0
+    ends_fault: bool = False
     causes: list[IncidentStep] = field(default_factory=list, repr=False)
     ends: IncidentStep | None = field(default=None, repr=False)
     custom_type: StepType | None = field(default=None, repr=False)
@@ -177,7 +179,7 @@ class IncidentStep:
     @property
     def is_recovery(self) -> bool:
         """Whether the step is a repair, a boot, or a success."""
-        return self.type.role is StepRole.SUCCESS or self.kind in _REPAIRS
+        return self.type.role is StepRole.SUCCESS or self.kind in _REPAIRS or self.ends_fault
 
     def is_undone(self, steps: Iterable[IncidentStep], now_ns: int) -> bool:
         """Return whether this step is a recovery whose fault, one of `steps`, has recurred by virtual time `now_ns`.

@@ -101,7 +101,6 @@ class StepBuilder:
         self._data, self._chain = data, data.chain
         self._lost_writes = LostWriteFinder(data.graph.timeline)
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
-        self._repairs: set[IncidentStep] = set()
         self._cut_links: set[tuple[int, int]] = set()
         self._failovers: dict[int, IncidentStep] = {}
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
@@ -152,7 +151,7 @@ class StepBuilder:
         """Return the causes of a recovery. Its causal path can lead through the very fault that it ends."""
         causes = self._chain.find_causes(event, can_add=False)
         harmless = (StepRole.SUCCESS, StepRole.NEUTRAL)
-        return [cause for cause in causes if cause.type.role in harmless or cause in self._repairs]
+        return [one for one in causes if one.type.role in harmless or one.ends_fault or one.kind in _ADMINISTRATION]
 
     def _find_recurring_fault(self, kind: str, repairs: list[IncidentStep]) -> IncidentStep | None:
         """Return the fault that ended without a repair, so that its recovery is counted each time the fault recurs."""
@@ -250,13 +249,11 @@ class StepBuilder:
         step = self._chain.add_action(body.action, event, nodes, process, detail)
         if not is_described:
             step.custom_type = msgspec.structs.replace(style, subject="{process}", verb="{detail}")
-        ends_fault = (
+        step.ends_fault = (
             body.arguments.get("power") == "on"
             or body.arguments.get("percent") == 0
             or body.arguments.get("delay") == body.arguments.get("jitter") == 0
         )
-        if ends_fault or body.action in _ADMINISTRATION:
-            self._repairs.add(step)
 
     def _on_tool_answered(self, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
         action = self._chain.find_causing_action(event)

@@ -405,7 +405,7 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
         (f"{body.timer} timeout", Tone.PROBLEM) if body.timer in ("token loss", "consensus") else None
     ),
     ev.QdeviceVoted: lambda body: (
-        ("gets the QDevice's vote", Tone.SUCCESS) if body.votes else (f"QDevice: {body.vote}", Tone.PROBLEM)
+        ("has the QDevice's vote", Tone.SUCCESS) if body.votes else (f"QDevice: {body.vote}", Tone.PROBLEM)
     ),
     ev.WriteStarted: lambda body: (
         (f"client {'writes' if body.size else 'changes'} {body.path.rpartition('/')[2]}", Tone.DATA)

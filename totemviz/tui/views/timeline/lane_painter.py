@@ -143,8 +143,10 @@ class LanePainter:
             is_line = span.state.severity is LaneSeverity.HEALTHY
             room = surface.find_room(y, span.start + 1, span.end - 1)
             text = choose_label(choices, len(room) - is_line)
-            if len(earlier := surface.find_room(y, span.start + 1, room.start)) - is_line >= cell_len(text):
-                room = earlier  # After a number, the state would seem to begin with that step.
+            while earlier_text := choose_label(
+                choices, len(earlier := surface.find_room(y, span.start + 1, room.start)) - is_line
+            ):
+                room, text = earlier, earlier_text  # After a number, the state would seem to begin with that step.
             if not text and span.is_current and span.end == known < surface.axis.width:
                 # The state has only just begun, so use the empty future.
                 room, is_line = surface.find_room(y, known + 1, surface.axis.width), False

@@ -318,20 +318,22 @@ class PanelRenderer:
         if place == Component.GUEST and not owners and self.surface.data.is_simulation:
             return None  # The lane could be that of another guest.
         # The block of a node that is offline covers all of its lanes. Otherwise, another lane would be misleading.
-        hosts = (self.surface.data.lanes.get(FactKey(node, Component.HOST)) for node in step.nodes)
-        is_offline = any(host and host.get_state(step.time_ns).is_problem for host in hosts)
+        is_offline = any(self._is_offline(node, step.time_ns) for node in step.nodes)
         places = (step.process or place, place, Component.HOST if is_offline and place in NODE_COMPONENTS else "")
         if step.spread_ns >= SECOND and step.nodes and place != Component.GUEST:
             owners = {step.nodes[0]}  # The column marks when the step reached its first node.
-        return next(
-            (
-                y
-                for wanted in places
-                for key, y in self._painter.positions.items()
-                if key.component == wanted and (not owners or not key.owner or key.owner in owners)
-            ),
-            None,
+        rows = (
+            y
+            for wanted in places
+            for key, y in self._painter.positions.items()
+            if key.component == wanted
+            if (key.owner in (0, *owners) if owners else not self._is_offline(key.owner, step.time_ns))
         )
+        return next(rows, None)
+
+    def _is_offline(self, owner: int | str, time_ns: int) -> bool:
+        host = self.surface.data.lanes.get(FactKey(owner, Component.HOST))
+        return host is not None and host.get_state(time_ns).is_problem
 
     def _draw_badges(self, cards: list[StepCard]) -> list[Connector]:
         """Put the number of each step in its lane, and return the lines that connect the open cards with theirs."""
