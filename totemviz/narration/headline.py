@@ -36,7 +36,7 @@ MERGE_DETECT = "memb_merge_detect"
 
 _MEMBERSHIP_STATEMENTS = (ring.NodeGathering, ring.MembershipForming, ring.RingFormed)
 _WARNINGS = (watchdog.GuestsRunningTwice, watchdog.FencingPredicted)
-_PREDICTIONS = (watchdog.FencingPredicted, watchdog.WatchdogsAtRisk)
+_PREDICTIONS = (watchdog.FencingPredicted, watchdog.WatchdogsAtRisk, watchdog.WatchdogTimingExplained)
 _STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 
 
@@ -263,6 +263,10 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     if warnings or any(each.quorate_partitions is not None for each in partitions):
         inquorate = [statement for statement in inquorate if isinstance(statement, nodes.NodesToStart)]
     broken = [*watchdog.report_broken_watchdogs(state)]
+    clocks = [*watchdog.report_clocks_set_back(state, now_ns)]
+    at_risk = [*watchdog.report_watchdogs_at_risk(state, now_ns)]
+    # A clock that was set back can keep such a node from being fenced, so it matters as much as a broken watchdog.
+    is_fence_delayed = any({*clock.nodes} & {*risk.nodes} for clock in clocks for risk in at_risk)
     is_disk_named = any(getattr(statement, "obstacle", None) is RecoveryObstacle.DISK for statement in down)
     return [
         *warnings,
@@ -270,6 +274,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *split_causes,
         *repairs,
         *(each for each in broken if each.lack_locks),
+        *(replace(each, is_brief=True) for each in clocks if is_fence_delayed),
         *partitions,
         *inquorate,
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
@@ -280,16 +285,17 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(() if down else recovered),
         *nodes.report_blocked_node_outside_ring(state, now_ns),
         *(() if is_fence_reported else _omit_reported_causes(nodes.report_offline_nodes(state, now_ns), warnings)),
-        *watchdog.report_watchdogs_at_risk(state, now_ns),
+        *at_risk,
         *down,
         *(recovered if down else ()),
         *(each for each in broken if not each.lack_locks),
-        *watchdog.report_clocks_set_back(state, now_ns),
+        *(() if is_fence_delayed else clocks),
         *nodes.report_qdevice_keeps_quorum(state),
         *packet_loss,
         *nodes.report_link_down(state),
         *nodes.report_unreachable_qdevice(state, now_ns),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
+        *watchdog.explain_watchdog_timing(state, warnings),
     ]
 
 

@@ -45,7 +45,7 @@ def read_commit_table(state: ClusterData, nodeids: Collection[int]) -> CommitTab
     """Return the commit token of the newest ring that one of the nodes has accepted, or None if there is none.
 
     The table shows the latest copy of that token, even if its sender isn't in `nodeids`. The result is also None if
-    a member has since accepted another membership, because that token can no longer complete its laps.
+    a member has since returned to gather or accepted another membership, because that token can't complete its laps.
     """
     tokens = {nodeid: node.commit_token for nodeid, node in state.nodes.items() if node.commit_token is not None}
     if not (ring_ids := [tokens[nodeid].ring_id for nodeid in nodeids if nodeid in tokens]):
@@ -56,6 +56,8 @@ def read_commit_table(state: ClusterData, nodeids: Collection[int]) -> CommitTab
     if any(ring_id != newest and ring_id.seq >= newest.seq for ring_id in filter(None, others)):
         return None
     entries = {nodeid: entry for nodeid, entry in zip(token.addr, token.entries, strict=True) if entry.ring_id.rep}
+    if state.is_simulated and any(state.nodes[nodeid].state == "GATHER" for nodeid in entries):
+        return None
     rows = []
     for nodeid in token.addr:
         if (entry := entries.get(nodeid)) is None:

@@ -208,9 +208,14 @@ def forecast_quorum_loss(state: ClusterState, now_ns: int) -> list[Forecast]:
 def forecast_fencing_after(state: ClusterState, quorum_loss: Forecast, now_ns: int) -> Forecast | None:
     """Return the reset that follows a forecast loss of quorum, or None if the node's LRM has no armed watchdog.
 
-    The HA lock can't be renewed from the moment of the failure, so the deadline is already known.
+    The HA lock can't be renewed once a member has failed, so the deadline is already known. If only the QDevice has
+    failed, the renewals continue until its vote expires, and the result is None.
     """
-    node = state.nodes[quorum_loss.node]
+    node, unreachable = state.nodes[quorum_loss.node], find_unreachable_peers(state, quorum_loss.node)
+    if node.state == "OPERATIONAL" and not any(
+        peer in unreachable or state.nodes[peer].state == "DOWN" for peer in node.members
+    ):
+        return None
     if node.watchdog is None or read_watchdog(node, now_ns).state is not WatchdogState.ARMED:
         return None
     reset_ns = get_reset_without_locks_ns(node, node.watchdog)

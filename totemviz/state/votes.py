@@ -38,10 +38,8 @@ def count_reachable_votes(state: ClusterState, nodeid: int, excluded: Collection
     ]
     # A recording doesn't show the state of every node.
     peers = [peer for peer_id, peer in reachable if peer.state or peer_id in node.members]
-    reaches_qdevice = QDEVICE_NODEID not in unreachable and (state.qdevice is None or nodeid in state.qdevice.nodes)
-    return sum(peer.info.votes for peer in peers if peer.state != "DOWN") + (
-        node.qdevice_votes if reaches_qdevice else 0
-    )
+    qdevice_votes = node.qdevice_votes if is_connected_to_qdevice(state, nodeid) else 0
+    return sum(peer.info.votes for peer in peers if peer.state != "DOWN") + qdevice_votes
 
 
 def count_missing_votes(state: ClusterState, nodeid: int) -> int:
@@ -77,6 +75,12 @@ def is_awaiting_qdevice_vote(state: ClusterState, nodeid: int) -> bool:
         return False
     reaches_qdevice = node.state != "DOWN" and QDEVICE_NODEID not in find_unreachable_peers(state, nodeid)
     return reaches_qdevice and 0 < node.quorum - count_reachable_votes(state, nodeid) <= count_qdevice_votes(state)
+
+
+def is_connected_to_qdevice(state: ClusterState, nodeid: int) -> bool:
+    """Return whether a node has a working connection to the QDevice, even if neither side has noticed a cut yet."""
+    is_listed = state.qdevice is None or (state.qdevice.powered and nodeid in state.qdevice.nodes)
+    return is_listed and QDEVICE_NODEID not in find_unreachable_peers(state, nodeid)
 
 
 def count_qdevice_votes(state: ClusterState) -> int:

@@ -109,7 +109,8 @@ def _can_arrive(state: ClusterData, write: WriteProgress, change: FileOperationP
         # corosync sends what is in its queue, even if pmxcfs has died.
         writer = state.nodes[write.node]
         is_queued = change.submitted_ns >= 0 and writer.queue > 0 and not writer.is_powered_off
-        return (is_queued or not write.failed) and _find_obstacle(state, write, node) is None
+        can_send = not write.failed and writer.dcdb_mode != "ERROR"
+        return (is_queued or can_send) and _find_obstacle(state, write, node) is None
     membership = state.deliveries.get_membership(node.info.nodeid)
     if membership is None or membership.ring_id != change.ring_id or change.lost:
         return False

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from tests.oracle.actual import Actual
 from tests.oracle.checks import data
-from tests.oracle.checks.ring_sentences import Span, expires_in, list_active_links
+from tests.oracle.checks.ring_sentences import Span, can_reach, expires_in, list_active_links
 from tests.oracle.sample import Sample, also_mid_step
 from totemviz.sim.interventions import SkewClock
 from totemviz.state.writes import REMOVING_OPERATIONS, WriteProgress, WriteStage
@@ -377,9 +377,11 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "files_differ": lambda shown: not data.have_same_files(shown.sample),
     "write_lost_here": lambda shown: shown.sample.is_write_lost(shown.sample.state.writes[shown.value]),
     # pmxcfs
-    "pmxcfs_blocked fuse_waits": lambda shown: shown.node.is_blocked("pmxcfs"),
+    "pmxcfs_blocked fuse_waits": lambda shown: (
+        shown.node.is_blocked("pmxcfs")
+        and ("paused" not in shown.text or shown.node.host.processes.threads["pmxcfs"].paused)
+    ),
     "pmxcfs_waits storage_waits": lambda shown: shown.node.host.processes.threads["pmxcfs"].wait is not None,
-    "pmxcfs_paused": lambda shown: shown.node.host.processes.threads["pmxcfs"].paused,
     "pmxcfs_down": lambda shown: shown.node.host.pmxcfs is None,
     "pmxcfs_error": lambda shown: shown.node.pmxcfs_mode == "ERROR",
     "pmxcfs_syncing": lambda shown: shown.node.pmxcfs_mode != "SYNCED" or shown.node.is_blocked("pmxcfs"),
@@ -449,9 +451,10 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "qdevice": lambda shown: shown.nodes[0].host.qdevice._server.powered and shown.numbers == [1],
     "qdevice_offline": lambda shown: not shown.nodes[0].host.qdevice._server.powered,
     "qdevice_unreachable": lambda shown: (
-        not is_connected_to_qnetd(shown.node) and ("still counts" not in shown.text or counts_qdevice_vote(shown.node))
+        not (is_connected_to_qnetd(shown.node) and can_reach(shown.node, 0))
+        and ("still counts" not in shown.text or counts_qdevice_vote(shown.node))
     ),
-    "qdevice_granted": lambda shown: has_qdevice_vote(shown.node),
+    "qdevice_granted": lambda shown: has_qdevice_vote(shown.node) and can_reach(shown.node, 0),
     "qdevice_withheld": lambda shown: not has_qdevice_vote(shown.node),
     "qdevice_pending": lambda shown: is_connected_to_qnetd(shown.node),
     # Captions of the parts of a node, which must not appear on a node without power or contain a value.

@@ -387,7 +387,13 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "To restore quorum, start (corosync on )?(.*)": would_restore_quorum,
     "@ still (?:has|have) enough votes": has_enough_votes,
     "Without the QDevice, @ will lose quorum if a node fails": each(
-        lambda node: not node.host.qdevice._server.powered or node.nodeid not in node.host.qdevice._server._connections
+        lambda node: (
+            not (
+                (server := node.host.qdevice._server).powered
+                and node.nodeid in server._connections
+                and can_reach(node, 0)
+            )
+        )
     ),
     # Disks and links
     "The disks? on @ hangs?, but no cluster service is waiting for (?:it|them) yet": each(is_disk_idle),

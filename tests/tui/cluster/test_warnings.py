@@ -6,11 +6,12 @@ from typing import Any
 
 import pytest
 
-from tests.tui.cluster.situations import at, simulate
-from tests.tui.cluster.test_combined_states import draw
+from tests.tui.cluster.situations import QDEVICE, at, simulate
+from tests.tui.cluster.test_combined_states import draw, get_scene
 from tests.tui.cluster.test_wording import get_context
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
+from totemviz.state.write_checklist import Mark
 from totemviz.tui.views.cluster.narration_bar import fit_sentences, narrate
 
 pytestmark = pytest.mark.slow
@@ -65,3 +66,50 @@ def test_narrow_card_names_the_paused_daemon() -> None:
 def test_order_log_marks_where_the_numbers_restart() -> None:
     reboot = do.CutPower(at=at(5), node=1), do.StartNode(at=at(6), node=1)
     assert "⋯ new membership" in draw(simulate(18, do.WriteFile(at=at(4), node=1), *reboot, nodes=1, ha=True))
+
+
+def test_general_rule_does_not_displace_a_second_fault() -> None:
+    faults = do.CutPower(at=at(6), node=2), do.CutLinks(at=at(6), nodes=(3,))
+    assert "Watchdogs expire" not in read_headline(simulate(25, *faults, do.BreakWatchdog(at=at(5), node=3), ha=True))
+
+
+def test_no_reset_is_predicted_while_the_locks_are_still_renewed() -> None:
+    faults = do.CutPower(at=at(3), node=2), do.SetQdevicePower(at=at(20))
+    headline = read_headline(simulate(21, *faults, **QDEVICE), 400)
+    assert "will lose quorum" in headline and "will fence" not in headline
+
+
+def test_cut_link_to_the_qdevice_is_shown_before_it_is_noticed() -> None:
+    session = simulate(9, do.CutLinks(at=at(8), nodes=("qnetd",)), **QDEVICE)
+    assert "vote granted" not in draw(session) and "Without the QDevice" in read_headline(session)
+
+
+def test_clock_that_delays_fencing_is_named_during_a_split() -> None:
+    faults = do.SkewClock(at=at(6), node=2, offset=at(-300)), do.CutLinks(at=at(7), nodes=(2,))
+    headline = read_headline(simulate(20, *faults, ha=True))
+    assert "set back" in headline and "split" in headline
+
+
+def test_no_node_waits_for_a_write_that_a_failed_pmxcfs_cannot_send() -> None:
+    faults = do.InjectDiskFault(at=at(3), node=1, fault="io_error"), do.WriteFile(at=at(4), node=2)
+    scene = get_scene(simulate(6, *faults, do.WriteFile(at=at(5), node=1)))
+    assert scene.nodes[1].client.state.kind == "client_waits"
+    assert [marks.delivered for marks in scene.nodes[2].checklist.messages] == [Mark.ABSENT]
+
+
+def test_lost_write_is_not_named_by_a_value_that_the_nodes_have() -> None:
+    split = do.CutLinks(at=at(3), nodes=(3,)), do.SetExpectedVotes(at=at(12), node=3, votes=1)
+    writes = (do.WriteFile(at=at(13), node=node) for node in (1, 3))
+    picture = draw(simulate(22, *split, *writes, do.RestoreLinks(at=at(14))))
+    assert "is lost" in picture and "2048 is lost" not in picture
+
+
+def test_every_node_keeps_a_row_when_all_are_isolated() -> None:
+    assert " H  no quorum" in draw(simulate(14, do.FailSwitch(at=at(3), duration=at(60)), nodes=8), 80, 20)
+
+
+def test_abandoned_commit_token_is_not_shown() -> None:
+    faults = do.InjectDiskFault(at=at(3), node=2, fault="stuck"), do.CutPower(at=at(4), node=3)
+    session = simulate(15.5, *faults)
+    assert session.cursor.state.nodes[1].state == "GATHER"
+    assert "old ring" not in draw(session)

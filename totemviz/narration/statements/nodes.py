@@ -24,6 +24,7 @@ from totemviz.state.votes import (
     find_unreachable_peers,
     has_degraded_link,
     is_awaiting_qdevice_vote,
+    is_connected_to_qdevice,
 )
 from totemviz.state.watchdog import WatchdogState, is_waiting_for_hung_disk, read_watchdog
 from totemviz.totem.effects import RingId
@@ -666,7 +667,7 @@ def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Sta
     lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")
     if logged := tuple(node.info.nodeid for node in lost if now_ns > node.qdevice_voted_ns):
         yield QdeviceLossLogged(logged)
-    connected = state.qdevice.nodes if state.qdevice is not None else (*state.nodes,)
-    disconnected = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and nodeid not in connected]
+    quorate = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and state.qdevice is not None]
+    disconnected = [(nodeid, node) for nodeid, node in quorate if not is_connected_to_qdevice(state, nodeid)]
     if disconnected and all(count_reachable_votes(state, nodeid) == node.quorum for nodeid, node in disconnected):
         yield QdeviceUnreachable(tuple(nodeid for nodeid, _ in disconnected))

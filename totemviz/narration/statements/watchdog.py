@@ -8,7 +8,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, forecast_fencing
-from totemviz.state.watchdog import URGENT_NS, FenceCause, explain_late_update, read_watchdog
+from totemviz.state.watchdog import CAUSES_WITH_RENEWED_LOCK, URGENT_NS, FenceCause, explain_late_update, read_watchdog
 from totemviz.units import SECOND
 
 _NEAR_EXPIRY_NS = 25 * SECOND
@@ -66,6 +66,10 @@ class FencingPredicted(Statement, frozen=True):
         is_certain_or_paused = any(forecast.unless in (None, Condition.PAUSE_ENDS) for forecast in self.forecasts)
         reports = filter(None, (state.nodes[nodeid].watchdog for nodeid in self.nodes))
         return is_certain_or_paused or any(report.reset_ns - self.now_ns < URGENT_NS for report in reports)
+
+
+class WatchdogTimingExplained(Statement, frozen=True):
+    """A statement that says how long a watchdog takes to reset a node."""
 
 
 class IdleNodeStillArmed(Statement, frozen=True):
@@ -137,7 +141,17 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
         yield NodesFenced(unnoticed)
 
 
-def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+def explain_watchdog_timing(state: ClusterState, warnings: list[Statement]) -> Iterator[Statement]:
+    """Yield a statement about the usual timing of a watchdog if it helps to understand the first detailed forecast."""
+    warning = next((each for each in warnings if isinstance(each, FencingPredicted) and not each.is_brief), None)
+    if warning is None or warning.is_near_expiry:
+        return
+    others = (FenceCause.EXPIRED, FenceCause.PAUSED, FenceCause.FROZEN, *CAUSES_WITH_RENEWED_LOCK)
+    if warning.causes[0][0] not in others or state.nodes[warning.forecasts[0].node].expiry_reason == "timeout":
+        yield WatchdogTimingExplained()
+
+
+def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[WatchdogsAtRisk]:
     """Yield a statement about the nodes whose watchdogs will start counting down unless something changes, if any.
 
     A node on which a service is restarting is left out, because HA normally renews its lock in the next round.
@@ -149,7 +163,7 @@ def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[State
         yield WatchdogsAtRisk(nodeids)
 
 
-def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[ClocksSetBack]:
     """Yield a statement about the nodes whose HA daemons might sleep until the clock catches up, if any."""
     nodes = state.nodes.items()
     if nodeids := tuple(nodeid for nodeid, node in nodes if node.lrm_state and now_ns < node.clock_catches_up_ns):

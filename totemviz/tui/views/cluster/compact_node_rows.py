@@ -184,8 +184,10 @@ class _RowPainter:
         for column, x, width, _ in self._columns:
             self._canvas.put(x, y, column.name, Tone.FAINT)
             self._canvas.explain(x, y, width, column.term or column.name)
-        for ring, lines in zip(scene.rings, self._fold(height - y), strict=True):
-            has_loop = ring.status is not RingStatus.NONE
+        # If there are too many rings, a node that is alone gives up its loop, so that every node keeps a row.
+        min_size = 2 if 3 * len(scene.rings) > height - y else 1
+        loops = [ring.status is not RingStatus.NONE and len(ring.nodeids) >= min_size for ring in scene.rings]
+        for ring, lines, has_loop in zip(scene.rings, self._fold(height - y, loops), loops, strict=True):
             top = y + (has_loop or ring is scene.rings[0])
             for y, nodeids in enumerate(lines, top):
                 self._draw_row(nodeids, y)
@@ -222,7 +224,7 @@ class _RowPainter:
             yield _PlacedColumn(column, x, column.width + extra - 1, labels[column])
             x += column.width + extra
 
-    def _fold(self, height: int) -> list[list[list[int]]]:
+    def _fold(self, height: int, loops: list[bool]) -> list[list[list[int]]]:
         """Return the lines of each ring as lists of nodes. If the height requires it, uneventful nodes share a line."""
         scene = self._scene
         holders = {
@@ -232,7 +234,7 @@ class _RowPainter:
             scene.nodes,
             key=lambda nodeid: (nodeid == self._focus, nodeid in holders, self._has_problem[nodeid], -nodeid),
         )
-        frame_rows = sum(1 if ring.status is RingStatus.NONE else 2 for ring in scene.rings)
+        frame_rows = 2 * sum(loops) + (not loops[0])
         for count in range(len(by_importance) + 1):
             folded = set(by_importance[:count])
             lines = [list(_split_into_lines(ring.nodeids, folded)) for ring in scene.rings]

@@ -328,7 +328,8 @@ class HostLabels:
             word = "blocked" if stall.is_for_disk else "paused"
             wordings = [*self._add_duration(stall.since_ns, word), word]
             blocked = create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=not stall.is_for_disk)
-            return LayerLabels(blocked, self._label_backlog() or memdb, self._label_stall_cause(stall.is_for_disk))
+            cause = create_label("pmxcfs_waits", Tone.PROBLEM, "waits for the disk", "waits for disk", "waits")
+            return LayerLabels(blocked, self._label_backlog() or memdb, cause if stall.is_for_disk else NO_LABEL)
         if mode := _PMXCFS_LABELS[find_pmxcfs_problem(self._state, node)]:
             return LayerLabels(mode, memdb, mode if mode.kind == "pmxcfs_read_only" else NO_LABEL)
         change = self._applied_change
@@ -359,12 +360,6 @@ class HostLabels:
             return NO_LABEL
         wordings = [f"{format_count(count, 'change')} not applied", f"{count} not applied", f"v{node.version}"]
         return create_label("memdb_backlog", Tone.TEXT, *wordings, value=count)
-
-    @staticmethod
-    def _label_stall_cause(is_for_disk: bool) -> Label:
-        if is_for_disk:
-            return create_label("pmxcfs_waits", Tone.PROBLEM, "waits for the disk", "waits for disk", "waits")
-        return create_label("pmxcfs_paused", Tone.PROBLEM, "is paused", "paused")
 
     def label_storage(self) -> Label:
         """Return the label for the arrow from pmxcfs to the disk, which is highlighted during a write or a stall.

@@ -8,7 +8,7 @@ from functools import cached_property
 from itertools import pairwise, permutations, product
 from operator import attrgetter
 
-from totemviz.narration.formatting import format_count, format_duration, format_nodes, format_seqs
+from totemviz.narration.formatting import format_count, format_duration, format_node, format_nodes, format_seqs
 from totemviz.narration.message_text import label_message
 from totemviz.sim.net.links import NetworkSpec
 from totemviz.state.cluster import ClusterState
@@ -16,7 +16,7 @@ from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup
-from totemviz.state.votes import count_qdevice_votes
+from totemviz.state.votes import count_qdevice_votes, is_connected_to_qdevice
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.node_glyphs import format_node_set
 from totemviz.tui.drawing.palette import Tone
@@ -33,7 +33,12 @@ _IMPAIRMENTS = (
 )
 """The field of `LinkChanged`, the lowest value that is labeled, the kind of label, and the noun, worst first."""
 
-_OLD_VOTE_WORDINGS = "✕ not connected, last vote still counts", "✕ vote still counts", "✕ old vote"
+_OLD_VOTE_WORDINGS = (
+    "✕ not connected, last vote still counts",
+    "✕ no link, vote still counts",
+    "✕ vote still counts",
+    "✕ old vote",
+)
 
 
 class NetworkLabels:
@@ -221,13 +226,14 @@ class NetworkLabels:
 
     def _label_cut(self, nodeid: int, sources: list[int]) -> Label:
         state = self._state
-        peers = "any node" if len(sources) == len(state.nodes) - 1 > 1 else format_nodes(state, sources)
+        is_isolated = len(sources) == len(state.nodes) - 1 > 1
+        peers = "any node" if is_isolated else format_nodes(state, sources)
         if not state.is_simulated:
             wordings = [f"✕ no link to {peers}", f"✕ to {peers}", f"✕ to {format_count(len(sources), 'node')}"]
         elif all((nodeid, source) in self._cuts for source in sources):
-            wordings = [f"✕ no link to {peers}", f"✕ to {peers}", "✕ cut"]
+            wordings = [f"✕ no link to {peers}", "✕ isolated" if is_isolated else f"✕ to {peers}", "✕ cut"]
         else:
-            wordings = [f"✕ one-way cut from {peers}", f"✕ from {peers}", "✕ one-way"]
+            wordings = [f"✕ one-way cut from {peers}", f"✕ cut {peers} → {format_node(state, nodeid)}", "✕ one-way"]
         return create_label("link_cut", Tone.PROBLEM, *wordings, value=tuple(sources))
 
     def label_redundant_links(self, configured: Sequence[int]) -> tuple[Label, ...]:
@@ -276,10 +282,9 @@ class NetworkLabels:
 
     def label_qdevice_vote(self, node: NodeSnapshot) -> Label:
         """Return the label that says whether a node has the QDevice's vote. Without a QDevice, return `NO_LABEL`."""
-        device = self._state.qdevice
-        if device is None:
+        if self._state.qdevice is None:
             return NO_LABEL
-        if not device.powered or node.info.nodeid not in device.nodes or not node.corosync_alive:
+        if not (node.corosync_alive and is_connected_to_qdevice(self._state, node.info.nodeid)):
             # votequorum counts the last vote until it expires or is withdrawn.
             wordings = _OLD_VOTE_WORDINGS if node.qdevice_votes else ("✕ not connected",)
             return create_label("qdevice_unreachable", Tone.PROBLEM, *wordings, "✕")

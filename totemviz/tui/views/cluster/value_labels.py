@@ -57,7 +57,7 @@ class ValueLabels:
         presence, text, writer = value = self._values[nodeid]
         if presence is Presence.UNKNOWN or self._watched is None:
             return NodeValue()
-        notice = self._label_difference(nodeid) or self._label_loss() or self._label_delay(nodeid)
+        notice = self._label_difference(nodeid) or self._label_loss(text) or self._label_delay(nodeid)
         tone = self._tones.get(writer, Tone.DATA)
         if presence is not Presence.PRESENT:
             wordings = (
@@ -90,16 +90,18 @@ class ValueLabels:
             return create_label("value_differs", Tone.PROBLEM, *wordings, value=tuple(others))
         return create_label("files_differ", Tone.PROBLEM, "✕ another file differs", "✕ files differ")
 
-    def _label_loss(self) -> Label:
+    def _label_loss(self, current_line: str) -> Label:
         if self._lost is None or self._watched is None:
             return NO_LABEL
         name = self._lost.path.rpartition("/")[2]
         line = select_line(self._lost.content, self._watched.key) if self._watched.matches(self._lost.path) else ""
-        if line:
+        if line and line == current_line:  # Another write had the same content.
+            wordings = [f"✕ the write on {format_node(self._state, self._lost.node)} is lost"]
+        elif line:
             wordings = [f"✕ {subject} is lost" for subject in list_line_wordings(line)]
         else:  # The file itself can still exist.
             wordings = [f"✕ the change to {name} is lost", f"✕ change to {name} lost"]
-        wordings.append("✕ write lost")
+        wordings += [f"✕ {format_node(self._state, self._lost.node)}'s write lost", "✕ write lost"]
         return create_label("write_lost_here", Tone.PROBLEM, *wordings, solid=True, value=self._lost.write)
 
     def _label_delay(self, nodeid: int) -> Label:
