@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from tests.replay.recordings import KNET
 from tests.tui.cluster.situations import at, simulate
 from tests.tui.mechanism_runs import lose_a_message
 from totemviz.corosync.effects import QuorumChanged
+from totemviz.replay.capture_loader import load_recording
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.state.facts import Component, FactKey
@@ -122,3 +124,8 @@ def test_files_are_compared_with_a_node_whose_copy_differs():
     session = simulate(15, do.CutLinks(at=at(2), nodes=(3,)), do.WriteFile(at=at(12), node=1))
     session.cursor.move_to(len(session.timeline) - 1)
     assert FilesPage()._choose_peer(RenderContext(session, session.now_ns), 1) == 3
+
+
+def test_a_capture_shows_no_votes_and_no_duration_of_an_unknown_state():
+    session = Session(load_recording([KNET]).timeline)
+    assert read_node_page(session, 1).split()[:7] == ["node", "1", "node", "ID", "1", "state", "?"]

@@ -68,6 +68,9 @@ class LogPage(EventListPage):
                 if self._node
                 else "No node logged anything."
             )
+        state = None if self.render_context is None else self.render_context.state
+        if state is not None and not (state.is_simulated or state.is_from_logs):
+            return "A capture contains no log. To see one here, open the node's log together with the capture."
         return "The log is empty."
 
     # Drawing

@@ -70,8 +70,9 @@ class NodePage(TextPage):
             self.set_timer(INDEXING_DELAY_S, self.request_redraw)
         head: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
         if not context.state.is_from_logs:  # For logs, the ID can be a guess, and the votes are a default.
-            head += [(f"{node.info.name}, node ID {nodeid}", Tone.TEXT)]
-            head += [(f", {format_count(node.info.votes, 'vote')}", Tone.DIM)]
+            head += [(f"{node.info.name}, " * bool(node.info.letter) + f"node ID {nodeid}", Tone.TEXT)]
+            if context.state.is_simulated or node.info.is_configured:
+                head += [(f", {format_count(node.info.votes, 'vote')}", Tone.DIM)]
         if node.is_powered_off:  # Nothing runs on it, so only the disk has a state.
             status = LANE_TEMPLATES[read_power_off(context.state, node).status].labels[0]
             return [head, _draw_field("host", status, Tone.PROBLEM), _draw_disk(node, context.now_ns)[0]]
@@ -175,7 +176,8 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     text = "stopped" if node.state_text in CLEAN_EXIT_REASONS else node.state_text
     reason = f": {GATHER_REASONS.get(text, text)}" if text and node.state != "OPERATIONAL" else ""
     since = f", for {format_duration(max(0, now_ns - node.state_since_ns))}"
-    if state.is_from_logs:  # The state might have begun before the line that shows it.
+    is_inherited = node.state == "OPERATIONAL" and node.is_ring_inherited
+    if state.is_from_logs or node.is_inferred or is_inherited or not node.state:  # It might have begun earlier.
         since = " (inferred)" if node.state and node.is_inferred else ""
     lines = [_draw_field("state", state_name + reason + since, tone), _draw_membership(node, context)]
     if node.proc and node.state in FORMING_STATES:
