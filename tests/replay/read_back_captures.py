@@ -204,6 +204,7 @@ STATEMENTS: dict[str, Check] = {
     "HalfOfNodesRemain": lambda judge, said: (
         judge.is_membership(said.nodes) and 2 * len(said.nodes) <= len(judge.truth.nodes)
     ),
+    "QdeviceVoteMissing": _is_vote_missing,
     "KnetLinkDown": lambda judge, said: judge.each([(said.node, said.host)], "link is down: True", 1),
 }
 """The claim of each statement in the headline, apart from those that only repeat the fields of a packet."""
@@ -233,6 +234,12 @@ CARDS: dict[str, Check] = {
 }
 """The claim of each card."""
 
+
+def _has_split_off(judge: Judge, found: Any) -> bool:
+    """Only an isolation can be dated before the removal, because a lossy node can push out a healthy one."""
+    return judge.each(found.nodes, CUT, DETECTION_S) or judge.each(found.nodes, "is removed")
+
+
 FINDINGS: dict[str, Check] = {
     "node_vanished": lambda judge, found: all(map(judge.is_dropping_out, found.nodes)),
     "node_vanished.new_process": _all(DEAD),
@@ -247,7 +254,7 @@ FINDINGS: dict[str, Check] = {
     "no_stable_ring": lambda judge, found: judge.each(found.nodes, "installs", 5) and judge.any(CUT, DETECTION_S),
     "caught_up": _all("joins", DETECTION_S),
     "retransmits_harmless": lambda judge, found: judge.is_ring_disturbed() or judge.any("joins"),
-    "node_restarted": _all("starts"),
+    "node_restarted": _all("starts", DETECTION_S),  # The summary says "by" instead of "at".
     "node_joined": _all("joins"),
     "process_not_scheduled": _all(PAUSED),
     "process_not_scheduled.inferred": _all(PAUSED, DETECTION_S),
@@ -257,8 +264,8 @@ FINDINGS: dict[str, Check] = {
     "split": lambda judge, found: judge.any(CUT, DETECTION_S),
     "split.lost_all_peers": _all("loses peers", 0, DETECTION_S),
     "split.halves": lambda judge, found: judge.any("loses peers", 0, DETECTION_S),
-    "split.smaller": _all(CUT, DETECTION_S),
-    "split.majority_continued": _all(CUT, DETECTION_S),
+    "split.smaller": _has_split_off,
+    "split.majority_continued": _has_split_off,
     "node_unreachable": lambda judge, found: judge.any(UNREACHABLE, 5),
     "packet_loss": lambda judge, found: judge.any(CUT, DETECTION_S),
     "link_flapping": lambda judge, found: judge.any(CUT, DETECTION_S),

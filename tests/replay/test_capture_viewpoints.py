@@ -78,6 +78,18 @@ def test_token_stays_overdue_after_a_paused_node_answers_pings_again() -> None:
     assert draw_cluster(inputs.timeline, silence.until_ns / SECOND + 0.1).startswith("The token is overdue.")
 
 
+def test_token_that_has_left_the_capturing_node_is_not_said_to_be_in_flight() -> None:
+    timeline = capture(3, 3, "write node=1 at=3s", after_s=4).timeline
+    assert draw_cluster(timeline, 3).startswith("The token was last seen on its way from node 3 to node 1.")
+
+
+def test_isolated_node_keeps_running_in_its_lane_as_on_its_card() -> None:
+    inputs = capture(3, 1, "partition nodes=3 at=5s", "heal at=16s", after_s=5)
+    history = History(inputs.timeline)
+    history.update()
+    assert history.data.lanes[FactKey(3, Component.COROSYNC)].get_state(6 * SECOND).labels == ("running",)
+
+
 def test_restart_of_the_capturing_node_shows_in_the_summary_and_the_lanes() -> None:
     inputs = capture(
         3, 3, "stop_services node=2 at=4s", "stop_services node=3 at=7s", "restart node=3 at=9s", after_s=6
@@ -134,4 +146,6 @@ def test_node_that_forms_rings_with_another_node_is_not_called_silent() -> None:
 
 @needs_lab_recordings
 def test_qdevice_vote_stays_missing_after_a_node_goes_silent() -> None:
-    assert "no vote for node 1" in draw_lanes(open_files(TRACES / "n-quorum-device/pve1.pcap.gz").timeline)
+    timeline = open_files(TRACES / "n-quorum-device/pve1.pcap.gz").timeline
+    assert "no vote for node 1" in draw_lanes(timeline)
+    assert draw_cluster(timeline, 42).startswith("Nodes 1 and 2 have no vote from the QDevice.")

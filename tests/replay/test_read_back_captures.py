@@ -64,6 +64,13 @@ RUNS = {
         "restart node=3 at=17s",
     ),
     "idle ring whose representative leaves": (5, [(1,)], "shutdown node=1 at=6s"),
+    "restart behind a failed switch": (
+        4,
+        [(3,)],
+        "stop_services node=1 at=4s",
+        "fail_switch duration=9s at=7s",
+        "restart node=1 at=9s",
+    ),
     "packet loss": (3, [EXPORT], "loss nodes=3 percent=10 at=4s", "write node=1 at=5s", "write node=2 at=5s"),
 }
 """The number of nodes, the capturing nodes of each viewpoint, and the faults."""
@@ -78,6 +85,12 @@ def test_captured_run_has_no_false_claim(name: str) -> None:
     assert {view: claims for view in views if (claims := find_false_claims(run, view))} == {}
     untrue = run._replace(truth=run.truth._replace(periods={(1, "starts"): []}))
     assert find_false_claims(untrue, views[0]), "a capture that claims nothing would prove nothing"
+
+
+@pytest.mark.slow
+def test_split_by_packet_loss_is_not_dated_by_the_first_lost_token() -> None:
+    run = capture_run(choose_captured_options(145000), after_s=4)
+    assert find_false_claims(run, Viewpoint(EXPORT, 0, run.end_s)) == []
 
 
 @pytest.mark.slow

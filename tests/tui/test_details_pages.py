@@ -128,4 +128,5 @@ def test_files_are_compared_with_a_node_whose_copy_differs():
 
 def test_a_capture_shows_no_votes_and_no_duration_of_an_unknown_state():
     session = Session(load_recording([KNET]).timeline)
+    session.cursor.move_to(0)
     assert read_node_page(session, 1).split()[:7] == ["node", "1", "node", "ID", "1", "state", "?"]

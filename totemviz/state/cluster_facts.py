@@ -42,7 +42,7 @@ def read_network_facts(state: ClusterState, now_ns: int) -> dict[FactKey, Fact]:
 
 def read_membership_facts(state: ClusterState, now_ns: int) -> dict[FactKey, Fact]:
     """Return the facts about the membership and the QDevice at the virtual time `now_ns`."""
-    return {MEMBERSHIP_KEY: _read_membership(state, now_ns), QDEVICE_KEY: _read_qdevice(state, now_ns)}
+    return {MEMBERSHIP_KEY: _read_membership(state, now_ns), QDEVICE_KEY: read_qdevice(state, now_ns)}
 
 
 def _read_membership(state: ClusterState, now_ns: int) -> Fact:
@@ -97,7 +97,8 @@ def _is_forming(state: ClusterState, groups: list[RingGroup]) -> bool:
     return max(map(rank, groups))[1]
 
 
-def _read_qdevice(state: ClusterState, now_ns: int) -> Fact:
+def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
+    """Return the fact about the QDevice's vote at the virtual time `now_ns`."""
     if state.qdevice is not None and not state.qdevice.powered:
         return Fact(Status.QNETD_OFFLINE)
     nodes = [node for node in state.nodes.values() if node.qdevice_vote]

@@ -324,6 +324,8 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
         return Fact(Status.STALLED if silence == ev.STALLED else Status.SILENT)
     if node.state_text == LEFT_CLEANLY:
         return Fact(Status.STOPPED, is_inferred=True)
+    if node.state == "SILENT" and silence == "cut off" and not state.is_from_logs:
+        return Fact(Status.RUNNING, is_inferred=True)  # A capture reports an isolation only if the node kept running.
     if node.state in ("", "SILENT") or node.is_suspected(now_ns):
         return UNKNOWN_FACT
     return Fact(Status.RUNNING, is_inferred=True) if node.is_inferred else _RUNNING

@@ -6,7 +6,7 @@ import msgspec
 
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.state import kept_copies, outdated_facts
-from totemviz.state.cluster_data import ClusterData
+from totemviz.state.cluster_data import LEFT_CLEANLY, ClusterData
 from totemviz.state.node import AruReadings, NodeSnapshot
 from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.totem import effects as totem
@@ -213,7 +213,9 @@ def on_capture_ended(state: ClusterData, event: ev.Event, body: ev.CaptureEnded)
     for peer in state.nodes.values() if node.state == "GATHER" else ():
         if peer.state == "OPERATIONAL" and peer.ring_id == node.ring_id:  # The gather has ended that ring.
             outdated_facts.forget_membership(state, peer, event.time_ns)
-    if node.state in ("GATHER", "COMMIT", "RECOVERY") or (node.state == "OPERATIONAL" and node.last_token is None):
+    is_unseen_member = node.state == "OPERATIONAL" and node.last_token is None
+    might_restart = node.state_text == LEFT_CLEANLY
+    if node.state in ("GATHER", "COMMIT", "RECOVERY") or is_unseen_member or might_restart:
         outdated_facts.forget_membership(state, node, event.time_ns)
     node.forget_token()
     if not any(peer.state and not peer.get_silence(event.time_ns) for peer in state.nodes.values()):

@@ -368,7 +368,12 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
 
 
 def _might_predate_packets(history: LogHistory, finding: Finding) -> bool:
-    """Return whether a finding might have begun during a gap in a capture or, if it is a failure, before its start."""
+    """Return whether a finding might have begun during a gap in a capture or, if it is a failure, before its start.
+
+    The start of corosync always precedes its first captured packet.
+    """
+    if finding.kind == "node_restarted" and finding.first_entry and finding.first_entry.channel == CAPTURE_CHANNEL:
+        return True
     starts_ns = [entry.time_ns + float(entry.values[0]) * MS for entry in history.iter_entries(CAPTURE_GAP)]
     is_failure, captured_ns = finding.type.category is FindingCategory.FAILURE, history.logs.captured_ns
     earlier_rings = (host.rings.find_last_before(finding.time_ns - SECOND) for host in history.hosts)

@@ -11,6 +11,8 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_with_node_as_member, is_corosync_running
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
+from totemviz.state.cluster_facts import read_qdevice
+from totemviz.state.facts import Status
 from totemviz.state.forecasts import Forecast, forecast_fencing_after, forecast_quorum_loss
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import has_removed, is_network_restored
@@ -644,6 +646,12 @@ class QdeviceLossLogged(Statement, frozen=True):
     nodes: tuple[int, ...]
 
 
+class QdeviceVoteMissing(Statement, frozen=True):
+    """A statement that, in a capture, the nodes with the IDs `nodes` don't have the QDevice's vote."""
+
+    nodes: tuple[int, ...]
+
+
 class QdeviceKeepsQuorum(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` have quorum only because of the QDevice's vote."""
 
@@ -663,7 +671,9 @@ def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
 
 
 def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a warning if a log reports a lost QDevice, or if quorate nodes have lost it and have no spare vote."""
+    """Yield a warning if a recording shows a lost QDevice, or if quorate nodes have lost it and have no spare vote."""
+    if not state.is_simulated and (vote := read_qdevice(state, now_ns)).status is Status.VOTE_MISSING:
+        yield QdeviceVoteMissing(vote.nodes)
     lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")
     if logged := tuple(node.info.nodeid for node in lost if now_ns > node.qdevice_voted_ns):
         yield QdeviceLossLogged(logged)

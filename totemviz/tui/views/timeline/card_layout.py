@@ -32,7 +32,7 @@ _TOKEN_THREATS = frozenset(
 _FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
 """The kinds of steps that count every repetition in a simulation. Other kinds skip rapid repetitions."""
 
-_INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed"})
+_INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed", "corosync_restarted"})
 """The steps whose time a capture might only imply, apart from those of silences and findings."""
 
 _DATED_BY_THEIR_LINES = frozenset({"lock_expired", "guest_restarted"})
