@@ -205,6 +205,8 @@ def test_lock_ages_by_the_clock_of_the_lowest_node(failed: Cluster) -> None:
     failed.add(A, ev.ClockSet(30 * SECOND))
     assert find_wait(failed) == GuestWait(RecoveryObstacle.NODE_LOCK, C)
     failed.wait(1)
+    assert find_wait(failed) == GuestWait(RecoveryObstacle.UNKNOWN, C)  # The jump can also have ended the fence delay.
+    failed.wait(60)
     assert find_wait(failed) == GuestWait(RecoveryObstacle.FENCE_DELAY, C)
     failed.add(A, ev.ClockSet(-30 * SECOND))
     assert find_wait(failed) == GuestWait(RecoveryObstacle.CLOCK, A)

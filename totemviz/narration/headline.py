@@ -104,7 +104,10 @@ def select_statements(
     problems = _order_problems(state, now_ns, ring_problems) if topics.hosts else blockages
     if not topics.countdown:
         problems = [problem for problem in problems if not isinstance(problem, _PREDICTIONS)]
-    problems = [problem for problem in problems if not (step and _repeats_step(problem, step[0]))]
+    refusal = [*nodes.report_refused_command(state, now_ns)]
+    if topics.writes and not step and not refusal:
+        refusal = [*writes.report_failed_write(state, now_ns - nodes.SHOW_REFUSAL_NS)]
+    problems = _omit_repetitions(problems, step or refusal)
     routine: list[Statement] = []
     if not step and not blockages:
         routine = _describe_routine(state, now_ns, topics, is_brief=bool(problems))
@@ -113,9 +116,6 @@ def select_statements(
         for pending in writes.report_pending_write(state, has_advice=topics.advice):
             routine.insert(0 if isinstance(pending, writes.WriteBlocked) else 1, pending)
     sync = mechanisms.report_file_sync(state, now_ns) if topics.sync and not blockages else ()
-    refusal = [*nodes.report_refused_command(state, now_ns)]
-    if topics.writes and not step and not refusal:
-        refusal = [*writes.report_failed_write(state, now_ns - nodes.SHOW_REFUSAL_NS)]
     is_flush = state.write_step is not None and state.write_step.stage is WriteStage.DURABLE
     # A refusal stays for several seconds, and a flush comes unasked. Neither may push a warning off the screen.
     if is_flush or (refusal and not step):
@@ -128,6 +128,11 @@ def _is_warning(problem: Statement, *, includes_fenced: bool) -> bool:
     """Return whether a statement is a warning. If `includes_fenced` is true, a report of a fenced node also counts."""
     is_fenced = isinstance(problem, nodes.NodesOffline) and problem.cause in ("reset", "reset_on_hung_disk")
     return isinstance(problem, _WARNINGS) or (includes_fenced and is_fenced)
+
+
+def _omit_repetitions(problems: list[Statement], leading: list[Statement]) -> list[Statement]:
+    """Return the problems that add something to the first of the `leading` statements."""
+    return [problem for problem in problems if not (leading and _repeats_step(problem, leading[0]))]
 
 
 def _repeats_step(problem: Statement, step: Statement) -> bool:

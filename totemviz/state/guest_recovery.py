@@ -218,7 +218,8 @@ def _find_failover_wait(
         noticed_ns = max(_find_lock_expiry_ns(members, MANAGER_LOCK), now_ns) + LOCK_RETRY_NS
     else:
         obstacle = RecoveryObstacle.NODE_LOCK
-        if guest.state == "recovery":  # The master already has the lock.
+        # In recovery, the master already has the lock. A jump of its clock can cut each of its waits short.
+        if guest.state == "recovery" or (free_ns <= now_ns and master.has_clock_jumped(now_ns)):
             obstacle = RecoveryObstacle.UNKNOWN
         elif free_ns <= now_ns:
             obstacle = RecoveryObstacle.MASTER_ROUND if guest.state == "fence" else RecoveryObstacle.FENCE_DELAY

@@ -64,6 +64,15 @@ def can_keep_quorum(state: ClusterState, nodeid: int, excluded: Collection[int] 
     return "quorum" in state.missing_rules or count_reachable_votes(state, nodeid, excluded) >= needed
 
 
+def does_quorum_depend_on(state: ClusterState, nodeids: Collection[int]) -> bool:
+    """Return whether all other running nodes of a simulation have quorum, but would lose it without these nodes."""
+    others = [nodeid for nodeid, node in state.nodes.items() if node.state != "DOWN" and nodeid not in nodeids]
+    return bool(state.is_simulated and others) and all(
+        state.nodes[nodeid].quorate and can_keep_quorum(state, nodeid) and not can_keep_quorum(state, nodeid, nodeids)
+        for nodeid in others
+    )
+
+
 def _has_option(state: ClusterState, name: str) -> bool:
     return state.run is not None and name in state.run.quorum_options
 

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from tests.oracle.actual import Actual
 from tests.oracle.checks.labels import cannot_write, is_not_updated
-from tests.oracle.checks.ring_sentences import count_spare_votes
+from tests.oracle.checks.ring_sentences import can_reach, count_spare_votes, count_votes
 from tests.oracle.sample import Sample
 from totemviz.corosync.effects import DaemonExited
 from totemviz.ha.file_formats import get_guest_config_path
@@ -220,6 +220,21 @@ def did_clock_cause_expiry(claim: Claim) -> bool:
     return clock.step_ns > 0 and 0 <= expiry.time_ns - clock._set_ns < expiry.body.silent_s * SECOND
 
 
+def is_needed_for_quorum(claim: Claim) -> bool:
+    """Return whether no other node can get enough votes without the nodes that the same warning names."""
+    sample = claim.sample
+    warnings = (each for each in sample.statements if isinstance(each, watchdog.FencingPredicted))
+    fenced = next(each.nodes for each in warnings if claim.node.nodeid in each.nodes)
+    others = [node for node in sample.actual.values() if node.ring is not None and node.nodeid not in fenced]
+
+    def count_remaining_votes(node: Actual) -> int:
+        device = node.host.qdevice
+        has_device = device is not None and device._server.powered and can_reach(node, 0) and bool(device._vote)
+        return count_votes(sample, [peer for peer in others if can_reach(node, peer.nodeid)]) + has_device
+
+    return all(count_remaining_votes(node) < node.host.daemon.votequorum.quorum for node in others)
+
+
 def is_lrm_idle_but_armed(claim: Claim) -> bool:
     lrm = claim.node.host.ha._daemons.get(LRM)
     has_guests = any("ignored" not in claim._replace(guest=guest).ha_states for guest in claim.node.guests)
@@ -255,6 +270,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The disks? on <nodes> <is> too slow" + _NO_RENEWAL: lambda claim: (
         has_blocked_daemon(claim.node) and True in claim.node.quorum_verdicts
     ),
+    "Without .*, there is no quorum": is_needed_for_quorum,
     "pmxcfs is waiting for the disk": lambda claim: claim.node.is_blocked("pmxcfs"),
     "corosync is waiting for the disk": lambda claim: claim.node.is_blocked("corosync"),
     **{

@@ -113,3 +113,22 @@ def test_abandoned_commit_token_is_not_shown() -> None:
     session = simulate(15.5, *faults)
     assert session.cursor.state.nodes[1].state == "GATHER"
     assert "old ring" not in draw(session)
+
+
+def test_failed_write_is_not_blamed_on_quorum_if_pmxcfs_is_stopped() -> None:
+    faults = do.StopClusterServices(at=at(3), node=2), do.KillProcess(at=at(4), node=1, process="pmxcfs")
+    session = simulate(6, *faults, do.WriteFile(at=at(5), node=1), nodes=2)
+    assert "(ENOTCONN). pmxcfs isn't running on A." in read_headline(session)
+    assert read_headline(session, 400).count("pmxcfs isn't running") == 1
+
+
+def test_pmxcfs_without_quorum_is_not_a_second_problem() -> None:
+    session = simulate(18, do.CutPower(at=at(10), node=2), do.WriteFile(at=at(11), node=1), nodes=2, ha=True)
+    assert session.cursor.state.nodes[1].is_pmxcfs_disconnected
+    assert "B is offline" in read_headline(session, 400) and "disconnected" not in read_headline(session, 400)
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_warning_says_if_the_reset_costs_quorum(nodes: int) -> None:
+    session = simulate(20, do.InjectDiskFault(at=at(6), node=2, fault="stuck"), nodes=nodes, ha=True)
+    assert ("Without B, there is no quorum" in read_headline(session)) == (nodes == 2)

@@ -197,7 +197,8 @@ class PmxcfsUnavailable(Statement, frozen=True):
 def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[Statement]:
     """Yield a statement about each simulated member on which pmxcfs has exited, has failed, or is disconnected."""
     for nodeid, node in state.nodes.items():
-        has_failed, is_disconnected = node.dcdb_mode == "ERROR", node.is_pmxcfs_disconnected
+        # Without quorum, pmxcfs leaves its group as a matter of course, which is no further problem.
+        has_failed, is_disconnected = node.dcdb_mode == "ERROR", node.is_pmxcfs_disconnected and bool(node.quorate)
         if state.is_simulated and node.state == "OPERATIONAL" and (node.pmxcfs_exit or has_failed or is_disconnected):
             yield PmxcfsUnavailable(nodeid, has_failed, is_disconnected)
 

@@ -8,6 +8,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, forecast_fencing
+from totemviz.state.votes import does_quorum_depend_on
 from totemviz.state.watchdog import CAUSES_WITH_RENEWED_LOCK, URGENT_NS, FenceCause, explain_late_update, read_watchdog
 from totemviz.units import SECOND
 
@@ -37,11 +38,13 @@ class FencingPredicted(Statement, frozen=True):
         forecasts: The forecast for each node, with the earliest reset first. Either all have a condition, or none has.
         causes: Pairs of a reason for the missing updates, and the IDs of the nodes to which it applies.
         now_ns: The current virtual time.
+        costs_quorum: Whether the other nodes can't keep their quorum without these.
     """
 
     forecasts: tuple[Forecast, ...]
     causes: tuple[tuple[FenceCause, tuple[int, ...]], ...]
     now_ns: int
+    costs_quorum: bool = False
 
     @property
     def nodes(self) -> tuple[int, ...]:
@@ -130,7 +133,8 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
                 by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))
             is_unexplained = has_ring_problem and state.is_simulated and {*by_cause} == {FenceCause.UNKNOWN}
             is_brief = is_unexplained or (is_certain and group != tuple(forecasts))
-            yield FencingPredicted(group, tuple(by_cause.items()), now_ns, is_brief=is_brief)
+            costs_quorum = does_quorum_depend_on(state, [forecast.node for forecast in group])
+            yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, is_brief=is_brief)
     managed = [guest for guest in state.guests.values() if guest.state != "ignored"]
     ha_nodes = {nodeid for guest in managed for nodeid in (guest.home, *guest.runs_on)}
     for forecast in forecasts if state.guests and state.is_simulated else ():

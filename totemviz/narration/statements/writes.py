@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import RoutineActivityStatement
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.memdb import is_lockdir
 from totemviz.state.cluster import ClusterState
 from totemviz.state.write_checklist import Mark, is_safe_everywhere, mark_message
@@ -199,9 +200,10 @@ def report_failed_write(state: ClusterState, since_ns: int) -> Iterator[Statemen
     """Yield a statement if the latest write has failed since `since_ns`, and no intervention has followed."""
     write = next(reversed(state.writes.values()), None)
     if write is not None and write.failed and write.finished_ns >= max(since_ns, state.last_intervention_ns):
-        # The node's state might have changed since, so it no longer explains the failure.
+        # The node's state might have changed since, so it explains the failure only if the error confirms it.
+        is_stopped = write.result == -Errno.ENOTCONN and not state.nodes[write.node].pmxcfs_alive
         subject, seq = _name_write(write), _find_surviving_seq(state, write)
-        yield WriteFailed(write.node, subject, seq, write.result, has_quorum=True, is_pmxcfs_running=True)
+        yield WriteFailed(write.node, subject, seq, write.result, has_quorum=True, is_pmxcfs_running=not is_stopped)
 
 
 def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Iterator[Statement]:

@@ -287,7 +287,7 @@ class NetworkLabels:
         if not (node.corosync_alive and is_connected_to_qdevice(self._state, node.info.nodeid)):
             # votequorum counts the last vote until it expires or is withdrawn.
             wordings = _OLD_VOTE_WORDINGS if node.qdevice_votes else ("✕ not connected",)
-            return create_label("qdevice_unreachable", Tone.PROBLEM, *wordings, "✕")
+            return create_label("qdevice_unreachable", Tone.PROBLEM, *wordings, "✕ no link", "✕")
         if node.qdevice_vote == "granted":
             return create_label("qdevice_granted", Tone.SUCCESS, "▼ vote granted", "▼ vote", "▼")
         if node.qdevice_vote == "withheld":
