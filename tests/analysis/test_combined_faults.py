@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from tests.analysis.histories import list_arrows, simulate
@@ -228,3 +230,25 @@ def test_a_link_to_a_paused_node_goes_down_because_of_the_pause_and_not_a_later_
         event for event in history.timeline if getattr(event.body, "change", "") == "down" and event.time_ns > START
     )
     assert build_causal_chain(history.graph, down.id).first.body.action == "pause"
+
+
+def test_an_expired_lock_is_blamed_on_the_first_failure_since_its_last_renewal():
+    faults = do.CutPower(at=START, node=3), do.StartNode(at=seconds(20), node=3), do.CutPower(at=seconds(35), node=3)
+    history = simulate(140, *faults, ha=HA)
+    assert history.data.chain.get_latest("lock_expired").root.time_ns == START
+
+
+def test_a_failure_within_a_partition_is_the_cause_of_its_lost_quorum():
+    faults = (
+        do.CutLinks(at=START, nodes=(3, 4)),
+        do.SetExpectedVotes(at=seconds(15), node=1, votes=2),
+        do.CutPower(at=seconds(20), node=2),
+    )
+    history = simulate(30, *faults, cluster=ClusterSpec(nodes=4))
+    assert history.data.chain.get_latest("quorum_lost").root.kind == "power_loss"
+
+
+def test_the_strip_begins_with_the_node_that_is_about_to_be_fenced():
+    faults = do.FailSwitch(at=START, duration=seconds(10)), do.InjectDiskFault(at=seconds(7), node=3, fault="stuck")
+    scene = replace(show(simulate(30, *faults, ha=HA), can_grow=True), is_compact=True)
+    assert get_text(draw_timeline(scene, 120, 6).canvas).split("\n")[1].startswith(" C ")

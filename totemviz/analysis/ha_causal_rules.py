@@ -172,7 +172,12 @@ class HaCausalRules(CausalRules):
         if reset >= 0:
             return Cause(reset, "the lock is no longer renewed")  # What fails after the reboot makes no difference.
         exits = _EXIT_EVENTS if self._is_simulated else ev.ProcessKilled
-        killed = self._resolve_to_reset(self._find_previous(exits, ("corosync", nodeid), event))
+        killed = self._find_previous(exits, ("corosync", nodeid), event)
+        if self._is_simulated:  # A second failure since the last renewal makes no difference either.
+            renewed_id = self.timeline.position_at(event.time_ns - body.age_s * SECOND)
+            kills = self._event_ids.get((ev.ProcessKilled, ("corosync", nodeid)), ())
+            killed = next((kill for kill in kills if renewed_id < kill < killed), killed)
+        killed = self._resolve_to_reset(killed)
         silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
         blocked = self._find_ongoing_block("pmxcfs", nodeid, event) if self._is_simulated else -1
         return Cause(max(killed, silent, blocked), "the lock is no longer renewed")

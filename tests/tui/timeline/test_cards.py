@@ -268,3 +268,10 @@ def test_a_lane_names_its_state_before_the_numbers_of_later_steps():
     assert re.search(
         r"watchdog +─+1 broken", get_text(draw_timeline(show(simulate(110, *faults, ha=HA)), 120, 34).canvas)
     )
+
+
+@pytest.mark.slow
+def test_both_runs_share_a_resume_only_if_the_same_processes_resume():
+    stall = do.StallDisk(at=seconds(8), node=3, duration=seconds(20))
+    scene = show(*(simulate(30, stall, ha=HA, host_model=model) for model in HostModel))
+    assert "resumed" in {step.kind for step in scene.matches} - {step.kind for step in scene.shared_steps}

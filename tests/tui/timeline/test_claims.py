@@ -270,4 +270,5 @@ def test_a_loss_of_quorum_is_not_marked_in_the_lane_of_a_node_that_lost_it_later
     _, network, quorum, *_ = get_text(draw_timeline(scene, 120, 6).canvas).splitlines()
     assert network.startswith(" A ")
     assert "quorate" in quorum
-    assert not any(map(str.isdigit, quorum))
+    own = (step for step in history.steps if step.kind == "quorum_lost" and step.nodes == [1])
+    assert re.findall(r"\d+", quorum) == [str(history.find_number(step)) for step in own]

@@ -397,7 +397,7 @@ class StepBuilder:
             else:
                 removers = self._data.format_nodes(change.removed_by, 5)
                 _set_detail(step, event, f"by {removers}" if removers else "")
-        elif body.unannounced and (latest := chain.get_latest("removed")):
+        elif body.unannounced and (latest := chain.get_latest("removed")) and not self._has_failed_since(latest, body):
             chain.by_event[event.id] = latest
             # A capture of an isolated node shows its membership, but not what led to it.
             found = chain.find_causes(event, can_add=False) if not latest.causes else ()
@@ -415,6 +415,11 @@ class StepBuilder:
             self._note_captured_members(event, body)
         elif self._data.source is TimelineSource.LOG and body.members[1:]:
             self._member_since_ns.setdefault(event.node, event.time_ns)
+
+    def _has_failed_since(self, removal: IncidentStep, body: totem.MembershipInstalled) -> bool:
+        """Return whether a simulated membership lacks a node that failed after `removal`, such as within a minority."""
+        kinds = (*_EXIT_KINDS, "power_loss", "kill") if self._data.is_simulation else ()
+        return bool(self._chain.find_recent(kinds, removal.last_ns + 1, body.unannounced))
 
     def _is_only_witness(self, body: totem.MembershipInstalled) -> bool:
         """Return whether a recording has no log or capture from any of the nodes that left a membership.

@@ -193,6 +193,10 @@ class LaneRows:
         self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, data.added_ns)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows, {})
 
+    def put_threatened_first(self) -> None:
+        """Move the nodes that are about to be fenced to the top, where they stay visible if not all rows fit."""
+        self._node_groups.sort(key=lambda group: self._threatened_nodes.isdisjoint(group.owners))
+
     def find_shared_lanes(self, other: LaneRows) -> set[FactKey]:
         """Return the lanes that have a problem, and whose rows look the same in another run."""
         theirs = {frozenset(row.keys): row for row in other._list_all_rows()}

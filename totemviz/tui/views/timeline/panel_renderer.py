@@ -68,6 +68,8 @@ class PanelRenderer:
         self.shared_lanes: set[FactKey] = set()
         threatened = {node for step in steps if step.kind == "watchdog_due" for node in step.nodes}
         self.rows = LaneRows(surface.data, surface.edges_ns, owner_width, threatened)
+        if surface.scene.is_compact:
+            self.rows.put_threatened_first()
         self._row_cache: dict[tuple[bool, ...], tuple[list[LaneRow], list[LaneRow]]] = {}
         self._card_cache: dict[tuple[int, bool], list[StepCard]] = {}
         has_plots = surface.data.has_times and not panel.is_shared

@@ -154,7 +154,8 @@ class TimelineScene:
             other: step
             for other, step in self.matches.items()
             if abs(other.time_ns - step.time_ns - offset_ns) <= SAME_TIME_NS
-            and (other.kind, other.detail, len(other.repeats_ns)) == (step.kind, step.detail, len(step.repeats_ns))
+            and (other.kind, other.process, other.detail) == (step.kind, step.process, step.detail)
+            and len(other.repeats_ns) == len(step.repeats_ns)
         }
 
     @cached_property
