@@ -53,7 +53,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "N (was|were) isolated from the other nodes": (CUT, DETECTION_S, 0),
     "N split off from the other nodes": (_LOSES_PEERS, 0, 2 * DETECTION_S),
     "N left without a leave message and rejoined in the same membership change": ("is removed", 0, 0),
-    "N (all )?lost contact with (N|each other)": ("loses peers", 0, 2 * DETECTION_S),
+    "N (all )?lost contact with (N|each other|the other nodes)": ("loses peers", 0, 2 * DETECTION_S),
     "N (briefly )?lost quorum": (f"quorum no_quorum, quorate: False, {DEAD}, {STOPPED}", 0, 0),
     "N left the membership, and the log doesn't show whether .*": ("is removed, leaves", 0, 2 * DETECTION_S),
     "N saw N leave and rejoin at the same moment": (f"{PAUSED}, {CUT}", DETECTION_S, 0),
@@ -168,6 +168,10 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         pairs = permutations(run.nodes, 2)
         ends_s = (end_s for pair in pairs for _, end_s in run.periods.get((pair, "link is down: True"), ()))
         return any(abs(end_s - time_s) <= DETECTION_S for end_s in ends_s)
+    if clause.startswith("It was running again at"):
+        (time_s,) = _parse_times_s(run, clause)
+        starts_s = (start_s for node in run.nodes for start_s, _ in run.periods.get((node, "pmxcfs running"), ()))
+        return any(abs(start_s - time_s) <= DETECTION_S for start_s in starts_s)
     if regained := re.fullmatch(rf"({_NODE_LIST}) (rejoined and )?regained quorum", clause):
         for node in _parse_nodes(regained[1]):
             if not any(

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Hashable, Iterator
 from itertools import permutations
+from math import inf
 from typing import NamedTuple
 
 from tests.replay.exported_runs import (
@@ -156,7 +157,9 @@ def _list_fact_claims(state: ClusterState, ids: dict[int, int]) -> Iterator[tupl
 
 def _list_lane_claims(change: FactChange, ids: dict[int, int]) -> Iterator[Claim]:
     (owner, component), fact = change.key, change.fact
-    if component is Component.MEMBERSHIP:
+    if fact.status is Status.SYNCHRONIZING:
+        yield Claim(owner, "membership synchronizing, membership forming", 0)
+    elif component is Component.MEMBERSHIP:
         for members in fact.memberships if fact.is_size_known else ():
             yield from (Claim(ids[node], _name_members(members, ids)) for node in members)
     elif component is Component.GUEST or fact.status in (Status.UNKNOWN, Status.UNUSED):
@@ -183,10 +186,12 @@ def _list_statement_claims(statement: Statement, state: ClusterState, ids: dict[
     """Return what a statement claims. A kind of statement that isn't listed here claims something that never holds."""
     named = [ids[node] for node in getattr(statement, "nodes", ())]
     if conditions := _NODE_STATEMENTS.get(type(statement)):
-        return [Claim(node, conditions) for node in named]
+        # The words about the QDevice say neither when the loss happened nor that it lasts.
+        before_s = inf if isinstance(statement, nodes.QdeviceLossLogged) else DETECTION_S
+        return [Claim(node, conditions, before_s) for node in named]
     match statement:
-        case EventOccurred() | ring.TokenLocated():
-            return []  # The facts and cards that follow from the event are checked.
+        case EventOccurred() | ring.TokenLocated() | watchdog.WatchdogTimingExplained():
+            return []  # The facts and cards that follow from an event are checked, and the timeouts are constants.
         case ring.RingFormed(node=node) if state.nodes[node].are_members_assumed:
             missing = (ids[other] for other in state.nodes if other not in statement.members)
             return [Claim(ids[node], f"lacks {other}", 0) for other in missing]

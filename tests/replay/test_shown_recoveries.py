@@ -86,3 +86,44 @@ def test_logged_steps_of_the_ha_master_are_not_marked_as_inferred() -> None:
     lanes = draw_lanes(timeline)
     assert "assigned to pve2" in lanes
     assert "≈ 10:02:00" not in lanes
+
+
+@pytest.mark.slow
+def test_pmxcfs_that_notices_a_restart_of_corosync_late_reports_no_failure() -> None:
+    faults = "stall_disk node=3 duration=30s at=10s", "restart_service node=3 process=corosync at=20s"
+    run = simulate(3, 32, *faults, ha=True)
+    assert "exited" not in summarize(run)
+    assert "no quorum" not in render_headline(fold(run.open_logs(run.nodes).timeline))
+
+
+def test_membership_lane_is_not_healthy_while_the_synchronization_hangs() -> None:
+    diagnosis = diagnose_text(
+        "Jan 05 10:00:00 pve1 corosync[7]:   [QUORUM] Sync members[2]: 1 2\n"
+        "Jan 05 10:00:00 pve1 corosync[7]:   [TOTEM ] A new membership (1.8) was formed. Members joined: 2\n"
+        "Jan 05 10:00:19 pve1 pmxcfs[8]: [status] notice: cpg_send_message retry 90\n"
+    )
+    assert "synchroniz" in draw_lanes(build_log_timeline(derive_timeline_events(diagnosis))).partition("membership")[2]
+
+
+def test_node_that_has_only_just_joined_a_minority_was_not_isolated() -> None:
+    diagnosis = diagnose_lines(
+        "00:07 pve3 [TOTEM ] A new membership (2.8) was formed. Members joined: 2 left: 1 4 5",
+        "00:07 pve3 [TOTEM ] Failed to receive the leave message. failed: 1 4 5",
+        "00:07 pve3 [QUORUM] Members[2]: 2 3",
+    )
+    assert [finding.nodes for finding in diagnosis.events if finding.kind == "split"] == [("pve3",)]
+
+
+def test_storm_of_memberships_is_not_a_pause() -> None:
+    lines = (
+        f"00:07 pve1 [TOTEM ] A new membership (1.{seq}0) was formed. Members joined: 2 3 left: 2 3" for seq in "123"
+    )
+    assert all(finding.kind != "process_not_scheduled" for finding in diagnose_lines(*lines).events)
+
+
+def test_summary_gives_the_time_of_a_later_start_of_corosync() -> None:
+    diagnosis = diagnose_lines(
+        "00:07 pve1 [MAIN  ] Corosync Cluster Engine exiting normally",
+        "00:30 pve1 [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+    )
+    assert "stopped cleanly and started again at 10:00:30" in render(diagnosis)

@@ -21,6 +21,8 @@ QDEVICE_LOST_FINDING = "qdevice_unreachable"
 """The `finding` of the `ProblemReported` event for a logged loss of the QDevice."""
 PMXCFS_MISSING_FINDING = "pmxcfs_missing"
 """The `finding` of the `ProblemReported` event that says that pmxcfs isn't running."""
+SYNC_HANG_FINDING = "sync_not_completed"
+"""The `finding` of the `ProblemReported` event for a new membership that never finishes synchronizing."""
 PLANNED_STOP_FINDING = "node_left_in_order"
 """The `finding` of the `ProblemReported` event that says that a recorded node was stopped on purpose."""
 
@@ -68,6 +70,8 @@ class ClusterData:
         """The virtual time at which a cut link between two nodes was last restored, or -1 if none was."""
         self.is_script_modified = False
         """Whether the run has both scripted interventions and those of the user."""
+        self.sync_hang_ns: int | None = None
+        """The virtual time of the latest membership in a log that never finishes synchronizing, if there is one."""
         self.is_ha_overridden = False
         """Whether ha-manager was run or a service was restarted. Either can take effect much later, without notice."""
         self.qdevice: ev.QnetdConnectionsChanged | None = None

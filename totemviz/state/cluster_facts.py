@@ -11,6 +11,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.facts import UNKNOWN_FACT, Component, Fact, FactKey, Status, read_corosync, read_power_off
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.outdated_facts import SAME_MOMENT_NS
 from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_rings
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import count_votes
@@ -65,7 +66,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     memberships = tuple(group.nodeids for group in rings)
     is_size_known = not any(nodes[group.witness].are_members_assumed for group in rings)
     if rings and not missing:
-        if state.is_simulated and all(node.quorum_ring_id != node.ring_id for node in nodes.values()):
+        if _is_synchronizing(state, nodes[rings[0].witness]):
             return Fact(Status.SYNCHRONIZING)
         return Fact(Status.COMPLETE, memberships=memberships, is_size_known=is_size_known)
     if not settled and any(node.is_starting(now_ns) for node in nodes.values()):
@@ -76,6 +77,13 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     lacks_quorum = all(nodes[group.witness].quorate is False for group in rings)
     status = Status.SPLIT if rings[1:] else Status.INCOMPLETE
     return Fact(status, missing, memberships=memberships, lacks_quorum=lacks_quorum, is_size_known=is_size_known)
+
+
+def _is_synchronizing(state: ClusterState, member: NodeSnapshot) -> bool:
+    """Return whether the services in a complete membership are synchronizing. Logs show that only if it hangs."""
+    if state.is_simulated:
+        return all(node.quorum_ring_id != node.ring_id for node in state.nodes.values())
+    return state.sync_hang_ns is not None and abs(member.state_since_ns - state.sync_hang_ns) < SAME_MOMENT_NS
 
 
 def _has_forming_member(state: ClusterState, ring: RingGroup, groups: list[RingGroup]) -> bool:

@@ -15,6 +15,7 @@ from totemviz.state.cluster_data import (
     PMXCFS_MISSING_FINDING,
     QDEVICE_LOST_FINDING,
     START_FAILED_FINDING,
+    SYNC_HANG_FINDING,
     ClusterData,
 )
 from totemviz.state.multicasts import MulticastTracker
@@ -453,11 +454,13 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
 
 
 def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
-    """Record a finding from a log: the reason that a guest can't run, a stop, or a lost QDevice or pmxcfs."""
+    """Record a finding from a log: the reason that a guest can't run, a planned stop, or a failed service."""
     if body.finding == PLANNED_STOP_FINDING and event.node in state.nodes:
         outdated_facts.apply_planned_stop(state, event)
     if body.finding == QDEVICE_LOST_FINDING and event.node in state.nodes:
         on_qdevice_voted(state, event, ev.QdeviceVoted("silent", 0))
+    if body.finding == SYNC_HANG_FINDING:
+        state.sync_hang_ns = event.time_ns
     if body.finding == PMXCFS_MISSING_FINDING and event.node in state.nodes:
         state.nodes[event.node].pmxcfs_alive, state.nodes[event.node].dcdb_mode = False, ""
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)

@@ -26,7 +26,7 @@ _ABSENCES = (
     "fenced_by_watchdog",
     "node_crashed",
 )
-_CASES_WITH_REJOIN = ("kept_running", "rejoined_quickly", "rejoined_immediately", "corosync_restart")
+_CASES_WITH_REJOIN = ("kept_running", "rejoined_immediately", "corosync_restart")
 
 
 class IncidentChain(NamedTuple):
@@ -110,7 +110,8 @@ def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[F
     groups = sorted(_group_by_kind(failures), key=lambda group: group[0].type.rank)
     resolve = diagnosis.history.resolve_names
     named = resolve(node for finding in chain(cause, *groups[:2]) for node in finding.nodes)
-    lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES and not named & resolve(each.nodes))
+    lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES)
+    lost = (each for each in lost if each.kind == "corosync_gave_up" or not named & resolve(each.nodes))
     return [*groups[:2], *_group_by_kind(lost), *(group for group in groups[2:] if group[0].kind == "quorum_lost")]
 
 
@@ -151,7 +152,11 @@ def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None
         return until if loss.kind == "quorum_lost" and isinstance(until := loss.values.get("until"), LogEntry) else None
     since_ns = max(line.time_ns for line in loss.evidence)
     joins = (each for each in diagnosis.events if each.kind == "node_joined" and each.time_ns >= since_ns)
-    return next((join.first_entry for join in joins if node in diagnosis.history.resolve_names(join.nodes)), None)
+    history = diagnosis.history  # A node that has found only a minority of the nodes isn't back yet.
+    joins = (
+        each for each in joins if not isinstance(size := each.values.get("size"), int) or 2 * size > len(history.ids)
+    )
+    return next((join.first_entry for join in joins if node in history.resolve_names(join.nodes)), None)
 
 
 def _group_by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:

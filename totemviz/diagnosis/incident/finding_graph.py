@@ -18,7 +18,7 @@ from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.units import SECOND
 
-_MEMBERSHIP_EFFECTS = ("token_lost", "node_vanished", "quorum_lost", "fenced_by_watchdog")
+_MEMBERSHIP_EFFECTS = ("token_lost", "node_vanished", "quorum_lost", "fenced_by_watchdog", "qdevice_unreachable")
 _ABSENCES = (
     *("split", "node_vanished", "node_unreachable", "fenced_by_watchdog", "node_left_in_order"),
     *("corosync_gave_up", "process_not_scheduled"),

@@ -387,11 +387,11 @@ def _might_predate_packets(history: LogHistory, finding: Finding) -> bool:
 def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Finding:
     """Return the finding that reached its nodes last. A harmless event counts each time that it happens.
 
-    For a lasting problem, the result is a copy that has only the last line of evidence.
+    For a lasting problem or a disk fault, the result is a copy that has only the last line of evidence.
     """
-    if findings[0].kind in _LASTING_KINDS:
-        findings = [replace(finding, evidence=[line]) for finding in findings for line in finding.evidence]
-        return max(findings, key=lambda finding: finding.began_ns)
+    if findings[0].kind in (*_LASTING_KINDS, "disk_fault"):
+        lines = (line for each in findings for line in each.evidence if line.process == each.evidence[0].process)
+        return replace(findings[0], evidence=[max(lines, key=lambda line: line.time_ns)])
     counted = findings if findings[0].type.category is FindingCategory.HARMLESS else _find_onsets(history, findings)
     return max(counted, key=lambda finding: finding.began_ns)
 

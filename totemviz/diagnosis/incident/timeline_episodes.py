@@ -153,8 +153,10 @@ class EpisodeBuilder:
     def _can_lead_to(self, draft: DraftEvent, effect: DraftEvent, finding: Finding) -> bool:
         """Return whether `draft`, an event of a cause of `finding`, might have led to its event `effect`."""
         is_timeout, is_silence = _is_token_timeout(effect.body), isinstance(effect.body, ev.NodeSilent)
+        is_foreign = isinstance(effect.body, ev.LrmStateChanged) and draft.node != effect.node
+        if is_foreign and isinstance(draft.body, ev.NodeFenced):
+            return False
         if isinstance(draft.body, _DETECTION_EVENTS):  # `draft` and `effect` might be symptoms of the same failure.
-            is_foreign = isinstance(effect.body, ev.LrmStateChanged) and draft.node != effect.node
             return not (is_timeout or is_silence or is_foreign or finding.type.is_fault)
         if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has already left the ring.
             return effect.time_ns - draft.time_ns < self.change_ns

@@ -312,8 +312,8 @@ class _LineReader:
         """Yield a change of quorum. A client's line counts only if the line from corosync is missing."""
         quorate, host = _QUORUM_STATES[entry.template], self._hosts[entry.node]
         is_news = self._quorum.get(host.name) != quorate and (quorate or not host.is_stopping(entry.time_ns, 30, 2))
-        # A client's log can have only whole seconds, and then its line seems to precede that of corosync.
-        own_lines = host.select(*(catalog.QUORATE if quorate else catalog.NOT_QUORATE))
+        # A client's log can have only whole seconds, and then its lines and those of corosync can be out of order.
+        own_lines = host.select(*catalog.QUORATE, *catalog.NOT_QUORATE)
         is_repeat = entry.time_ns != NO_TIME and own_lines.has_any_within(entry.time_ns, 1, 1)
         has_exited = not quorate and host.unlogged_exits.has_any_within(entry.time_ns, 1, 1)
         if entry.process == COROSYNC or (is_news and not is_repeat and not has_exited):

@@ -159,6 +159,12 @@ class HostLog(msgspec.Struct, dict=True):
             is_running = last is None or (following is not None and following.pid == last.pid)
             # The line about quorum proves that the log has the level at which a shutdown is logged.
             has_notices = self.select(*catalog.PMXCFS_LOST_QUORUM).has_any_within(lost.time_ns, 1, 1)
+            # A pmxcfs that was blocked during a restart of corosync reports that only when it resumes.
+            stop, previous = (
+                self.stops.find_last_before(lost.time_ns),
+                self._pmxcfs_entries.find_last_before(lost.time_ns - SECOND),
+            )
+            is_running |= stop is not None and previous is not None and previous.time_ns < stop.time_ns - SECOND
             if has_notices and not (is_running or lost.time_ns == NO_TIME or self.is_stopping(lost.time_ns, 60)):
                 exits.append(lost)
         return TimeIndexedList(exits)

@@ -213,6 +213,8 @@ def _estimate_detection_delay_ms(history: LogHistory, host: HostLog, ring: RingC
     down_ns = max((entry.time_ns for entry in downs if entry.values[0] in gone), default=NO_TIME)
     if down_ns > lost.time_ns + SECOND:
         return (ring.time_ns - down_ns) / MS
+    if any(entry.values[0] in (ring.members or ()) for entry in downs):
+        return 0.0  # The fault of a node that is still a member might have stopped the token.
     return delay_ms if token_ms and (down_ns != NO_TIME or delay_ms < 1.5 * detection_ms) else 0.0
 
 
@@ -389,7 +391,10 @@ def _make_shutdown_finding(host: HostLog, stops: Sequence[LogEntry]) -> Finding:
     is_off = restart is None and any(
         entry.template in catalog.STOPPED_BY_SYSTEMD and phrases.POWERING_OFF.search(entry.text) for entry in stops
     )
-    return make_finding([host.name], stops, case, command=command, powered_off=[host.name] if is_off else ())
+    until = restart if restart is not None and restart.time_ns - stops[0].time_ns > REACTION_S * SECOND else None
+    return make_finding(
+        [host.name], stops, case, command=command, powered_off=[host.name] if is_off else (), until=until
+    )
 
 
 @register_output_rule("configurations_deleted", TypedNodeDeletionCommand)
@@ -552,7 +557,7 @@ def _make_partition_finding(
         values |= {"since": stalls[0], "until": TimeRelativeToEntry(stalls[0], -float(stalls[0].values[3]))}
     might_be_down = not (alive or have_returned_without_restart(history, ring, gone)) or None
     if is_in_minority(history, host, ring, gone):
-        members = ring.members or history.ids - gone
+        members = (ring.members or history.ids - gone) - ring.joined
         alone = sorted(members) if len(members) > 1 else [host.name]
         # Without logs from the other nodes, it is unknown whether they kept running.
         case = "all_isolated" if _are_all_isolated(history, ring) else "smaller" if alive else "lost_all_peers"

@@ -192,14 +192,13 @@ def detect_unavailable_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Fi
         return
     refusals = (line for line in host.iter_entries(*catalog.HA_WITHOUT_PMXCFS) if phrases.REFUSED.search(line.text))
     tries = sorted((*host.iter_entries(*catalog.NO_PMXCFS), *refusals), key=lambda entry: entry.time_ns)
-    answers = TimeIndexedList(entry for entry in host.entries if entry.process == PMXCFS)
-    for series in split_at_gaps(
-        [entry for entry in tries if entry.time_ns != NO_TIME or not answers], SERIES_S * SECOND
-    ):
-        answer = answers.find_first_since(series[0].time_ns - SETTLING_S * SECOND + 1)
+    own = TimeIndexedList(entry for entry in host.entries if entry.process == PMXCFS)
+    for series in split_at_gaps([entry for entry in tries if entry.time_ns != NO_TIME or not own], SERIES_S * SECOND):
+        answer = own.find_first_since(series[0].time_ns - SETTLING_S * SECOND + 1)
         is_lasting = series[-1].time_ns - series[0].time_ns > SETTLING_S * SECOND
         if answer is None or (is_lasting and answer.time_ns >= series[-1].time_ns):
-            yield make_finding([host.name], series, "" if answer is None else "over")
+            until = None if answer is None or host.is_starting(answer.time_ns + SETTLING_S * SECOND) else answer
+            yield make_finding([host.name], series, "" if answer is None else "over", until=until)
             return
 
 

@@ -112,8 +112,11 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
             known = known or host.select(*catalog.NO_ACTIVE_LINKS).has_any_within(
                 ring.time_ns, get_membership_change_s(history), -SAME_MOMENT_S
             )
-            earlier = host.rings.find_within(ring.time_ns, SETTLING_S, 0)
-            known = known or any(other.gone and other.seq < ring.seq for other in earlier)  # corosync was running.
+            nearby = [
+                other for other in host.rings.find_within(ring.time_ns, SETTLING_S, SAME_MOMENT_S) if other is not ring
+            ]
+            # corosync was running, or the pattern repeats, which one pause doesn't explain.
+            known = known or any((other.gone and other.seq < ring.seq) or other.returned for other in nearby)
             if len(ring.returned) > 1 and ring.returned == ring.left and not known:
                 yield make_finding([host.name], ring.entries, "inferred", others=ring.returned)
 
