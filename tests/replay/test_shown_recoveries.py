@@ -47,7 +47,7 @@ def test_fencing_is_not_blamed_on_a_loss_of_quorum_that_was_over() -> None:
     summary = summarize(run)
     assert re.match(r"At \S+ pmxcfs wasn't running on pve3. At about \S+ pve3 was fenced", summary)
     assert re.search(r"Earlier, at \S+ pve3 lost quorum. At \S+ pve3 regained quorum", summary)
-    assert "pve3 HA lock back" in list_cards(run.open_logs(run.nodes))
+    assert "pve3 HA lock regained" in list_cards(run.open_logs(run.nodes))
 
 
 @pytest.mark.slow
