@@ -60,6 +60,23 @@ def test_node_that_is_down_has_no_network_fault(fault: str) -> None:
     assert "knet link" not in lanes
 
 
+def test_node_that_has_left_is_stopped_on_its_card_as_in_its_lane() -> None:
+    assert re.search("corosync +≈ stopped", draw_cluster(capture(3, 1, "shutdown node=3 at=5s").timeline, 10))
+
+
+def test_logged_loss_of_the_qdevice_does_not_last_into_a_later_capture() -> None:
+    faults = ("partition nodes=2 at=14s", "heal at=34s")
+    run = capture_run(ClusterOptions(nodes=2, qdevice=True, ha=False, fault=faults, seed=1), 12)
+    inputs = run.open(Viewpoint((1,), 41, run.end_s, has_logs=True))
+    assert inputs is not None
+    assert "vote_missing" not in list_statuses(inputs, 0, Component.QDEVICE)
+
+
+def test_short_membership_change_has_a_short_label() -> None:
+    inputs = capture(3, 2, "power_loss node=2 at=4s", "restart node=2 at=11s", "shutdown node=3 at=40s", after_s=2)
+    assert "◂ forming ─" in draw_lanes(inputs.timeline)
+
+
 def test_minority_with_unknown_quorum_is_pointed_out() -> None:
     inputs = capture(5, 5, "shutdown node=1 at=5s", "shutdown node=2 at=7s", "shutdown node=3 at=9s")
     assert "quorum needs a majority of the nodes" in draw_cluster(inputs.timeline, 12)

@@ -13,6 +13,7 @@ from totemviz.narration.formatting import (
     get_window_size,
 )
 from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus
 from totemviz.state.stall_detection import STALL_NS, find_process_stall, measure_silence_ns, measure_token_wait_ns
@@ -86,6 +87,8 @@ class CorosyncLabels:
                 return silent, NO_LABEL
             duration = format_countdown(silent_ns)
             return silent, create_label("no_packets", Tone.PROBLEM, f"no packets for {duration}", duration)
+        if node.state_text == LEFT_CLEANLY:
+            return create_label("corosync_logged", Tone.DIM, "≈ stopped"), NO_LABEL
         if not node.state and self._state.is_from_logs and self._state.is_corosync_reporting(self._nodeid):
             return create_label("corosync_logged", Tone.DIM, "running"), NO_LABEL
         if not node.state or node.is_missed_by_ha:

@@ -180,7 +180,9 @@ class LanePainter:
         """
         room = self._surface.find_room(bar.y, following.start, following.end)
         reserved = min(map(cell_len, following.state.labels), default=0) + 7
-        text = choose_label((f"◂ {choice} " for choice in bar.choices[-2:]), len(room) - reserved)
+        # The long label of a membership change would seem to describe the healthy period that it covers.
+        choices = bar.choices[-1:] if bar.span.state.mark is SpecialLaneState.FORMING else bar.choices[-2:]
+        text = choose_label((f"◂ {choice} " for choice in choices), len(room) - reserved)
         if not text or room.start > following.start + 1:
             return following
         self._surface.put(room.start, bar.y, text, bar.color)
