@@ -72,6 +72,11 @@ def test_logged_loss_of_the_qdevice_does_not_last_into_a_later_capture() -> None
     assert "vote_missing" not in list_statuses(inputs, 0, Component.QDEVICE)
 
 
+def test_event_that_follows_seconds_later_has_its_own_time() -> None:
+    inputs = capture(3, 1, "pause node=2 duration=9s at=4s", "stop_services node=1 at=18s", after_s=2)
+    assert re.search(r"At [\d:]+, corosync on node 1 was stopped cleanly", summarize_incident(inputs.diagnosis))
+
+
 def test_short_membership_change_has_a_short_label() -> None:
     inputs = capture(3, 2, "power_loss node=2 at=4s", "restart node=2 at=11s", "shutdown node=3 at=40s", after_s=2)
     assert "◂ forming ─" in draw_lanes(inputs.timeline)

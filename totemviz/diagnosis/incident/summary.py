@@ -145,11 +145,10 @@ def can_share_sentence(source: str, findings: Sequence[Finding]) -> bool:
 def can_share_time(first: Finding, other: Finding) -> bool:
     """Return whether two findings are close enough to be reported with one time.
 
-    Findings of the same kind must be closer if they are quorum losses or come from a capture, which has precise times.
+    Quorum losses must be closer, and so must the findings of a capture, whose times are precise.
     """
     is_captured = first.first_entry is not None and first.first_entry.channel == CAPTURE_CHANNEL
-    same_kind_s = 1 if is_captured else SAME_MOMENT_S if first.kind == "quorum_lost" else REACTION_S
-    limit_s = same_kind_s if first.kind == other.kind else REACTION_S
+    limit_s = 1 if is_captured else SAME_MOMENT_S if first.kind == other.kind == "quorum_lost" else REACTION_S
     return abs(other.began_ns - first.began_ns) <= limit_s * SECOND
 
 
