@@ -115,8 +115,8 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
         return UNKNOWN_FACT
     if not state.is_simulated:  # In a capture, a vote is known only while its node is in a membership.
         heard = [node for node in state.nodes.values() if node.state in RING_STATES]
-        lacking = (node for node in heard if node.qdevice_vote == "missing")  # A logged loss might be over.
-        if missing := tuple(node.info.nodeid for node in lacking if node in voters):
+        # A loss that only a log shows has another value, and might be over.
+        if missing := tuple(node.info.nodeid for node in heard if node in voters and node.qdevice_vote == "missing"):
             return Fact(Status.VOTE_MISSING, missing)
         return Fact(Status.VOTES_FOR_ALL) if heard and all(node.qdevice_votes for node in heard) else UNKNOWN_FACT
     # A node that has already given up on an unreachable QNetd host asks for each membership, but expects no answer.

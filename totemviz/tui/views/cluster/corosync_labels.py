@@ -87,14 +87,8 @@ class CorosyncLabels:
                 return silent, NO_LABEL
             duration = format_countdown(silent_ns)
             return silent, create_label("no_packets", Tone.PROBLEM, f"no packets for {duration}", duration)
-        if node.state_text == LEFT_CLEANLY:
-            return create_label("corosync_logged", Tone.DIM, "≈ stopped"), NO_LABEL
-        if not node.state and self._state.is_from_logs and self._state.is_corosync_reporting(self._nodeid):
-            return create_label("corosync_logged", Tone.DIM, "running"), NO_LABEL
         if not node.state or node.is_missed_by_ha:
-            not_started = create_label("corosync_down", Tone.FAINT, "not running yet", "off")
-            unknown = create_label("unrecorded", Tone.FAINT, "unknown", "?")  # A capture might show the node later.
-            return not_started if self._state.is_simulated else unknown, NO_LABEL
+            return self._label_missing_state(), NO_LABEL
         if stall:
             duration = format_countdown(self._now_ns - stall.since_ns)
             word = "paused" if self._state.is_simulated and not stall.is_for_disk else "blocked"
@@ -104,6 +98,17 @@ class CorosyncLabels:
             wordings = [f"{packets} unread in the socket", f"{packets} unread", f"{node.queued_packets} unread"]
             return blocked, create_label("unread", Tone.PROBLEM, *wordings) if node.queued_packets else NO_LABEL
         return None
+
+    def _label_missing_state(self) -> Label:
+        """Return the label for a corosync that hasn't started yet, or whose Totem state a recording doesn't show."""
+        state, node = self._state, self._node
+        if state.is_simulated:
+            return create_label("corosync_down", Tone.FAINT, "not running yet", "off")
+        if node.state_text == LEFT_CLEANLY:
+            return create_label("corosync_logged", Tone.DIM, "≈ stopped")
+        if not node.state and state.is_from_logs and state.is_corosync_reporting(self._nodeid):
+            return create_label("corosync_logged", Tone.DIM, "running")
+        return create_label("unrecorded", Tone.FAINT, "unknown", "?")  # A capture might show the node later.
 
     def _label_forming(self) -> tuple[Label, Label] | None:
         node, tone = self._node, Tone.MEMBERSHIP
