@@ -15,6 +15,7 @@ from tests.replay.test_read_back import fold
 from tests.replay.test_shown_causes import list_cards
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
+from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
@@ -127,3 +128,31 @@ def test_summary_gives_the_time_of_a_later_start_of_corosync() -> None:
         "00:30 pve1 [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
     )
     assert "stopped cleanly and started again at 10:00:30" in render(diagnosis)
+
+
+def test_rejoin_just_before_a_stop_is_not_placed_after_it() -> None:
+    diagnosis = diagnose_lines(
+        *lose("00:07", "pve1", "1 2", "3"),
+        "00:30.100 pve1 [TOTEM ] A new membership (1.a0) was formed. Members joined: 3",
+        "00:30.100 pve1 [QUORUM] Members[3]: 1 2 3",
+        "00:30.200 pve1 [TOTEM ] A new membership (1.a4) was formed. Members left: 3",
+        "00:30.200 pve1 [QUORUM] Members[2]: 1 2",
+        "00:30.200 pve1 [MAIN  ] Completed service synchronization, ready to provide service.",
+    )
+    summary = build_incident_report(diagnosis).headline
+    assert re.search(r"node 3 rejoined\. corosync on node 3 was probably stopped cleanly\.$", summary)
+
+
+@pytest.mark.slow
+def test_summary_names_a_removal_that_precedes_the_fencing() -> None:
+    run = simulate(3, 80, "pause node=1 duration=90s at=10s", ha=True)
+    assert re.match(r"At about \S+ pve1 dropped out .*pve1 was (probably )?fenced", summarize(run))
+
+
+@pytest.mark.slow
+def test_isolation_of_one_node_does_not_explain_that_the_others_lose_the_qdevice() -> None:
+    run = simulate(4, 15, "qdevice_power at=17s", "partition nodes=1 at=23.7s", qdevice=True)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    losses = [step for step in history.steps if step.kind == "finding:qdevice_unreachable"]
+    assert {node for step in losses if not step.causes for node in step.nodes} >= {2, 3, 4}

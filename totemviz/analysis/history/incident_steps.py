@@ -14,6 +14,7 @@ import msgspec
 
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.causal_rules import is_random_loss
+from totemviz.state.cluster_data import QDEVICE_LOST_FINDING
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -284,6 +285,8 @@ class StepChain:
             is_near &= not any(action.time_ns > step.time_ns for action in actions)
             if kind in _PER_CAUSE_KINDS and causes and step.causes:
                 is_near &= causes[0].kind == step.causes[0].kind
+            if kind == f"finding:{QDEVICE_LOST_FINDING}":  # One node's isolation doesn't explain the others' loss.
+                is_near &= bool(causes) == bool(step.causes)
             if self.find_recent(_STARTS, step.time_ns + 1, set(nodes) - set(step.nodes)):
                 step = None  # The node wasn't running at the time of that step.
         if step is not None and kind == "corosync_exited" and self.find_recent(_STARTS, step.time_ns + 1, nodes):

@@ -150,8 +150,8 @@ def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None
         return None
     if loss.kind not in _ABSENCES:
         return until if loss.kind == "quorum_lost" and isinstance(until := loss.values.get("until"), LogEntry) else None
-    since_ns = max(line.time_ns for line in loss.evidence)
-    joins = (each for each in diagnosis.events if each.kind == "node_joined" and each.time_ns >= since_ns)
+    last = max(loss.evidence, key=lambda line: (line.time_ns, line.line))
+    joins = (each for each in diagnosis.events if each.kind == "node_joined" and each.evidence[0].follows(last))
     history = diagnosis.history  # A node that has found only a minority of the nodes isn't back yet.
     joins = (
         each for each in joins if not isinstance(size := each.values.get("size"), int) or 2 * size > len(history.ids)

@@ -89,6 +89,11 @@ class FindingGraph:
         is_settled = ring is not None and sign.time_ns <= ring.time_ns + SECOND and not absence.type.is_routine
         if finding.kind == "token_lost" and is_settled:
             return True  # The token had been circulating again.
+        if (finding.kind, absence.kind) == (
+            "node_vanished",
+            "fenced_by_watchdog",
+        ) and finding.time_ns < absence.time_ns:
+            return True  # The node had dropped out before its watchdog expired.
         if finding.kind == "node_vanished" and not absence.nodes:  # Only the time can tell.
             return abs(finding.time_ns - absence.time_ns) > REACTION_S * SECOND
         if isinstance(update, TimeRelativeToEntry):

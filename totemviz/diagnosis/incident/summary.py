@@ -226,7 +226,8 @@ def _describe_incident(
         steps += _split_by_onset(history, [*group])
     steps += find_recoveries(diagnosis, steps, final)
     # Sort a stop before failures in the same second, because the stop probably caused them.
-    steps[1:] = sorted(steps[1:], key=lambda step: min(each.began_ns - (each in stops) * SECOND for each in step))
+    early = [stop for stop in stops if stop.began_ns <= last_ns]
+    steps[1:] = sorted(steps[1:], key=lambda step: min(each.began_ns - (each in early) * SECOND for each in step))
     later = [step for step in steps[1:] if min(finding.began_ns for finding in step) > last_ns]
     sentences = [_describe_in_sequence(diagnosis, [step for step in steps if step not in later])]
     if is_series:
@@ -513,7 +514,8 @@ def _find_final_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> Ring
     times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin or each.kind == "fenced_by_watchdog"]
     if not times_ns or history.latest_ring is None or any(finding.is_current for finding in diagnosis.findings):
         return None
-    times_ns += [line.time_ns for stop in stops for line in stop.evidence]
+    exits = (each for each in diagnosis.events if each.kind == "config_version_mismatch")  # It follows a rejoin.
+    times_ns += [line.time_ns for stop in (*stops, *exits) for line in stop.evidence]
     last_ns = max(*times_ns, *(max(each.time_ns, each.began_ns) for each in failures))  # A reset follows its last line.
     end_ns = max(last_ns, history.latest_ring.time_ns + REACTION_S * SECOND)
     ring = history.find_full_ring(last_ns, end_ns) or history.latest_full_ring

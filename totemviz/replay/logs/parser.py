@@ -124,6 +124,10 @@ class LogEntry(msgspec.Struct, gc=False):
     utc_offset_ns: int | None = None
     """The UTC offset of the time that reports show, or None if the timestamp doesn't state one."""
 
+    def follows(self, other: LogEntry) -> bool:
+        """Return whether this entry is later than another one. For equal times, only the same file shows the order."""
+        return (self.time_ns, self.line if self.file == other.file else 0) > (other.time_ns, other.line)
+
     def shift(self, by_ns: int, *, is_reference_correct: bool) -> None:
         """Add `by_ns` to the entry's times in place, to align it with other logs. An entry without a time is unchanged.
 

@@ -344,7 +344,7 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
 
     The rule yields findings from the node's own log or, if that doesn't show the shutdown, from the logs of its peers.
     """
-    reported = {host.name for host in history.hosts if host.stops}
+    reported = {host.name for host in history.hosts if host.stops or host.select(*catalog.CONFIG_VERSION_MISMATCH)}
     for host in history.hosts:
         yield from (_make_shutdown_finding(host, stops) for stops in _group_by_stop(host))
     for host in history.hosts:

@@ -62,7 +62,7 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
         lost = [entry for entry in host.iter_entries(*catalog.HA_STATUS) if _is_ha_quorum_loss(host, entry)]
     for entry in lost:
         gains = host.select(*_QUORUM_GAINED_MESSAGES).iter_since(entry.time_ns)  # Many logs have only whole seconds.
-        regained = next((gain for gain in gains if gain.time_ns > entry.time_ns or _follows(gain, entry)), None)
+        regained = next((gain for gain in gains if gain.follows(entry)), None)
         soon = regained is not None and regained.time_ns <= entry.time_ns + RESTART_S * SECOND
         restarted = soon and host.select(*catalog.COROSYNC_GONE).has_any_within(
             entry.time_ns, REACTION_S, SAME_MOMENT_S
@@ -76,10 +76,6 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
             values = _count_remaining_nodes(history, host, entry) | _explain_qdevice_vote(history, host, entry)
             is_brief = regained and entry.stamp and regained.stamp and regained.time_ns - entry.time_ns < SECOND
             yield make_finding([host.name], [entry], "", values, until=regained, is_brief=is_brief or None)
-
-
-def _follows(entry: LogEntry, other: LogEntry) -> bool:
-    return entry.file == other.file and entry.line > other.line
 
 
 def _find_ring_change(host: HostLog, loss: LogEntry) -> RingChange | None:
