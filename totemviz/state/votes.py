@@ -115,6 +115,14 @@ def find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:
     return {end for pair, link in state.links.items() if link.cut and nodeid in pair for end in pair} - {nodeid}
 
 
+def list_network_partitions(state: ClusterState) -> list[tuple[int, ...]]:
+    """Return the node IDs of each side if the simulated cuts split the network cleanly, and otherwise an empty list."""
+    cuts = {pair for pair, link in state.links.items() if link.cut}
+    sides = {nodeid: tuple(peer for peer in state.nodes if (nodeid, peer) not in cuts) for nodeid in state.nodes}
+    is_clean = all(sides[peer] == side for side in sides.values() for peer in side)
+    return sorted({*sides.values()}) if cuts and is_clean else []
+
+
 def is_cut_off(state: ClusterState, nodeid: int) -> bool:
     """Return whether the links between a node and all other nodes are cut in both directions."""
     pairs = (pair for peer in state.nodes if peer != nodeid for pair in ((nodeid, peer), (peer, nodeid)))

@@ -258,10 +258,12 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         (
             RunNotStarted,
             ring.NodesSilent,
+            ring.TokenOverdue,
             ring.MembershipLogged,
             nodes.HalfOfNodesRemain,
             nodes.NicsFailed,
             nodes.QdeviceLossLogged,
+            nodes.QdeviceVoteMissing,
         ),
         lambda statement, truth: False,
     ),

@@ -132,3 +132,9 @@ def test_pmxcfs_without_quorum_is_not_a_second_problem() -> None:
 def test_warning_says_if_the_reset_costs_quorum(nodes: int) -> None:
     session = simulate(20, do.InjectDiskFault(at=at(6), node=2, fault="stuck"), nodes=nodes, ha=True)
     assert ("Without B, there is no quorum" in read_headline(session)) == (nodes == 2)
+
+
+def test_partitions_are_numbered_before_their_rows_are_sorted() -> None:
+    cuts = do.CutLinks(at=at(3), nodes=(4,)), do.CutLinks(at=at(3), nodes=(6, 7))
+    picture = draw(simulate(4, *cuts, nodes=7), 80, 20)
+    assert [picture.count(label) for label in ("partition 1", "✕ isolated", "partition 2")] == [4, 1, 2]

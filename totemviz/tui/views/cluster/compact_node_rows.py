@@ -13,7 +13,7 @@ from typing import NamedTuple
 from textual.geometry import Region
 
 from totemviz.state.rings import RingStatus
-from totemviz.state.votes import is_cut_off
+from totemviz.state.votes import list_network_partitions
 from totemviz.state.write_checklist import Mark
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.palette import HUES, Blend, Tone
@@ -77,14 +77,14 @@ def _label_write(scene: ClusterScene, node: NodeScene) -> Label:
 
 def _label_network(scene: ClusterScene, node: NodeScene) -> Label:
     """Return a node's link problem. If the network is split, the sides that aren't single nodes are numbered."""
-    if node.link or not scene.splits:
-        return node.link
-    if is_cut_off(scene.state, node.nodeid):
+    partitions = list_network_partitions(scene.state)
+    if len(partitions) < 2 or node.link.kind not in ("", "link_cut"):
+        return node.link or (create_label("split", Tone.PROBLEM, "✕ cut") if scene.splits else NO_LABEL)
+    if (node.nodeid,) in partitions:
         return create_label("split", Tone.PROBLEM, "✕ isolated", "isolated")
-    order = [nodeid for nodeid in scene.nodes if not is_cut_off(scene.state, nodeid)]
-    starts = [order[0], *(right for _, right in scene.splits if right in order[1:])]
-    number = sum(order.index(start) <= order.index(node.nodeid) for start in starts)
-    return create_label("split", Tone.PROBLEM, f"partition {number}") if starts[1:] else NO_LABEL
+    groups = [partition for partition in partitions if partition[1:]]
+    number = next(number for number, group in enumerate(groups, 1) if node.nodeid in group)
+    return create_label("split", Tone.PROBLEM, f"partition {number}") if groups[1:] else NO_LABEL
 
 
 _NETWORK = Column("network", 12, 10, _label_network)

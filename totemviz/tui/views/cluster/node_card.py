@@ -43,7 +43,7 @@ def draw_card(
 def _draw_title(card: Card, is_selected: bool) -> None:
     canvas, node, y = card.canvas, card.node, card.y
     right = card.right
-    status = node.status.fit(card.width - min(len(node.short_name), 5) - 4) if node.status else ""
+    status = node.status.fit(card.width - min(len(node.short_name), 6) - 4) if node.status else ""
     name = choose_fitting_wording(card.width - 2 - (len(status) + 2 if status else 0), node.short_name)
     if is_selected:
         end = canvas.put_chip(card.x, y, name, Tone.TEXT) + 1
