@@ -61,9 +61,8 @@ def format_time_left(forecasts: Sequence[Forecast], now_ns: int) -> str:
     """Return the time until the deadlines of one or more forecasts, such as `41 s`, `40 to 47 s`, or `about 11 s`."""
     left_ns = [max(0, forecast.due_ns - now_ns) for forecast in forecasts]
     # After a jump of the clock, the reset comes a second earlier if an HA daemon happens to wake watchdog-mux.
-    about = (
-        "about " if any(each.is_inferred or each.unless is Condition.UPDATE_IS_IN_TIME for each in forecasts) else ""
-    )
+    is_estimate = any(each.is_inferred or each.unless is Condition.UPDATE_IS_IN_TIME for each in forecasts)
+    about = "about " if is_estimate else ""
     if max(left_ns) < SECOND:
         return "about 1 s" if about else "less than 1 s"
     return about + format_seconds_range(min(left_ns), max(left_ns))

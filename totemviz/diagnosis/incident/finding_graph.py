@@ -74,11 +74,8 @@ class FindingGraph:
     def _are_separate(self, finding: Finding, sign: _Sign) -> bool:
         """Return whether a finding is about another change of the membership than a sign of a node's absence."""
         update, until = finding.values.get("last_update"), sign.finding.values.get("until")
-        if (
-            sign.finding.kind == "quorum_lost"
-            and isinstance(update, TimeRelativeToEntry)
-            and isinstance(until, LogEntry)
-        ):
+        is_quorum_loss = sign.finding.kind == "quorum_lost"
+        if is_quorum_loss and isinstance(until, LogEntry) and isinstance(update, TimeRelativeToEntry):
             return until.time_ns < update.time_ns  # The watchdog was updated after quorum had returned.
         if finding.kind not in _MEMBERSHIP_EFFECTS or sign.finding.kind not in _ABSENCES or finding.is_current:
             return False
@@ -89,10 +86,8 @@ class FindingGraph:
         is_settled = ring is not None and sign.time_ns <= ring.time_ns + SECOND and not absence.type.is_routine
         if finding.kind == "token_lost" and is_settled:
             return True  # The token had been circulating again.
-        if (finding.kind, absence.kind) == (
-            "node_vanished",
-            "fenced_by_watchdog",
-        ) and finding.time_ns < absence.time_ns:
+        is_before_fencing = absence.kind == "fenced_by_watchdog" and finding.time_ns < absence.time_ns
+        if finding.kind == "node_vanished" and is_before_fencing:
             return True  # The node had dropped out before its watchdog expired.
         if finding.kind == "node_vanished" and not absence.nodes:  # Only the time can tell.
             return abs(finding.time_ns - absence.time_ns) > REACTION_S * SECOND

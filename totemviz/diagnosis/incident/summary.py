@@ -284,15 +284,14 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, final:
         if not ((is_over := history.find_full_ring(finding.time_ns, first.began_ns)) and is_stop)
         if is_over or not (named_first if is_stop else named) & history.resolve_names(finding.nodes)
     ]
-    earlier = (
-        earlier
-        or [  # A capture shows a long pause that didn't break the ring only as a late token.
-            finding
-            for finding in diagnosis.events
-            if finding.kind == "token_late" and finding.began_ns < first.began_ns and finding not in described
-            if isinstance(delay_ms := finding.values.get("duration"), float) and delay_ms * MS > SAME_MOMENT_S * SECOND
-        ][-1:]
-    )
+    # If a long pause didn't break the ring, a capture shows it only as a late token.
+    pauses = [
+        finding
+        for finding in diagnosis.events
+        if finding.kind == "token_late" and finding.began_ns < first.began_ns and finding not in described
+        if isinstance(delay_ms := finding.values.get("duration"), float) and delay_ms * MS > SAME_MOMENT_S * SECOND
+    ]
+    earlier = earlier or pauses[-1:]
     if not earlier:
         return ""
     worst = min(earlier, key=lambda finding: (finding.type.rank, finding.time_ns))
