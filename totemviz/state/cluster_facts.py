@@ -216,6 +216,8 @@ class _Network:
         if node.failed_nics:
             names = ", ".join(name for name in node.failed_nics if name != "?")  # A log might not name the NIC.
             return Fact(Status.NIC_HUNG if "hung" in node.failed_nics.values() else Status.NIC_DOWN, name=names)
+        if node.get_silence(self._now_ns) == "cut off" and node.silence == node.silence_at_nic_return:
+            return UNKNOWN_FACT
         if (group := node.get_split_group(self._now_ns)) and state.nodes.keys() - group:
             return Fact(Status.LINKS_CUT, tuple(peer for peer in state.nodes if peer not in group))
         if self._is_isolated(node):  # In a recording, some of its links might still work.
@@ -236,7 +238,7 @@ class _Network:
         is_shown = not state.is_from_logs or running <= {*reported, *fact.nodes, *node.members}
         if down := self._unanswered[nodeid] | (state.nodes.keys() - running - {nodeid}):
             fact = Fact(Status.OTHER_LINKS_UP, tuple(sorted({*fact.nodes, *down})))
-        return fact if running - down and is_shown and not _is_absent(node) else UNKNOWN_FACT
+        return fact if running - {*fact.nodes} and is_shown and not _is_absent(node) else UNKNOWN_FACT
 
     def _read_links(self, nodeid: int) -> Fact:
         if not (self._cuts[nodeid] or self._losses[nodeid] or self._delays[nodeid] or self._reports[nodeid]):

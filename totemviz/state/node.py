@@ -247,6 +247,8 @@ class NodeSnapshot(msgspec.Struct):
     is_rebooting: bool = False
     """Whether the simulated node was fenced or has shut down, and is going to boot again automatically."""
     booted_ns: int = -1
+    silence_at_nic_return: ev.NodeSilent | None = None
+    """The value of `silence` when a failed NIC last came back. It is unknown whether that silence has lasted."""
     failed_nics: dict[str, str] = {}
     """The NICs that are `down` or `hung`, by name. Copies of the node share this dict too."""
     silence: ev.NodeSilent | None = None
@@ -375,6 +377,8 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_nic_changed(self, event: ev.Event, body: ev.NicChanged) -> None:
         """Record that a NIC has failed, or works again."""
+        if self.failed_nics and body.change == "up":
+            self.silence_at_nic_return = self.silence
         nics = self.failed_nics | {body.interface: body.change}
         self.failed_nics = {name: change for name, change in nics.items() if change != "up"}
 

@@ -9,7 +9,7 @@ import pytest
 from tests.analysis.histories import list_arrows
 from tests.replay.capture_files import read_frames, write_frames
 from tests.replay.recordings import KNET, TRACES, needs_lab_recordings
-from tests.tui.timeline.situations import read_files, show
+from tests.tui.timeline.situations import read_capture, read_files, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.lessons.recordings import find_recording
@@ -82,3 +82,26 @@ def test_lines_without_times_claim_neither_an_order_nor_a_single_message(tmp_pat
     assert "The log has no times" in text
     assert "order" not in text  # The cards follow the causes, and quoted lines can come from several logs.
     assert history.describe(history.steps[0]) == ("retransmit list", "is stuck")
+
+
+def test_recording_has_no_count_of_resent_messages() -> None:
+    text = get_text(draw_timeline(show(read_capture("packet-loss")), 200, 54).canvas)
+    assert "resent" in text
+    assert "resent ×" not in text
+
+
+def test_isolation_is_outdated_when_the_nic_returns(tmp_path: Path) -> None:
+    lines = (
+        "10:00:00+00:00 pve3 kernel: igc nic0: NIC Link is Down",
+        "10:00:02+00:00 pve3 corosync[30]:   [KNET  ] link: host: 1 link: 0 is down",
+        "10:00:02+00:00 pve3 corosync[30]:   [KNET  ] link: host: 2 link: 0 is down",
+        "10:00:07+00:00 pve3 corosync[30]:   [QUORUM] Sync members[1]: 3",
+        "10:00:07+00:00 pve3 corosync[30]:   [QUORUM] Sync left[2]: 1 2",
+        "10:00:07+00:00 pve3 pmxcfs[20]: [status] notice: node lost quorum",
+        "10:01:00+00:00 pve3 kernel: igc nic0: NIC Link is Up 2500 Mbps",
+        "10:03:00+00:00 pve3 pmxcfs[20]: [status] notice: node has quorum",
+    )
+    (tmp_path / "journal.txt").write_text("".join(f"2026-03-02T{line}\n" for line in lines))
+    history = read_files([tmp_path / "journal.txt"])
+    assert any(step.kind == "node_isolated" for step in history.steps)
+    assert "isolated" not in history.data.lanes[FactKey(3, Component.NETWORK)].get_state(120 * SECOND).labels

@@ -253,7 +253,7 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         subject = f"node {subject}"
     is_ahead = step.time_ns > surface.cursor_ns and step.kind != "no_timeout"
     if not scene.is_behind and (repeats := _count_repeats(surface, step)):  # Unread events might add to the count.
-        is_lower_bound = surface.data.is_simulation and step.kind not in _FULLY_COUNTED_KINDS
+        is_lower_bound = not surface.data.is_simulation or step.kind not in _FULLY_COUNTED_KINDS
         verb += f" ×{repeats + 1}{'+' * is_lower_bound}"
     time = scene.format_step_time(step.time_ns - surface.run.origin_ns)
     if step.kind == "no_timeout":
@@ -287,10 +287,11 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
 def _count_repeats(surface: RunCanvas, step: IncidentStep) -> int:
     """Return the number of repetitions that a card shows.
 
-    In a simulation, only past repetitions that affect all of the step's nodes count.
+    In a simulation, only past repetitions that affect all of the step's nodes count. A recording shows the requests for
+    missing messages, but not always how many were resent.
     """
     if not surface.data.is_simulation:
-        return len(step.repeats_ns)
+        return 0 if step.kind == "messages_resent" else len(step.repeats_ns)
     count = bisect_right(step.repeats_ns, surface.cursor_ns if step.time_ns <= surface.cursor_ns else step.last_ns)
     is_per_node = len(step.nodes) > 1 and step.kind not in _FULLY_COUNTED_KINDS
     return min(count, *map(step.count_repeats, step.nodes)) if is_per_node else count
