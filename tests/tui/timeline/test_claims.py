@@ -216,6 +216,12 @@ def test_nothing_is_predicted_while_events_are_unread():
         assert ("will be fenced" in text) != is_behind
 
 
+@pytest.mark.parametrize("is_compact", [False, True])
+def test_unread_events_are_announced(is_compact: bool):
+    scene = replace(get_scene("hung-disk-midway"), is_compact=is_compact, is_behind=True)
+    assert "Still reading" in get_text(draw_timeline(scene, 120, 8 if is_compact else 35).canvas)
+
+
 def test_repetitions_are_not_counted_while_events_are_unread():
     cut = do.CutLinkOneWay(at=START, source=4, target=2)
     scene = show(simulate(25, cut, cluster=ClusterSpec(nodes=4), ha=HA))

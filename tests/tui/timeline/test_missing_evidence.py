@@ -84,10 +84,11 @@ def test_lines_without_times_claim_neither_an_order_nor_a_single_message(tmp_pat
     assert history.describe(history.steps[0]) == ("retransmit list", "is stuck")
 
 
-def test_recording_has_no_count_of_resent_messages() -> None:
+def test_recording_has_no_total_of_resent_messages() -> None:
     text = get_text(draw_timeline(show(read_capture("packet-loss")), 200, 54).canvas)
     assert "resent" in text
     assert "resent ×" not in text
+    assert "/s seen" in text
 
 
 def test_isolation_is_outdated_when_the_nic_returns(tmp_path: Path) -> None:

@@ -31,6 +31,8 @@ from totemviz.tui.views.timeline.plots import Plot, TokenPlot, choose_plots, dra
 from totemviz.tui.views.timeline.run_canvas import RunCanvas
 from totemviz.units import SECOND
 
+_READING_NOTICES = "Still reading the events…", "Reading…"
+
 _RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
 _EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.QUORUM, Component.WATCHDOG)
 """The components that the legend of a recording lists if nothing is known about them.
@@ -166,6 +168,8 @@ class PanelRenderer:
             self._draw_legend(bottom - 1)
         draw_key(surface, top + 1, key)
         draw_cards(surface, cards_top, card_height, cards)
+        if surface.scene.is_compact and surface.scene.is_behind:  # Otherwise, the title has this notice.
+            surface.canvas.put_right(surface.canvas.width, top, f" {_READING_NOTICES[0]} ", Tone.HEAD, bold=True)
         connectors = self._draw_badges(cards)
         self._draw_labels(detail)
         if connector_height:
@@ -250,7 +254,7 @@ class PanelRenderer:
         if is_comparison and surface.data.is_simulation and surface.run.history.end_ns < surface.cursor_ns - SECOND:
             return ["Still simulating…"]
         if surface.scene.is_behind:
-            return ["Still reading the events…", "Reading…"]
+            return [*_READING_NOTICES]
         if surface.scene.explanation is not None and surface.run is surface.scene.runs[0]:
             if not self._has_problem_or_action():
                 return ["Nothing has gone wrong" if surface.data.is_simulation else "No problem so far"]

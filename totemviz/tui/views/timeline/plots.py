@@ -58,14 +58,7 @@ FSYNC = Plot("fsync", "fsync time", "fsync", Tone.DATA, lambda c: c.fsync_waits,
 WRITES = Plot("write_latency", "write time", "client", Tone.DATA, lambda c: c.write_latency, _format_latency)
 QUEUE = Plot("queue", "send queue", "send queue", Tone.DATA, lambda c: c.queue_depth, str)
 TOKENS_RESENT = Plot("tokens_resent", "token retry", "token", Tone.TOKEN, lambda c: c.tokens_resent, _format_rate)
-MESSAGES_RESENT = Plot(
-    "messages_resent",
-    "retransmits",
-    "rtr",
-    Tone.DATA,
-    lambda c: c.messages_resent,
-    _format_rate,
-)
+MESSAGES_RESENT = Plot("messages_resent", "retransmits", "rtr", Tone.DATA, lambda c: c.messages_resent, _format_rate)
 MESSAGES = Plot("messages", "messages", "multicast", Tone.DATA, lambda c: c.messages_sent, _format_rate)
 
 
@@ -115,7 +108,8 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
     name_y = top + max(0, height - 2)
     surface.put_name(name_y, plot.name)
     surface.canvas.explain(0, name_y, surface.left, plot.term)
-    return f"max {plot.format_value(peak)}"
+    is_partial = isinstance(series, CountSeries) and not surface.data.is_simulation  # A node sees only some packets.
+    return f"{plot.format_value(peak)} seen" if is_partial else f"max {plot.format_value(peak)}"
 
 
 def draw_plot_scale_label(surface: RunCanvas, top: int, height: int, label: str) -> None:
