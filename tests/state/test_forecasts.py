@@ -180,7 +180,7 @@ def test_estimate_is_withdrawn_once_the_timeouts_have_passed(failed: Cluster) ->
 @pytest.mark.parametrize("action", ["ha_manager", "restart_service"])
 def test_no_restart_is_forecast_after_a_command_that_can_act_later(failed: Cluster, action: str) -> None:
     failed.add(A, ev.Intervened(action, ""))
-    assert find_wait(failed) == GuestWait(RecoveryObstacle.NODE_LOCK, C)
+    assert find_wait(failed) == GuestWait(RecoveryObstacle.FENCE_DELAY, C)
 
 
 def test_no_obstacle_is_named_while_two_partitions_have_quorum(failed: Cluster) -> None:
@@ -203,11 +203,13 @@ def test_lock_ages_by_the_clock_of_the_lowest_node(failed: Cluster) -> None:
     failed.wait(80)
     failed.add(B, ev.ClockSet(60 * SECOND))
     failed.add(A, ev.ClockSet(30 * SECOND))
+    assert find_wait(failed) == GuestWait(RecoveryObstacle.UNKNOWN, C)  # The jump can have ended the fence delay.
+    failed.add(A, ev.HaStateChanged("service", GUEST, "started", "fence"))
     assert find_wait(failed) == GuestWait(RecoveryObstacle.NODE_LOCK, C)
     failed.wait(1)
-    assert find_wait(failed) == GuestWait(RecoveryObstacle.UNKNOWN, C)  # The jump can also have ended the fence delay.
+    assert find_wait(failed) == GuestWait(RecoveryObstacle.UNKNOWN, C)
     failed.wait(60)
-    assert find_wait(failed) == GuestWait(RecoveryObstacle.FENCE_DELAY, C)
+    assert find_wait(failed) == GuestWait(RecoveryObstacle.MASTER_ROUND, C)
     failed.add(A, ev.ClockSet(-30 * SECOND))
     assert find_wait(failed) == GuestWait(RecoveryObstacle.CLOCK, A)
 
@@ -237,12 +239,12 @@ def test_obstacle_replaces_the_estimate(failed: Cluster, body: ev.Body, obstacle
 
 def test_impaired_bystander_withdraws_the_estimate_but_is_not_blamed(failed: Cluster) -> None:
     failed.add(B, ev.DiskFaulted("full"))
-    assert find_wait(failed) == GuestWait(RecoveryObstacle.NODE_LOCK, C)
+    assert find_wait(failed) == GuestWait(RecoveryObstacle.FENCE_DELAY, C)
 
 
 def test_member_that_is_about_to_be_fenced_withdraws_the_estimate(failed: Cluster) -> None:
     failed.add(B, ev.WatchdogExpired(61))
-    assert find_wait(failed) == GuestWait(RecoveryObstacle.NODE_LOCK, C)
+    assert find_wait(failed) == GuestWait(RecoveryObstacle.FENCE_DELAY, C)
 
 
 def test_no_restart_is_forecast_without_quorum(failed: Cluster) -> None:

@@ -73,7 +73,7 @@ def judge(comparison: DiskComparison, result: TrialResult) -> tuple[str, str]:
 @pytest.mark.parametrize(
     ("rate", "result", "verdict", "reason"),
     [
-        ("400", HEALTHY, "good enough as a system disk.", "writes take up to 34 ms."),
+        ("400", HEALTHY, "good enough as a system disk.", "writes to /etc/pve take up to 34 ms."),
         ("400", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "usable", "blocked for up to 4 s."),
         ("40.5", TrialResult(TrialOutcome.SLOW_WRITES, 4 * SECOND), "a poor", "assumes that the disk writes 12 MB/s"),
         ("400", TrialResult(TrialOutcome.WATCHDOG_WARNING, 2 * SECOND), "not good", "almost fenced in 1 of 3 runs."),

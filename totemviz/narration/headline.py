@@ -175,8 +175,9 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics
     body, node = event.body, state.nodes.get(event.node)
     if event.inferred and isinstance(body, ev.GuestStarted | ev.GuestStopped | ev.ProcessBlocked):
         return [EventOccurred(event)]  # Its description says that it is inferred.
-    if isinstance(body, ev.NodeFenced):
-        return [*nodes.report_all_nodes_down(state, event.time_ns)] or [watchdog.NodesFenced((event.node,))]
+    if isinstance(body, ev.NodeFenced) or (isinstance(body, ev.GuestStopped) and body.reason == "host"):
+        loss = watchdog.NodesFenced((event.node,)) if isinstance(body, ev.NodeFenced) else EventOccurred(event)
+        return [*nodes.report_all_nodes_down(state, event.time_ns)] or [loss]
     if isinstance(body, ev.NicChanged) and body.change == "down":
         failed = tuple(nodeid for nodeid, each in state.nodes.items() if "down" in each.failed_nics.values())
         return [nodes.NicsFailed(failed) if failed[1:] else EventOccurred(event)]
@@ -223,22 +224,22 @@ def _order_ring_problems(
 ) -> list[Statement]:
     """Return the ring's problems together with the `warnings` about watchdogs and the predicted `losses` of quorum.
 
-    The screen has room for only a few sentences, so a warning or packet loss displaces the details of the ring.
+    The screen has room for only a few sentences, so a warning or a bad link displaces the details of the ring.
     """
-    packet_loss = [*ring.report_packet_loss(state)]
+    bad_links = [*ring.report_degraded_links(state)]
     first, *others = ring_problems
     is_forming = isinstance(first, _MEMBERSHIP_STATEMENTS)
     is_urgent = any(not isinstance(each, watchdog.FencingPredicted) or each.is_urgent(state) for each in warnings)
     if not is_urgent and any(isinstance(each, ring.TokenTimeoutPending) for each in others):
-        return [first, *packet_loss, *others, *warnings, *losses]  # That timeout is only seconds away.
-    leading = [replace(first, is_brief=True) if (warnings and not is_urgent) or (packet_loss and is_forming) else first]
+        return [first, *bad_links, *others, *warnings, *losses]  # That timeout is only seconds away.
+    leading = [replace(first, is_brief=True) if (warnings and not is_urgent) or (bad_links and is_forming) else first]
     if is_forming and not any(guest.runs_on for guest in state.guests.values()):
         leading[:0] = [*guests.report_guests_down(state, now_ns)][:1]  # The outage matters more than a protocol step.
-    if packet_loss:
+    if bad_links:
         warnings = _shorten_forecasts(warnings)
     if is_urgent:
-        return [*warnings, *losses, *leading, *packet_loss, *others]
-    return [*leading, *warnings, *packet_loss, *others, *losses]
+        return [*warnings, *losses, *leading, *bad_links, *others]
+    return [*leading, *warnings, *bad_links, *others, *losses]
 
 
 def _shorten_forecasts(warnings: list[Statement]) -> list[Statement]:
@@ -254,9 +255,9 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     repairs = [
         each for split in partitions if not ring_problems for each in nodes.report_restored_network(state, split)
     ]
-    # Unless a link is cut, packet loss is what keeps the partitions apart.
-    packet_loss = [*ring.report_packet_loss(state)]
-    split_causes = packet_loss if partitions and not any(link.cut for link in state.links.values()) else []
+    # Unless a link is cut, packet loss or delay is what keeps the partitions apart.
+    bad_links = [*ring.report_degraded_links(state)]
+    split_causes = bad_links if partitions and not any(link.cut for link in state.links.values()) else []
     if losses or repairs or split_causes:
         warnings = _shorten_forecasts(warnings)
     if ring_problems:
@@ -296,7 +297,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(each for each in broken if not each.lack_locks),
         *(() if is_fence_delayed else clocks),
         *nodes.report_qdevice_keeps_quorum(state),
-        *packet_loss,
+        *bad_links,
         *nodes.report_link_down(state),
         *nodes.report_unreachable_qdevice(state, now_ns),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),

@@ -289,7 +289,7 @@ class Simulation(Session):
         if not done:
             raise ValueError("There is nothing to undo.")
         count = next((index for index, intervention in enumerate(done) if not intervention.with_previous), 0)
-        last, more = done[count], f", and {count} more" if count else ""
+        last, more = done[count], ", and the rest of that action" if count else ""
         current, position, now_ns = self.branch_tree.current, self.cursor.position, self.cursor_time_ns
         if current.created_by_intervention and current.parent is not None and current.forked_at == last.after_event:
             self.switch_branch(current.parent)

@@ -118,6 +118,7 @@ _CONDITION_BY_CAUSE = {
     FenceCause.NO_COROSYNC: Condition.COROSYNC_STARTS,
     FenceCause.NO_PMXCFS: Condition.PMXCFS_RESTARTS,
     FenceCause.NO_MEMBERSHIP: Condition.MEMBERSHIP_FORMS,
+    FenceCause.DISCONNECTED: Condition.LOCK_IS_RENEWED,
     FenceCause.SYNCING: Condition.LOCK_IS_RENEWED,
     FenceCause.NEXT_ROUND: Condition.LOCK_IS_RENEWED,
     FenceCause.CLOCK_JUMPED: Condition.UPDATE_IS_IN_TIME,

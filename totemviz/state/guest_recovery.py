@@ -59,8 +59,9 @@ class RecoveryObstacle(StrEnum):
         MASTER_STALLED: The HA master is blocked, although pmxcfs works.
         MIGRATING: The guest is being moved.
         LRM_ROUND: The LRM on the guest's node holds its lock, and can start the guest.
-        NODE_LOCK: The guest's node isn't a member, and its HA lock hasn't expired.
-        FENCE_DELAY: That lock is free or has expired, but the HA master hasn't begun to fence the node.
+        UNNOTICED: The guest's node isn't a member, but the HA master still lists it as one.
+        FENCE_DELAY: The HA master has noticed that the node is missing, but hasn't begun to fence it.
+        NODE_LOCK: The HA master has begun to fence the node, but the node's HA lock hasn't expired.
         MASTER_ROUND: The HA master has begun to fence the node, and only has to take its lock.
         UNKNOWN: The state doesn't show the obstacle, for example because two partitions have quorum.
     """
@@ -83,8 +84,9 @@ class RecoveryObstacle(StrEnum):
     MASTER_STALLED = "master_stalled"
     MIGRATING = "migrating"
     LRM_ROUND = "lrm_round"
-    NODE_LOCK = "node_lock"
+    UNNOTICED = "unnoticed"
     FENCE_DELAY = "fence_delay"
+    NODE_LOCK = "node_lock"
     MASTER_ROUND = "master_round"
     UNKNOWN = "unknown"
 
@@ -136,9 +138,9 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
     home = state.nodes.get(guest.home)
     if classify_guest(guest) not in ("waits", "starting") or home is None:
         return None
-    if obstacle := _find_lasting_obstacle(state, guest):
-        return GuestWait(obstacle, guest.home)
     members = _find_quorate_partition(state, now_ns) if state.is_simulated else []
+    if obstacle := _find_lasting_obstacle(state, guest, members):
+        return GuestWait(obstacle, guest.home)
     if not members:
         is_fenced = guest.state == "fence" and not state.is_simulated
         return GuestWait(RecoveryObstacle.MASTER_ROUND if is_fenced else RecoveryObstacle.UNKNOWN, guest.home)
@@ -150,11 +152,22 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
     return wait if is_predictable else wait._replace(due_ns=-1)
 
 
-def _find_lasting_obstacle(state: ClusterState, guest: GuestSnapshot) -> RecoveryObstacle | None:
+def measure_lock_age_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
+    """Return the age of the HA lock that a guest waits for in `NODE_LOCK`. A resync of /etc/pve can reset the age."""
+    free_ns = _find_lock_expiry_ns(_find_quorate_partition(state, now_ns), state.nodes[nodeid].ha_lock_name)
+    return now_ns + LOCK_EXPIRY_NS - free_ns
+
+
+def _find_lasting_obstacle(
+    state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]
+) -> RecoveryObstacle | None:
     """Return an obstacle that doesn't depend on the locks or on the health of a particular node, or None."""
     if guest.state not in ("ignored", "error") and not any(_can_be_quorate(state, nodeid) for nodeid in state.nodes):
         return RecoveryObstacle.NO_QUORUM
     home = state.nodes[guest.home]
+    is_lrm_back = home in members and home.lrm_state not in ("", "stopped") and not home.is_shutting_down
+    if guest.state == "freeze" and is_lrm_back and _find_master(members) is None:
+        return RecoveryObstacle.NO_MASTER  # Only a master can end the freeze.
     is_stopping_guests = home.is_shutting_down and home.lrm_state != "maintenance"
     return _OBSTACLE_BY_HA_STATE.get(guest.state, RecoveryObstacle.SHUTDOWN if is_stopping_guests else None)
 
@@ -217,13 +230,16 @@ def _find_failover_wait(
         obstacle = RecoveryObstacle.NO_MASTER
         noticed_ns = max(_find_lock_expiry_ns(members, MANAGER_LOCK), now_ns) + LOCK_RETRY_NS
     else:
-        obstacle = RecoveryObstacle.NODE_LOCK
-        # In recovery, the master already has the lock. A jump of its clock can cut each of its waits short.
-        if guest.state == "recovery" or (free_ns <= now_ns and master.has_clock_jumped(now_ns)):
-            obstacle = RecoveryObstacle.UNKNOWN
-        elif free_ns <= now_ns:
-            obstacle = RecoveryObstacle.MASTER_ROUND if guest.state == "fence" else RecoveryObstacle.FENCE_DELAY
         has_noticed = home.ha_offline_since_ns >= 0
+        if guest.state == "fence" and free_ns > now_ns:
+            obstacle = RecoveryObstacle.NODE_LOCK
+        # In recovery, the master already has the lock. A jump of its clock can cut each of its waits short.
+        elif guest.state == "recovery" or master.has_clock_jumped(now_ns):
+            obstacle = RecoveryObstacle.UNKNOWN
+        elif guest.state == "fence":
+            obstacle = RecoveryObstacle.MASTER_ROUND
+        else:
+            obstacle = RecoveryObstacle.FENCE_DELAY if has_noticed else RecoveryObstacle.UNNOTICED
         noticed_ns = max(home.ha_offline_since_ns, master.crm_since_ns) if has_noticed else now_ns + ROUND_NS
     timeout_ns = max(noticed_ns + (0 if guest.state == "fence" else FENCE_DELAY_S * SECOND), free_ns)
     is_target_ready = all(node.ha_lock == "held" or node.ha_lock_name not in node.lock_timers_ns for node in members)

@@ -67,6 +67,7 @@ class FenceCause(StrEnum):
         NO_COROSYNC: corosync isn't running.
         NO_PMXCFS: pmxcfs isn't running, or has failed.
         NO_MEMBERSHIP: corosync is still forming a membership, or counting its votes.
+        DISCONNECTED: pmxcfs has left its CPG group, or hasn't joined it yet.
         SYNCING: pmxcfs is still synchronizing /etc/pve with the other members.
         NEXT_ROUND: An earlier cause has ended, but HA hasn't updated the watchdog since.
         CLOCK_JUMPED: The clock was set forward, so the last update seems older than it is.
@@ -84,6 +85,7 @@ class FenceCause(StrEnum):
     NO_COROSYNC = "no_corosync"
     NO_PMXCFS = "no_pmxcfs"
     NO_MEMBERSHIP = "no_membership"
+    DISCONNECTED = "disconnected"
     SYNCING = "syncing"
     NEXT_ROUND = "next_round"
     CLOCK_JUMPED = "clock_jumped"
@@ -94,7 +96,7 @@ CAUSES_WITH_RENEWED_LOCK = (FenceCause.CRM_PAUSED, FenceCause.MUX_PAUSED, FenceC
 """The causes that make the watchdog count down, but don't stop the renewals of the node's HA lock."""
 
 PASSING_CAUSES = (
-    *(FenceCause.SLOW_DISK, FenceCause.NO_MEMBERSHIP, FenceCause.SYNCING),
+    *(FenceCause.SLOW_DISK, FenceCause.NO_MEMBERSHIP, FenceCause.DISCONNECTED, FenceCause.SYNCING),
     *(FenceCause.NEXT_ROUND, FenceCause.CLOCK_JUMPED, FenceCause.UNKNOWN),
 )
 """The causes that usually delay an update by only a few seconds, or that often replace one another."""
@@ -227,6 +229,11 @@ def is_waiting_for_hung_disk(node: NodeSnapshot, now_ns: int) -> bool:
 _LASTING_CAUSES = (FenceCause.NO_QUORUM, FenceCause.NO_COROSYNC, FenceCause.NO_PMXCFS)
 """The causes that prevent every renewal of a lock, and that don't pass within seconds."""
 
+_CAUSE_BY_MODE = {
+    **dict.fromkeys(("START", "LEAVE"), FenceCause.DISCONNECTED),
+    **dict.fromkeys(("START_SYNC", "UPDATE"), FenceCause.SYNCING),
+}
+
 
 def _classify_pause(node: NodeSnapshot, now_ns: int) -> FenceCause:
     """Return the cause for a node on which at least one process is paused."""
@@ -261,5 +268,5 @@ def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
     is_counting_votes = node.quorum_ring_id not in (None, node.ring_id) and not node.is_watchdog_inferred
     if node.state in ("GATHER", "COMMIT", "RECOVERY") or is_counting_votes:
         return FenceCause.NO_MEMBERSHIP
-    is_syncing = node.dcdb_mode not in ("", "SYNCED") and not node.is_watchdog_inferred  # A log can omit the end.
-    return FenceCause.SYNCING if is_syncing else FenceCause.UNKNOWN
+    mode = "" if node.is_watchdog_inferred else node.dcdb_mode  # A log can omit the end of a mode.
+    return _CAUSE_BY_MODE.get(mode, FenceCause.UNKNOWN)

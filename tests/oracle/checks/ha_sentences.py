@@ -151,6 +151,24 @@ def is_in_fence_delay(claim: Claim) -> bool:
     return any(time_s is None or crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
 
 
+def is_listed_as_member(claim: Claim) -> bool:
+    """Return whether a master, or the status file that a new master is about to read, lists the node as a member."""
+    statuses = (status for node in claim.quorate if node.is_ha_master for status in node.ha_statuses)
+    return any(status.node_status.get(claim.node.host.info.name) in ("online", "maintenance") for status in statuses)
+
+
+def waits_for_lock(claim: Claim) -> bool:
+    """Return whether a master is fencing the guest's node, whose lock is fresh and has the stated age, if any."""
+    has_age = claim.seconds < 0 or any(
+        age_s is not None and abs(age_s - claim.seconds) <= 1 for age_s in claim.lock_ages_s
+    )
+    return claim.has_master and "fence" in claim.ha_states and claim.is_lock_fresh and has_age
+
+
+def is_synchronizing(claim: Claim) -> bool:
+    return claim.node.is_syncing and claim.node.pmxcfs_mode not in ("START", "LEAVE")
+
+
 def is_changing_membership(node: Actual) -> bool:
     votequorum = node.host.daemon.votequorum
     return node.ring.state is not OPERATIONAL or votequorum.ring_id != node.ring.ring_id or votequorum._syncing
@@ -255,8 +273,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     r"The watchdog will reset <nodes> in (?:[\d to]+|less than 1) s": lambda claim: (
         "expired" in claim.node.watchdog_states
     ),
+    "After its clock jump, <nodes> will be fenced unless HA updates the watchdog now": has_clock_jumped,
     "Nothing can prevent the reset now|Watchdogs expire after 60 s and reset the node about 10 s later": is_general,
-    "The reset can't be prevented in the last 10 s": is_general,
+    "The reset can't be prevented in the last 11 s": is_general,
     f"<nodes> is frozen{_REST}, so the reset can't happen before the pause ends": lambda claim: (
         claim.node.is_frozen and ends_pause_in_time(claim)
     ),
@@ -302,8 +321,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         "io_error" in claim.node.disk_faults and claim.node.pmxcfs_mode in ("", "ERROR")
     ),
     "pmxcfs isn't working on <nodes>" + _NO_RENEWAL: lambda claim: claim.node.pmxcfs_mode in ("", "ERROR"),
-    "/etc/pve on <nodes> accepts no changes until all members have synchronized it" + _NO_RENEWAL: lambda claim: (
-        claim.node.is_syncing
+    "/etc/pve on <nodes> accepts no changes until all members have synchronized it" + _NO_RENEWAL: is_synchronizing,
+    "pmxcfs on <nodes> isn't connected to the cluster" + _NO_RENEWAL: lambda claim: (
+        claim.node.pmxcfs_mode in ("START", "LEAVE") or (claim.node.is_syncing and claim.node.is_blocked("pmxcfs"))
     ),
     "The membership change on <nodes> isn't complete" + _NO_RENEWAL: lambda claim: is_changing_membership(claim.node),
     "<nodes> <has> quorum, but HA there hasn't updated the watchdog yet": lambda claim: (
@@ -380,9 +400,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA needs /etc/pve on <nodes>, but pmxcfs there can't process changes": lambda claim: (
         cannot_write(claim.node) or claim.node.is_syncing or has_blocked_daemon(claim.node)
     ),
-    "HA can't write to /etc/pve on <nodes> until pmxcfs has synchronized it": lambda claim: (
-        claim.node.is_syncing and claim.node.pmxcfs_mode not in ("START", "LEAVE")
-    ),
+    "HA can't write to /etc/pve on <nodes> until pmxcfs has synchronized it": is_synchronizing,
     "HA on <nodes> might not act until the clock there has caught up": was_clock_set_back,
     "The LRM on <nodes> isn't responding": lambda claim: claim.node.is_blocked(LRM),
     "The LRM on <nodes> isn't running": lambda claim: claim.node.get_ha_daemon(LRM) is None,
@@ -392,14 +410,15 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The LRM on <nodes> checks its guests about every 10 s": lambda claim: (
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM)
     ),
-    "<nodes> must wait until (?:its own old HA lock expires|their own old HA locks expire)": lambda claim: (
+    "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
-    "HA is waiting for a node to take over as master": is_master_missing,
+    "(?:To start <guests>, )?HA is waiting for a node to take over as master": is_master_missing,
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
     "The HA master waits about a minute after it notices that <nodes> <is> missing": is_in_fence_delay,
-    "The HA master waits until <locks> <is> more than 2 minutes old": lambda claim: (
-        claim.has_master and claim.is_lock_fresh
+    "The HA master hasn't marked <nodes> as missing yet": is_listed_as_member,
+    r"The HA master waits until <locks> <is> more than 2 minutes old(?: \(now (?:<seconds>|\d+ to \d+ s)\))?": (
+        waits_for_lock
     ),
     "The HA master needs <locks> to move <guests>": lambda claim: claim.has_master and "fence" in claim.ha_states,
 }

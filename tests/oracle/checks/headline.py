@@ -334,6 +334,9 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ring.PacketLoss: lambda statement, truth: any(
         link.loss_percent == statement.percent for link in truth.world.network.links.values()
     ),
+    ring.LinksDelayed: lambda statement, truth: any(
+        link.delay_ns == statement.delay_ns for link in truth.world.network.links.values()
+    ),
     nodes.QdeviceUnreachable: verify_qdevice_unreachable,
     watchdog.GuestsRunningTwice: lambda statement, truth: all(
         truth.sample.find_guest_nodes(guest) == tuple(sorted(where)) for guest, where in statement.guests
@@ -375,7 +378,9 @@ def check_visible_headline(sample: Sample) -> Iterator[str]:
     """Check that the two lines of the narration warn of the worst problems, and that "will" has a condition."""
     sentences = [text for statement in sample.statements for text in statement.render_sentences(sample.state)]
     for sentence in sentences:
-        is_forecast = any(words in sentence for words in ("will fence", "will lose", "will try", "at most"))
+        is_forecast = any(
+            words in sentence for words in ("will fence", "will be fenced", "will lose", "will try", "at most")
+        )
         if is_forecast and " unless " not in sentence and " if " not in sentence:
             yield f"a forecast has no condition: {sentence}"
     if sample.now_ns == sample.state.time_ns:  # The headline of a step begins with what the step did.
@@ -385,7 +390,9 @@ def check_visible_headline(sample: Sample) -> Iterator[str]:
         yield from () if "at the same time" in visible else [f"no warning that a guest runs twice: {visible}"]
         return
     is_token_overdue = any(isinstance(statement, ring.TokenTimeoutPending) for statement in sample.statements)
-    warnings = " ".join(re.findall(r"will (?:fence|reset) (.*?) in ", visible))
+    warnings = " ".join(
+        re.findall(r"will (?:fence|reset) (.*?) in ", visible) + re.findall(r"(\w) will be fenced", visible)
+    )
     for nodeid, node in sample.actual.items():
         has_countdown = sample.scene.nodes[nodeid].watchdog.kind == "watchdog_fences" and not is_token_overdue
         if (node.must_warn_of_reset or has_countdown) and node not in parse_nodes(sample, warnings):

@@ -313,6 +313,13 @@ def has_packet_loss(sample: Sample, named: Nodes | None, extent: str | None, up_
     return 0 not in losses and max(losses) == float(percent) and bool(up_to) == (len(losses) > 1)
 
 
+def has_delay(sample: Sample, named: Nodes | None, extent: str | None, up_to: str | None, delay: Span) -> bool:
+    """Return whether the links that a sentence describes have that delay."""
+    links = (link for node in named or sample.actual.values() for link in node.list_links(outgoing=True).values())
+    delays_ns = {link.delay_ns for link in links}
+    return delay.matches(max(delays_ns)) and (extent == "Some" or bool(up_to) == (len(delays_ns) > 1))
+
+
 def is_flushed_in_time(sample: Sample, limit: Span) -> bool:
     disks = [node for node in sample.actual.values() if node.has_dirty_data and not node.is_disk_hung]
     return any(node.host.disk.get_next_writeback_ns(sample.now_ns) - sample.now_ns <= limit.value_ns for node in disks)
@@ -405,6 +412,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
         not any(list_active_links(named[0], peer.nodeid) for peer in peers)
     ),
     r"(?:The links of @|(All|Some) links) have (up to )?([\d.]+)% packet loss": has_packet_loss,
+    "(?:The links of @|(All|Some) links) have a delay of (up to )?#": has_delay,
     r"Link (\d) from @ to @ is down, and corosync uses link (\d)": lambda _, failed, named, peers, used: (
         uses_other_link(named[0], peers[0].nodeid, failed, used)
     ),
@@ -456,7 +464,10 @@ SENTENCES: dict[str, Callable[..., object]] = {
         scope == "member" or len(named[0].ring.members) == len(sample.actual)
     ),
     # Writes
-    "The change to .* is now (?:also )?durable on @'s disk": is_stored,
+    "The change to .* is now (?:also )?durable on @'s disk": lambda sample, named: (
+        is_stored(sample, named) and find_statement(sample, writes.WriteStageReached).operation in ("write", "rename")
+    ),
+    r"The (?:empty file|directory|[a-z ]+ of) \S+ is now (?:also )?durable on @'s disk": is_stored,
     r"On @, (?:message \d+|the change) is still only in RAM": is_only_in_ram,
     "The page cache is in RAM, so a power failure would still lose this copy": lambda sample: is_only_in_ram(
         sample, [find_stage_node(sample)]
@@ -478,7 +489,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
 CHECKED_ELSEWHERE = (
     "corosync refused .*|.* failed, because corosync isn't running on @|The command .*",
     "pmxcfs on @ has failed and accepts no changes until it is restarted",
-    "pmxcfs on @ is disconnected from the cluster and gets no changes until it rejoins",
+    "corosync runs on @, but pmxcfs there is disconnected and gets no changes",
     "The network works again, but the partitions haven't merged yet",
     "@ (?:is|are) shutting down|No node is running corosync|@ (?:has|have) no quorum",
     r"The cluster is split into \d+ partitions, each with its own token",
@@ -521,6 +532,7 @@ GENERAL_FACTS = (
     "The next node that has the messages? will resend (?:it|them)|The message might just be late, so .*",
     r"Together, the nodes can send \d+ messages? per lap|Its sequence number sets its place in the total order",
     "Writing the content takes a second message|This is the same write, but each file operation needs its own message",
+    "That doesn't include the new content, which needs its own message",
     "FUSE passes the call to pmxcfs.*|fsync returned, so the change will survive a power failure",
     "Even the sender waits for its own message, .*|Every (?:node|member) delivers the messages in the same order",
 )

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from totemviz.narration.statements import EventOccurred, Statement
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition
-from totemviz.state.guest_recovery import RecoveryObstacle, classify_guest, find_guest_wait
+from totemviz.state.guest_recovery import RecoveryObstacle, classify_guest, find_guest_wait, measure_lock_age_ns
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -20,10 +20,13 @@ SHOW_FAILURE_NS = 60 * SECOND
 OUTLOOK_STEP_NS = 10 * SECOND
 """The time until a guest starts is rounded up to a multiple of this, so that the text doesn't change constantly."""
 
+LOCK_AGE_TOLERANCE_NS = 15 * SECOND
+"""How much the age of an HA lock can differ from the downtime of a guest before the age is reported too."""
+
 _SHARED_OBSTACLES = (
     *(RecoveryObstacle.NO_QUORUM, RecoveryObstacle.NO_MASTER, RecoveryObstacle.MIGRATING, RecoveryObstacle.GIVEN_UP),
     *(RecoveryObstacle.FENCE_DELAY, RecoveryObstacle.NODE_LOCK, RecoveryObstacle.MASTER_ROUND),
-    *(RecoveryObstacle.OWN_LOCK, RecoveryObstacle.SYNCING, RecoveryObstacle.CONFIG_LOST),
+    *(RecoveryObstacle.OWN_LOCK, RecoveryObstacle.SYNCING, RecoveryObstacle.CONFIG_LOST, RecoveryObstacle.UNNOTICED),
 )
 """The obstacles for which one sentence covers the guests of several nodes."""
 
@@ -53,6 +56,7 @@ class GuestsWaiting(Statement, frozen=True):
         nodes: The IDs of the nodes that the obstacle is about.
         within_ns: The time within which HA will try to start the guests, or -1 if that can't be predicted.
         are_all: Whether no other guest is down, so that the guests needn't be named again.
+        lock_ages_ns: The ages of the HA locks that the master waits for, if the downtime doesn't imply them.
         unless: What could delay that.
     """
 
@@ -61,6 +65,7 @@ class GuestsWaiting(Statement, frozen=True):
     nodes: tuple[int, ...]
     within_ns: int
     are_all: bool
+    lock_ages_ns: tuple[int, ...] = ()
     unless: Condition = Condition.MEMBERSHIP_CHANGES
 
 
@@ -123,7 +128,16 @@ def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     for (obstacle, _), names in groups.items():
         nodeids, due_ns = sorted({waits[name].node for name in names}), [waits[name].due_ns for name in names]
         within_ns = -((now_ns - max(due_ns)) // OUTLOOK_STEP_NS) * OUTLOOK_STEP_NS if min(due_ns) >= 0 else -1
-        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, len(names) == len(waits))
+        ages_ns = _list_unexpected_lock_ages(state, names, now_ns) if obstacle is RecoveryObstacle.NODE_LOCK else ()
+        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, len(names) == len(waits), ages_ns)
+
+
+def _list_unexpected_lock_ages(state: ClusterState, names: list[str], now_ns: int) -> tuple[int, ...]:
+    """Return the age of the HA lock that each guest waits for, or () if all ages are close to the downtimes."""
+    guests = [state.guests[name] for name in names]
+    ages_ns = tuple(measure_lock_age_ns(state, guest.home, now_ns) for guest in guests)
+    gaps_ns = (abs(now_ns - guest.down_since_ns - age_ns) for guest, age_ns in zip(guests, ages_ns, strict=True))
+    return ages_ns if max(gaps_ns) > LOCK_AGE_TOLERANCE_NS and min(ages_ns) >= 0 else ()
 
 
 def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statement]:

@@ -464,11 +464,28 @@ class PacketLoss(Statement, frozen=True):
     is_everywhere: bool
 
 
-def report_packet_loss(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement if an intervention makes links between nodes lose packets."""
-    pairs = {*permutations(state.nodes, 2)}
-    if losses := {pair: link.loss_percent for pair, link in state.links.items() if link.loss_percent and pair in pairs}:
-        spared = {nodeid for pair in pairs - losses.keys() for nodeid in pair}
-        is_described = spared and not any(spared.issuperset(pair) for pair in losses)
-        nodeids = tuple(nodeid for nodeid in state.nodes if is_described and nodeid not in spared)
-        yield PacketLoss(nodeids, max(losses.values()), len({*losses.values()}) > 1, not spared)
+class LinksDelayed(Statement, frozen=True):
+    """A statement that simulated links are slow enough to stall the ring. The fields are like those of `PacketLoss`."""
+
+    nodes: tuple[int, ...]
+    delay_ns: int
+    is_maximum: bool
+    is_everywhere: bool
+
+
+def report_degraded_links(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement if an intervention makes links between nodes lose packets, and one if it makes them slow."""
+    links = {pair: link for pair, link in state.links.items() if state.nodes.keys() >= {*pair}}
+    if losses := {pair: link.loss_percent for pair, link in links.items() if link.loss_percent}:
+        nodeids, is_everywhere = _locate_links(state, {*losses})
+        yield PacketLoss(nodeids, max(losses.values()), len({*losses.values()}) > 1, is_everywhere)
+    if delays := {pair: link.delay_ns for pair, link in links.items() if link.delay_ns > STALL_NS}:
+        nodeids, is_everywhere = _locate_links(state, {*delays})
+        yield LinksDelayed(nodeids, max(delays.values()), len({*delays.values()}) > 1, is_everywhere)
+
+
+def _locate_links(state: ClusterState, pairs: set[tuple[int, int]]) -> tuple[tuple[int, ...], bool]:
+    """Return the values of `PacketLoss.nodes` and `PacketLoss.is_everywhere` for the links between these `pairs`."""
+    spared = {nodeid for pair in permutations(state.nodes, 2) if pair not in pairs for nodeid in pair}
+    is_described = spared and not any(spared.issuperset(pair) for pair in pairs)
+    return tuple(nodeid for nodeid in state.nodes if is_described and nodeid not in spared), not spared

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
@@ -52,11 +53,19 @@ class FencingPredicted(Statement, frozen=True):
         return tuple(sorted(forecast.node for forecast in self.forecasts))
 
     @property
+    def is_expiring_after_jump(self) -> bool:
+        """Whether the only node's clock has jumped so far that its watchdog expires at the next check."""
+        is_due = self.forecasts[0].due_ns - self.now_ns <= (RESET_AFTER_EXPIRY_S + 1) * SECOND
+        return is_due and [forecast.unless for forecast in self.forecasts] == [Condition.UPDATE_IS_IN_TIME]
+
+    @property
     def is_near_expiry(self) -> bool:
         """Whether the reset is still preventable, but so close that a countdown would overstate the time to act.
 
         This doesn't apply while watchdog-mux is paused, because its device then counts down without an expiry.
         """
+        if self.is_expiring_after_jump:
+            return False
         first = self.forecasts[0]
         is_mux_running = self.causes[0][0] not in (FenceCause.FROZEN, FenceCause.MUX_PAUSED)
         return first.unless is not None and is_mux_running and first.due_ns - self.now_ns < _NEAR_EXPIRY_NS

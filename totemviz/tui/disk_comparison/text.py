@@ -136,7 +136,7 @@ def judge_selection(comparison: DiskComparison) -> tuple[str, str]:
     model = "" if comparison.host_model is HostModel.MEASURED else " in the measured model"
     reasons.append(f"During a backup{model}, {_describe_results(results)}.")
     if (idle := comparison.results.get(DiskTrial(profile.name, HostModel.MEASURED, backup=False))) is not None:
-        reasons.append(f"When idle, {_describe_results([idle])}.")
+        reasons.append(f"When idle, {_describe_results([idle])}. Most writes need no fsync.")
     if is_custom:
         similar = find_similar_profile(profile.fsync_per_second)
         reasons.append(f"This assumes that the disk writes {similar.transfer_mb_per_second:,} MB/s.")
@@ -146,7 +146,7 @@ def judge_selection(comparison: DiskComparison) -> tuple[str, str]:
 def _describe_results(results: Sequence[TrialResult]) -> str:
     worst = find_worst_result(results)
     if worst.outcome is TrialOutcome.HEALTHY:
-        return f"writes take up to {format_duration(worst.blocked_ns)}"
+        return f"writes to /etc/pve take up to {format_duration(worst.blocked_ns)}"
     limit = f"more than {CLIENT_TIMEOUT_S} s" if worst.is_over_limit else f"up to {format_duration(worst.blocked_ns)}"
     blocked = f"/etc/pve is blocked for {limit}"
     if worst.outcome not in _OUTCOME_CLAUSES:

@@ -23,6 +23,7 @@ _BROKEN_WORDINGS = {
     Guarantee.NOTHING_LOST: ("an acknowledged write is lost", "write lost"),
     Guarantee.ONE_OWNER: ("a VM was started twice", "started twice"),
 }
+_PENDING_WORDINGS = _WORDINGS | {Guarantee.ONE_OWNER: ("VM changes owner", "VMs")}
 _MARKS = {
     Status.HOLDING: ("✓", Tone.SUCCESS, Tone.FAINT),
     Status.PENDING: ("◌", Tone.HEAD, Tone.TEXT),
@@ -48,9 +49,10 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
         del statuses[Guarantee.ONE_OWNER]
     broken = [guarantee for guarantee, status in statuses.items() if status is Status.BROKEN]
     intact = [guarantee for guarantee in statuses if guarantee not in broken]
+    wordings = {Status.BROKEN: _BROKEN_WORDINGS, Status.PENDING: _PENDING_WORDINGS}
     # The guarantees that aren't broken are the first to be shortened, and then the first to be dropped.
     for shortened, shown in ((), statuses), (intact, statuses), (statuses, statuses), (statuses, broken or statuses):
-        texts = {each: (_BROKEN_WORDINGS if each in broken else _WORDINGS)[each][each in shortened] for each in shown}
+        texts = {each: wordings.get(statuses[each], _WORDINGS)[each][each in shortened] for each in shown}
         spare = region.width + 2 * _OVERHANG - sum(len(text) + 2 for text in texts.values()) - 2 * len(broken)
         if spare >= 2 * (len(texts) - 1):
             break

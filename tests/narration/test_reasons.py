@@ -1,0 +1,71 @@
+"""Tests that the headline names only what the daemons are really waiting for, in runs with combined faults."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.runs import run_cluster, seconds
+from totemviz.debugger.cursor import Cursor
+from totemviz.narration.headline import render_headline
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.trace import events as ev
+from totemviz.units import MS, SECOND, Duration
+
+pytestmark = pytest.mark.slow
+
+
+def simulate(end_s: int, *faults: do.Intervention, nodes: int = 3) -> Cursor:
+    cluster, ha = ClusterSpec(nodes=nodes), HaSpec(tuple(range(1, nodes + 1)))
+    return Cursor(run_cluster(end_s, *faults, cluster=cluster, ha=ha, host_model=HostModel.MEASURED, seed=1).timeline)
+
+
+def read(cursor: Cursor, at_s: int) -> str:
+    cursor.seek_time(at_s * SECOND)
+    return render_headline(cursor.state, at_s * SECOND)
+
+
+def test_master_waits_for_a_lock_only_after_it_has_begun_to_fence() -> None:
+    cursor = simulate(100, do.CutPower(at=seconds(10), node=3))
+    assert "waits about a minute after it notices that C is missing." in read(cursor, 40)
+    assert "waits until C's HA lock is more than 2 minutes old." in read(cursor, 100)
+    assert any("hasn't marked C as missing yet." in read(cursor, at_s) for at_s in range(16, 30))
+
+
+def test_age_of_lock_is_given_if_it_differs_from_the_downtime() -> None:
+    assert "more than 2 minutes old (now 9" in read(simulate(101, do.CutLinks(at=seconds(10), nodes=(3,))), 101)
+
+
+def test_frozen_guest_of_a_node_that_is_back_waits_for_a_master() -> None:
+    headline = read(simulate(200, do.ShutDownNode(at=seconds(20), node=2, reboot=True), nodes=2), 200)
+    assert "To start VM 110, A must wait" in headline
+    assert "To start VM 120, HA is waiting for a node to take over as master." in headline
+
+
+def test_disconnected_pmxcfs_is_not_said_to_synchronize() -> None:
+    flap = do.FlapLink(at=seconds(20), node=2, duration=seconds(50), interval=seconds(12), downtime=seconds(7))
+    assert "pmxcfs on B isn't connected to the cluster" in read(simulate(43, flap, nodes=5), 43)
+
+
+def test_durable_creation_is_not_reported_as_the_whole_write() -> None:
+    faults = do.StallDisk(at=seconds(5), node=1, duration=seconds(60)), do.WriteFile(at=seconds(6), node=1)
+    timeline = run_cluster(50, *faults, host_model=HostModel.MEASURED).timeline
+    cursor, headlines = Cursor(timeline), []
+    for event in (event for event in timeline if isinstance(event.body, ev.DiskWrittenBack)):
+        cursor.move_to(event.id)
+        headlines.append(render_headline(cursor.state))
+    assert "The empty file 100.conf is now durable" in " ".join(headlines)
+
+
+def test_slow_links_are_named() -> None:
+    cursor = simulate(30, do.SetLinkDelay(at=seconds(10), nodes=(3,), delay=Duration(900 * MS)))
+    assert "The links of C have a delay of 900 ms." in read(cursor, 30)
+
+
+def test_loss_of_all_nodes_matters_more_than_the_last_guest() -> None:
+    outages = (do.CutPower(at=seconds(5), node=node) for node in (1, 2, 3))
+    timeline = run_cluster(6, do.StopClusterServices(at=seconds(3), node=3), *outages, ha=HaSpec((3,))).timeline
+    cursor = Cursor(timeline)
+    cursor.move_to(max(event.id for event in timeline if isinstance(event.body, ev.GuestStopped)))
+    assert render_headline(cursor.state).startswith("No node is running corosync.")
