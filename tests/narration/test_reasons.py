@@ -69,3 +69,13 @@ def test_loss_of_all_nodes_matters_more_than_the_last_guest() -> None:
     cursor = Cursor(timeline)
     cursor.move_to(max(event.id for event in timeline if isinstance(event.body, ev.GuestStopped)))
     assert render_headline(cursor.state).startswith("No node is running corosync.")
+
+
+def test_late_fence_delay_is_attributed_to_the_new_master() -> None:
+    assert "The new HA master waits about a minute" in read(simulate(160, do.CutPower(at=seconds(10), node=1)), 160)
+
+
+def test_idle_watchdog_has_no_last_update() -> None:
+    skew = do.SkewClock(at=seconds(20), node=3, offset=Duration(-100 * SECOND))
+    headline = read(Cursor(run_cluster(22, skew, ha=HaSpec((1,)), host_model=HostModel.MEASURED).timeline), 22)
+    assert "was set back" in headline and "last update" not in headline

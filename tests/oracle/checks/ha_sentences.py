@@ -224,6 +224,11 @@ def was_clock_set_back(claim: Claim) -> bool:
     return clock.step_ns < 0 or clock.ahead_ns < 0
 
 
+def was_clock_set_back_after_update(claim: Claim) -> bool:
+    clock, daemons = claim.node.host.processes.clock, claim.node.host.ha._daemons.values()
+    return was_clock_set_back(claim) and any(each.is_watched and each.fed_at_ns <= clock._set_ns for each in daemons)
+
+
 def find_last_corosync_start(claim: Claim) -> ev.Event:
     starts = claim.sample.list_events(ev.ProcessStarted)
     return [event for event in starts if (event.node, event.body.process) == (claim.node.nodeid, "corosync")][-1]
@@ -347,7 +352,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         and (not claim.node.holds_ha_lock or claim.node.is_lock_taken_away)
     ),
     "The clocks? on <nodes> (?:was|were) set back, which can delay HA and the watchdog there": was_clock_set_back,
-    "The watchdog's last update now appears more recent than it is": is_general,
+    "The watchdog's last update now appears more recent than it is": was_clock_set_back_after_update,
     "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))
@@ -415,7 +420,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     ),
     "(?:To start <guests>, )?HA is waiting for a node to take over as master": is_master_missing,
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
-    "The HA master waits about a minute after it notices that <nodes> <is> missing": is_in_fence_delay,
+    "The (?:new )?HA master waits about a minute after it notices that <nodes> <is> missing": is_in_fence_delay,
     "The HA master hasn't marked <nodes> as missing yet": is_listed_as_member,
     r"The HA master waits until <locks> <is> more than 2 minutes old(?: \(now (?:<seconds>|\d+ to \d+ s)\))?": (
         waits_for_lock

@@ -392,7 +392,7 @@ def test_countdown_after_a_clock_jump_names_the_clock() -> None:
 @pytest.mark.slow
 def test_a_lock_renewal_is_not_said_to_prevent_the_reset_after_a_clock_jump() -> None:
     jump = do.SkewClock(at=at(15), node=3, offset=at(70))
-    assert "unless the next update comes in time" in read_narration(simulate(15.005, jump, ha=True))
+    assert "unless HA updates the watchdog now" in read_narration(simulate(15.005, jump, ha=True))
     node = simulate(17, jump, ha=True).cursor.state.nodes[3]
     assert node.ha_lock_renewed_ns > jump.at
     assert read_watchdog(node, at(17)).state == "expired"

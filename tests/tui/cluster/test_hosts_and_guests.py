@@ -27,7 +27,7 @@ def test_guests_of_several_offline_nodes_share_one_sentence() -> None:
     session = simulate(16, do.CutPower(at=at(6), node=4), do.CutPower(at=at(6), node=5), nodes=5, ha=True)
     narration = read_narration(session)
     assert "VM 140 and VM 150 have been down for 10 s." in narration
-    assert "the HA locks of D and E are more than 2 minutes old" in narration
+    assert "hasn't marked D and E as missing yet" in narration
 
 
 @pytest.mark.parametrize(("pause_s", "downtime_s"), [(4, 4), (20, 24)])

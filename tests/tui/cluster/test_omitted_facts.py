@@ -35,7 +35,7 @@ IO_ERRORS = do.InjectDiskFault(at=at(12), node=2, fault="io_error")
         (34.5, [do.StallDisk(at=at(12), node=1, duration=at(25))], "A hangs for another 2 s", "paused"),
         (30.1, [do.FailSwitch(at=at(12), duration=at(18))], "in time. The network works again", "can't renew"),
         (12.3, [RESTART], "corosync isn't running on A", "might be fenced"),
-        (16, [RESTART], "pmxcfs on A is disconnected", "has anything to send"),
+        (16, [RESTART], "on A, but pmxcfs there is disconnected", "has anything to send"),
         (13, [do.BreakWatchdog(at=at(12), node=2)], "The watchdog on B is broken.", "has anything to send"),
         (13, [do.SkewClock(at=at(12), node=2, offset=at(-90))], "more recent than it is", "fence"),
         (30, [IO_ERRORS], "unless its disk and services are fixed", "renews"),

@@ -329,9 +329,7 @@ def _label_votes(state: ClusterState, node: NodeSnapshot) -> Label:
     expected = max(node.votes, *(other.expected_votes for other in state.nodes.values()))
     dots = f"{'●' * node.votes}{'○' * (expected - node.votes)} " if expected <= MAX_VOTE_DOTS else ""
     wordings = [f"{dots}{word}: {node.votes} of {expected} votes", f"{dots}{word}", word]
-    if node.quorate and 0 < node.expected_votes < expected:  # This explains why a minority is enough.
-        wordings[0:1] = [
-            f"{wordings[0]}, {node.expected_votes} expected",
-            f"{word}: {node.votes} of {node.expected_votes} expected",
-        ]
+    if 0 < node.expected_votes < expected:  # Both totals are needed only to show that a minority has quorum.
+        both = [f"{wordings[0]}, {node.expected_votes} expected"] if node.quorate else []
+        wordings[0:1] = [*both, f"{word}: {node.votes} of {node.expected_votes} expected"]
     return create_label("votes", tone, *wordings, value=(node.quorate, node.votes))
