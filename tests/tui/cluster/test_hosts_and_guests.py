@@ -221,3 +221,7 @@ def test_full_disk_is_named_once_and_the_card_agrees_with_the_lane() -> None:
     session.history.update(session.cursor_time_ns)
     assert "disconnected" in session.history.data.get_state(3, Component.PMXCFS).labels
     assert re.search("pmxcfs .* disconnected", draw(session))
+
+
+def test_pending_ownership_says_what_is_happening() -> None:
+    assert "◌ VM changes owner" in draw(simulate(100, do.CutPower(at=at(12), node=3), ha=True))
