@@ -47,16 +47,16 @@ STORIES = {
         C services killed > C HA lock lost
         token timeout > C removed
         C removed > write on A takes 5.58 s""",
-    4: """network 50% loss
-        network 5.0 ms delay
+    4: """network 5.0 ms delay
+        network 50% loss
         network 50% loss > packets lost
         packets lost > token resent
         packets lost > token timeout
         token timeout > C removed
         C removed > C no quorum
         C no quorum > C HA lock lost
-        network loss ends
         network 50 µs delay
+        network loss ends
         network loss ends > C rejoined
         C rejoined > C quorate
         C rejoined > C HA lock regained""",
