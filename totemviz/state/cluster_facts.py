@@ -205,7 +205,7 @@ class _Network:
         if not (self._state.is_simulated or self._state.is_from_logs):
             # A capture doesn't show why a silent node doesn't answer pings, and its links take time to recover.
             is_paused |= bool(node.get_silence(self._now_ns - RECONNECT_NS))
-        is_stopped = node.state == "DOWN" or node.state_text == LEFT_CLEANLY
+        is_stopped = node.state == "DOWN" or node.state_text == LEFT_CLEANLY or node.is_stop_logged
         is_stopped |= not node.state and node.booted_ns > node.corosync_started_ns
         return not is_stopped and not is_paused and not node.is_starting(self._now_ns)
 

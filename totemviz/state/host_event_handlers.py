@@ -87,7 +87,7 @@ def on_process_started(state: ClusterData, event: ev.Event, body: ev.ProcessStar
     if not state.is_simulated and body.process == "corosync":
         outdated_facts.forget_membership(state, node, event.time_ns)
         outdated_facts.forget_corosync(state, node)
-        node.qdevice_vote, node.qdevice_votes = "", 0
+        node.qdevice_vote, node.qdevice_votes, node.is_stop_logged = "", 0, False
         if state.is_from_logs:
             outdated_facts.end_silence(state, node, event.time_ns)
     elif not state.is_simulated and body.process == "pmxcfs":
@@ -257,6 +257,7 @@ def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePowere
     elif body.is_undated:
         outdated_facts.forget_witnessed(state, state.get_or_add_node(event), event.time_ns)
         outdated_facts.forget_host(state, state.get_or_add_node(event), event.time_ns)
+        state.get_or_add_node(event).booted_ns = -1  # That boot no longer shows that the host is online.
     else:
         _stop_host(state, event)
 

@@ -244,6 +244,8 @@ class NodeSnapshot(msgspec.Struct):
     starts_ns: dict[str, int] = {}
     """When each of these services starts, if it has already exited. Copies of the node share both dicts."""
     is_shutting_down: bool = False
+    is_stop_logged: bool = False
+    """Whether a log shows a planned stop of the node or its corosync, and the node hasn't come back since."""
     is_rebooting: bool = False
     """Whether the simulated node was fenced or has shut down, and is going to boot again automatically."""
     booted_ns: int = -1

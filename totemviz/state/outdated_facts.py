@@ -95,12 +95,20 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
         forget_witnessed(state, node, event.time_ns)
         forget_membership(state, node, event.time_ns)
     node.quorate = None
+    if any(other.members and not other.is_inferred for other in state.nodes.values()):
+        return
+    # No log would show the return of a node that is silent or fenced.
+    if node.is_fenced:
+        forget_host(state, node, event.time_ns)
+    for peer in state.nodes.values():
+        if peer is not node:
+            end_silence(state, peer, event.time_ns)
 
 
 def apply_planned_stop(state: ClusterData, event: ev.Event) -> None:
     """Forget the network faults and the lack of quorum of a node that is being stopped, because its log might end."""
     node = state.get_or_add_node(event)
-    node.failed_nics = {}
+    node.failed_nics, node.is_stop_logged = {}, True
     if node.quorate is False and node.state == "OPERATIONAL":
         forget_membership(state, node, event.time_ns)
         forget_corosync(state, node)
@@ -121,6 +129,8 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
     node = state.get_or_add_node(event)
     node.quorate = carry_over_quorum(state, node.reported_quorate, body.members)
     node.are_members_assumed = state.is_from_logs and event.inferred
+    for nodeid in state.nodes.keys() & {*body.joined}:
+        state.nodes[nodeid].is_stop_logged = False
     old_members = {nodeid: peer.members for nodeid, peer in state.nodes.items()}
     # One log line stands for this event and for the change of state that follows it.
     if state.is_from_logs or not event.inferred:

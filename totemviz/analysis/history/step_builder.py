@@ -109,6 +109,8 @@ class StepBuilder:
         """Maps each node to the latest successful `pvecm expected` on another node, until the node adopts a tree."""
         self._supported_by_qdevice: set[int] = set()
         self._capturing_nodes: set[int] = set()
+        self._master = ev.UNKNOWN
+        """The node that a log has last shown as the HA master."""
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each recorded node was first seen in a membership with others."""
         self.handlers: Handlers = {
@@ -549,10 +551,19 @@ class StepBuilder:
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if (body.subject, body.new) == ("service", "recovery"):
             _add_guest(self._chain.add("guest_recovered", event), event, body.name)
+        elif (body.subject, body.new) == ("crm", "master") and self._data.source is TimelineSource.LOG:
+            self._add_master_change(event)
         elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
             _add_guest(self._chain.add("guest_given_up", event), event, body.name)
         elif body.old in MIGRATING_STATES and self._data.facts.state.guests[body.name].migration_failed_ns >= 0:
             _add_guest(self._chain.add("migration_failed", event), event, body.name)
+
+    def _add_master_change(self, event: ev.Event) -> None:
+        """Add a step for a new HA master after a failure, because no guest is recovered until it has taken over."""
+        previous, self._master = self._master, event.node
+        since_ns = event.time_ns - 2 * MAX_LOCK_EXPIRY_NS
+        if previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
+            self._add("master_changed", event, self._chain.find_recent(("removed", "fenced"), since_ns, [previous]))
 
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
         if body.source and self._data.is_simulation:

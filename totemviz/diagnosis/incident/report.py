@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import textwrap
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from datetime import timedelta, timezone
@@ -55,6 +56,7 @@ from totemviz.replay.logs.node_history import LogHistory, find_candidate_node_id
 from totemviz.replay.logs.timestamps import detect_time_zone_hours, format_iso_time
 from totemviz.units import MS
 
+MAX_QUOTE_WIDTH = 190
 MAX_KEY_FINDINGS = 10
 """Maximum number of groups of findings that the report lists."""
 MAX_QUOTED_LINES = 3
@@ -239,7 +241,11 @@ def _quote_unexplained_lines(diagnosis: Diagnosis) -> tuple[str, ...]:
         )
     )
     more = [f"(and {len(lines) - MAX_EXPLAINED_LINES} more)"] if len(lines) > MAX_EXPLAINED_LINES else []
-    return (*map(format_log_entry, lines[:MAX_EXPLAINED_LINES]), *more)
+    shortened = (
+        textwrap.wrap(quote, MAX_QUOTE_WIDTH, max_lines=1, placeholder=" …", break_on_hyphens=False)[0]
+        for quote in map(format_log_entry, lines[:MAX_EXPLAINED_LINES])
+    )
+    return (*shortened, *more)
 
 
 def _explain_other_lines(diagnosis: Diagnosis) -> tuple[str, ...]:

@@ -250,7 +250,8 @@ class EpisodeBuilder:
         alive_ns = 0 if kind == ev.STALLED else self._find_last_sign_of_life_ns(nodes, kind, logged_ns)
         is_captured = finding.first_entry is not None and finding.first_entry.channel == CAPTURE_CHANNEL
         is_dated = finding.earlier_ms or (kind == ev.STALLED and is_captured)
-        if not is_dated or since_ns < alive_ns - SECOND:  # Another node might have caused the token loss.
+        # Another node might have caused the token loss. What the HA master has missed keeps the time of its own line.
+        if kind != "missed" and (not is_dated or since_ns < alive_ns - SECOND):
             symptom = self._find_first_symptom(nodes, alive_ns, logged_ns)
             since_ns, position = min((logged_ns, position), symptom.order if symptom else (logged_ns, position))
         if kind == ev.STALLED and finding.earlier_ms:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.diagnosis.incident.finding import Finding
-from totemviz.diagnosis.incident.time_windows import INCIDENT_S
+from totemviz.diagnosis.incident.time_windows import HA_LOCK_S, HA_ROUND_S, INCIDENT_S, WATCHDOG_S
 from totemviz.diagnosis.incident.timeline_episodes import (
     BY_ORDER,
     EpisodeBuilder,
@@ -20,6 +20,9 @@ from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, find_guest_outag
 from totemviz.state.cluster_data import START_FAILED_FINDING
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
+
+_EARLIEST_RECOVERY_NS = (HA_LOCK_S - WATCHDOG_S - HA_ROUND_S) * SECOND
+"""The time from a watchdog reset until the HA lock of the node can expire."""
 
 
 def add_guest_failure(episodes: EpisodeBuilder, finding: Finding) -> None:
@@ -38,6 +41,7 @@ def add_guest_events(episodes: EpisodeBuilder) -> None:
     Call this after the failures and the boots of the nodes have been added.
     """
     _add_guest_outages(episodes)
+    _add_possible_recoveries(episodes.events)
     _link_failed_starts(episodes.events)
 
 
@@ -82,6 +86,25 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             start.cause = next((boot for boot in reversed(during) if boot.node == start.node), None)
 
 
+def _add_possible_recoveries(events: LogEvents) -> None:
+    """Stop claiming that a guest is down once HA can have recovered it, if no log shows what became of the guest."""
+    outages = find_guest_outages(events.history)
+    drafts = sorted(events.drafts, key=BY_ORDER)
+    running: dict[str, int] = {}
+    for draft in drafts:
+        if isinstance(draft.body, ev.GuestStarted):
+            running[draft.body.guest] = draft.node
+        elif isinstance(draft.body, ev.GuestStopped):
+            running.pop(draft.body.guest, None)
+        elif isinstance(draft.body, ev.NodeFenced | ev.NodePoweredOff):
+            time_ns = draft.time_ns + _EARLIEST_RECOVERY_NS
+            for guest in [guest for guest, node in running.items() if node == draft.node]:
+                del running[guest]
+                is_followed = any(each.guest == guest and each.evidence[-1].time_ns > draft.time_ns for each in outages)
+                if not is_followed and time_ns < drafts[-1].time_ns:
+                    events.add_at(time_ns, draft.position, draft.node, ev.GuestStopped(guest, "unreachable"))
+
+
 def _link_failed_starts(events: LogEvents) -> None:
     """Add a card for each node on which a guest failed to start, and link it to the guest's previous and next step."""
     steps = [draft for draft in events.drafts if _get_guest(draft.body)]
@@ -112,7 +135,10 @@ def _link_failed_starts(events: LogEvents) -> None:
 
 
 def _iter_failed_starts(events: LogEvents) -> Iterator[DraftEvent]:
-    """Yield an event for each line of an LRM or the HA master about a failed start. It isn't in `events` yet."""
+    """Yield an event for each line of an LRM or the HA master about a failed start. It isn't in `events` yet.
+
+    The master reports a failure only after the LRM has given up, so the time of that line counts as inferred.
+    """
     for entry in events.history.iter_entries(*catalog.GUEST_NOT_STARTED, *catalog.GUEST_START_FAILED_ON_NODE):
         is_own = entry.template in catalog.GUEST_NOT_STARTED
         node = events.node_ids[entry.node] if is_own else events.find_node_id(entry.values[1])
@@ -120,7 +146,7 @@ def _iter_failed_starts(events: LogEvents) -> Iterator[DraftEvent]:
         guest = entry.values[0].partition(" ")[0]
         body = ev.ProblemReported(START_FAILED_FINDING, "start of {guest}", summary, "guest", guest=guest)
         time_ns, position = events.locate(entry)
-        yield DraftEvent(time_ns, position - 0.25, ev.WORLD if node == ev.UNKNOWN else node, body)
+        yield DraftEvent(time_ns, position - 0.25, ev.WORLD if node == ev.UNKNOWN else node, body, inferred=not is_own)
 
 
 def _get_guest(body: ev.Body) -> str:

@@ -236,13 +236,17 @@ class _GuestOutageTracker:
         return not times_ns or start.time_ns - max(times_ns) < LRM_INTERVAL_NS
 
     def _is_start_expected(self, start: LogEntry) -> bool:
-        """Return whether the guest wasn't running on this node before a start, because it had failed or migrated."""
+        """Return whether the guest wasn't running on this node before a start, because it had failed or migrated.
+
+        HA moves all guests away from a node that is in maintenance mode.
+        """
         if self._has_start_failed or start.time_ns <= self._start_due_ns:
             return True
         host, task = self._history.find_host(start.node), f"migrate:{self._guest.partition(':')[2]}:"
         since_s = (start.time_ns - self._last_running_ns) / SECOND
-        tasks = host.select(*catalog.TASK_ENDED).find_within(start.time_ns, since_s, 0) if host is not None else ()
-        return any(task in entry.text for entry in tasks)
+        templates = (*catalog.TASK_ENDED, *catalog.HA_STATUS)
+        lines = host.select(*templates).find_within(start.time_ns, since_s, 0) if host is not None else ()
+        return any(task in line.text or line.values[:1] == ("maintenance",) for line in lines)
 
     def _is_last_evidence(self, entry: LogEntry) -> bool:
         """Return whether the entry assigns the guest to a node whose log doesn't show the start."""

@@ -20,6 +20,7 @@ from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
 _MAX_LOST_LOCK_NS = (CLIENT_TIMEOUT_S + RESET_AFTER_EXPIRY_S) * SECOND
+_REBOOT_NS = 120 * SECOND
 _RESTARTS = (ev.NodeBooted, ev.NodeFenced, ev.NodePoweredOff)
 _COROSYNC_CHANGES = (StateEntered, DaemonExited, ev.ProcessStarted, *_RESTARTS)
 _LRM_CHANGES = (ev.LrmStateChanged, ev.WatchdogExpired, *_RESTARTS)
@@ -33,7 +34,8 @@ def find_log_gaps(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iter
     # Forming a membership can take two attempts.
     max_forming_ns = 2 * (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS
     for node, own in by_node.items():
-        for time_ns in {*_iter_missed_deadlines(own, drafts[-1], max_forming_ns), *_iter_missed_changes(own)}:
+        deadlines_ns = (*_iter_missed_deadlines(own, drafts[-1], max_forming_ns), *_iter_missed_boots(own, drafts[-1]))
+        for time_ns in {*deadlines_ns, *_iter_missed_changes(own)}:
             yield DraftEvent(time_ns, len(drafts), node, ev.LogInterrupted(), inferred=True)
 
 
@@ -43,6 +45,14 @@ def _iter_missed_deadlines(own: list[DraftEvent], last: DraftEvent, max_forming_
         for change, following in pairwise([*(draft for draft in own if isinstance(draft.body, types)), last]):
             if _is_temporary(change.body) and following.time_ns > change.time_ns + limit_ns:
                 yield change.time_ns + limit_ns
+
+
+def _iter_missed_boots(own: list[DraftEvent], last: DraftEvent) -> Iterator[int]:
+    """Yield the time by which a fenced node should have booted, unless a line shows that it booted later."""
+    for change, following in pairwise([*(draft for draft in own if isinstance(draft.body, _RESTARTS)), last]):
+        is_logged = isinstance(following.body, ev.NodeBooted) and not following.inferred
+        if isinstance(change.body, ev.NodeFenced) and not is_logged and following.time_ns > change.time_ns + _REBOOT_NS:
+            yield change.time_ns + _REBOOT_NS
 
 
 def _is_temporary(body: ev.Body) -> bool:
@@ -57,20 +67,25 @@ def _iter_missed_changes(own: list[DraftEvent]) -> Iterator[int]:
     The gap is assumed to be the longest pause in the log since the previous membership.
     """
     members: set[int] = set()
+    absent: set[int] = set()
     times_ns: list[int] = []
     for draft in own:
         body = draft.body
-        if members and _is_unexpected(draft, members):
+        has_left_twice = isinstance(body, MembershipInstalled) and absent & {*body.left} - {*body.joined}
+        if has_left_twice or (members and _is_unexpected(draft, members)):
             start_ns, end_ns = max(pairwise([*times_ns, draft.time_ns]), key=lambda pair: pair[1] - pair[0])
             if end_ns - start_ns > SECOND:
                 yield start_ns + SECOND
             members = set()
         if isinstance(body, Log):
             times_ns.append(draft.time_ns)
-        elif isinstance(body, (DaemonExited, *_RESTARTS)) or getattr(body, "finding", "") == PLANNED_STOP_FINDING:
-            members = set()
+        elif isinstance(body, (DaemonExited, *_RESTARTS)):
+            members, absent = set(), set()
+        elif getattr(body, "finding", "") == PLANNED_STOP_FINDING:  # If the exit is missing, it came after this.
+            times_ns = [draft.time_ns]
         elif isinstance(body, MembershipInstalled):
             members, times_ns = set() if draft.inferred else {*body.members}, [draft.time_ns]
+            absent = {*body.left} - {*body.joined}
 
 
 def _is_unexpected(draft: DraftEvent, members: set[int]) -> bool:

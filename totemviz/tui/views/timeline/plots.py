@@ -245,7 +245,7 @@ class TokenPlot:
     def _label_timeout(self, timeout_ns: int, columns: range) -> None:
         surface = self._surface
         limit = f"{timeout_ns / SECOND:g} s"
-        labels = (f"token timeout {limit}", f"timeout {limit}", limit)
+        labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}", "timeout")
         if surface.data.are_timeouts_assumed:
             labels = (f"token timeout unknown, {limit} assumed", f"assumed timeout {limit}", "timeout ?")
         if not timeout_ns:
@@ -280,9 +280,14 @@ class TokenPlot:
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
         room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
         duration = format_duration(round(peak_ns, -8) or peak_ns)
-        text = choose_label((f" longest wait {duration} ", f" {duration} "), room)
+        text, start = choose_label((f" longest wait {duration} ", f" {duration} "), room), column + 1
+        if not text:  # A peak at the right edge has room only on its left.
+            is_free = [surface.canvas.get_cell(surface.left + x, y)[0] == " " for x in range(column)]
+            free = find_longest_true_streak(is_free)
+            text = choose_label((f" longest wait {duration} ",), len(free) if column - free.stop < 8 else 0)
+            start = free.stop - len(text)
         if verdicts[column] is not _Wait.NORMAL:
-            surface.put(column + 1, y, text, surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
+            surface.put(start, y, text, surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
 
     def _describe_calm_periods(self, verdicts: list[_Wait]) -> None:
         surface, bottom = self._surface, self._top + self._height - 1
