@@ -252,3 +252,31 @@ def test_the_strip_begins_with_the_node_that_is_about_to_be_fenced():
     faults = do.FailSwitch(at=START, duration=seconds(10)), do.InjectDiskFault(at=seconds(7), node=3, fault="stuck")
     scene = replace(show(simulate(30, *faults, ha=HA), can_grow=True), is_compact=True)
     assert get_text(draw_timeline(scene, 120, 6).canvas).split("\n")[1].startswith(" C ")
+
+
+def test_a_removal_is_dated_by_the_nodes_that_remove_the_node():
+    faults = do.CutLinks(at=START, nodes=(4,)), do.InjectDiskFault(at=seconds(6), node=5, fault="io_error")
+    history = simulate(25, *faults, cluster=ClusterSpec(nodes=5))
+    removal = next(
+        event for event in history.timeline if event.node != 4 and 4 in getattr(event.body, "unannounced", ())
+    )
+    alone, removed = (step for step in history.steps if step.kind == "removed" and 4 in step.nodes)
+    assert history.describe(alone) == ("D", "loses its peers")
+    assert (history.describe(removed)[1], removed.time_ns) == ("removed", removal.time_ns)
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        (do.CutLinks(at=START, nodes=(3,)), do.CutPower(at=seconds(30), node=3)),
+        (do.CutLinks(at=START, nodes=(3,)), do.SkewClock(at=seconds(30), node=3, offset=seconds(300))),
+        (do.InjectDiskFault(at=START, node=3, fault="stuck"), do.CutPower(at=seconds(30), node=3)),
+    ],
+)
+def test_an_expired_lock_is_not_blamed_on_the_failure_of_a_node_that_no_longer_renewed_it(first, second):
+    assert simulate(145, first, second, ha=HA).data.chain.get_latest("lock_expired").root.time_ns == START
+
+
+def test_a_block_is_not_blamed_on_a_fault_that_the_disk_already_had():
+    faults = (do.InjectDiskFault(at=seconds(time_s), node=3, fault="stuck") for time_s in (12, 14))
+    assert simulate(25, *faults, ha=HA).data.chain.get_latest("pmxcfs_blocked").root.time_ns == seconds(12)

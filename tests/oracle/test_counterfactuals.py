@@ -24,6 +24,10 @@ RUNS = {
         24, (5, "Cut the power to {node}", 3), (12, "Set packet loss", 1, "100"), (13, "Start {node}", 3)
     ),
     "pmxcfs fails before it is stopped": make_run(57, (12, "Cause disk I/O", 1), (17, "Stop corosync", 1), seed=50127),
+    "an offline node is isolated": make_run(14, (5, "Cut the power to {node}", 3), (7, "Isolate", 3)),
+    "an isolated node loses power": make_run(14, (5, "Isolate", 3), (7, "Cut the power to {node}", 3)),
+    "a paused node is killed": make_run(14, (5, "Pause corosync", 3, "30s"), (7, "Kill", 3)),
+    "a link that loses every packet is cut": make_run(14, (5, "Set packet loss", 1, "100"), (7, "Isolate", 3)),
 }
 """Runs whose actions are at different seconds."""
 

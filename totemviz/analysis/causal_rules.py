@@ -256,9 +256,28 @@ class CausalRules(CausalIndex):
 
     def _find_link_fault(self, pairs: Collection[tuple[int, int]], before: Event) -> int:
         """Return the ID of the latest lasting cut, or else packet loss, on some (source, target) links, or -1."""
-        cut = max((self._find_start_of("cut", pair, before) for pair in pairs), default=-1)
+        outage = max((self._find_outage(pair, before) for pair in pairs), default=-1)
         losses = (self._find_start_of("loss_percent", pair, before) for pair in pairs)
-        return cut if cut >= 0 else max(losses, default=-1)
+        return outage if outage >= 0 else max(losses, default=-1)
+
+    def _find_outage(self, pair: tuple[int, int], before: Event) -> int:
+        """Return the ID of the first lasting fault that makes a (source, target) link lose every packet, or -1."""
+        cut, loss = (self._find_start_of(field, pair, before) for field in ("cut", "loss_percent"))
+        is_total = loss >= 0 and self.timeline[loss].body.loss_percent == 100
+        return loss if is_total and not 0 <= cut < loss else cut
+
+    def _find_failures(self, peer: int, event: Event) -> list[int]:
+        """Return the IDs of the faults that keep a simulated node from hearing a peer, from the first to the last.
+
+        A fault is left out if an earlier one still lasts, because it makes no difference.
+        """
+        since = self._find_previous(totem.MembershipInstalled, event.node, event)
+        killed = self._find_previous(ev.ProcessKilled, ("corosync", peer), event)
+        killed = killed if killed > since else -1
+        blocked = self._find_ongoing_block("corosync", peer, self.timeline[killed] if killed >= 0 else event)
+        has_restarted = 0 <= killed < self._find_previous(ev.ProcessStarted, ("corosync", peer), event)
+        faults = sorted(one for one in (killed, blocked, self._find_outage((event.node, peer), event)) if one >= 0)
+        return faults if has_restarted and faults[0] in (killed, blocked) else faults[:1]
 
     def _also_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Iterator[int]:
         """Find a clean stop, a second failure, and what led to a removal in a recording, which omits some steps."""
@@ -267,13 +286,8 @@ class CausalRules(CausalIndex):
         if not failed:
             return
         if self._is_simulated:  # If the token is already lost, a failing node doesn't cause another timeout.
-            kills = (self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in sorted(failed))
-            since = self._find_previous(totem.MembershipInstalled, event.node, event)
-            yield from (self.timeline[killed].cause for killed in kills if killed > since)
-            blocks = (self._find_ongoing_block("corosync", node, event) for node in sorted(failed))
-            yield from (cause for block in blocks if block >= 0 for cause in (block, self.timeline[block].cause))
-            cuts = (self._find_start_of("cut", (event.node, node), event) for node in sorted(failed))
-            yield from (self.timeline[cut].cause for cut in cuts if cut >= 0)
+            for fault in (self.timeline[one] for node in sorted(failed) for one in self._find_failures(node, event)):
+                yield from (fault.id, fault.cause) if isinstance(fault.body, ev.ProcessBlocked) else (fault.cause,)
             return
         timeout = self._find_previous(totem.StateEntered, "timeout", event)
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
@@ -360,7 +374,7 @@ class CausalRules(CausalIndex):
         if body.reason == ev.RANDOM_LOSS_REASON:
             return Cause(self._find_start_of("loss_percent", (body.source, body.target), event), "at random")
         is_cut = event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.LinkChanged)
-        return Cause(self._find_start_of("cut", (body.source, body.target), event)) if is_cut else None
+        return Cause(self._find_outage((body.source, body.target), event)) if is_cut else None
 
     def _find_start_of(self, field: str, pair: tuple[int, int], before: Event) -> int:
         """Return the ID of the event that set a field of a (source, target) link, or -1 if the field is 0."""
@@ -377,8 +391,15 @@ class CausalRules(CausalIndex):
         return Cause(self._find_hang(event), "the disk still doesn't respond")
 
     def _find_disk_fault(self, faults: tuple[str, ...], event: Event) -> int:
-        """Return the ID of the latest of these `faults` on the node's disk, even if it was repaired, or -1."""
-        return max(self._find_previous(ev.DiskFaulted, (fault, event.node), event) for fault in faults)
+        """Return the ID of the latest of these `faults` on the node's disk, even if it was repaired, or -1.
+
+        A fault that the disk already had doesn't count.
+        """
+        latest = max(self._find_previous(ev.DiskFaulted, (fault, event.node), event) for fault in faults)
+        if latest < 0 or not self._is_simulated:
+            return latest
+        earlier = self._find_disk_fault(faults, self.timeline[latest])
+        return earlier if earlier > self._find_previous(ev.DiskRepaired, event.node, self.timeline[latest]) else latest
 
     def _find_hang(self, event: Event) -> int:
         """Return the ID of the stall or hang that keeps the disk on the event's node from responding, or -1."""

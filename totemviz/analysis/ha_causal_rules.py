@@ -10,6 +10,7 @@ from posixpath import basename
 from totemviz.analysis.causal_index import AVAILABILITY_KEY, AVAILABILITY_STATES, FENCED_NODE_KEY
 from totemviz.analysis.causal_rules import DAEMONS, CausalRules, Cause
 from totemviz.corosync import effects as corosync
+from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.file_formats import CRM_COMMANDS_PATH
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
@@ -40,6 +41,9 @@ HA_DELAY_NS = 30 * SECOND
 
 _OVERDUE_NS = 14 * SECOND
 """This long after its last update of the watchdog, an LRM has certainly missed a round."""
+
+_MIN_COUNTDOWN_NS = 40 * SECOND
+"""A reset that follows an obstacle to the watchdog's updates sooner than this might have another cause."""
 
 
 class HaCausalRules(CausalRules):
@@ -96,7 +100,12 @@ class HaCausalRules(CausalRules):
         if verdict < 0 or not self.timeline[verdict].body.quorate:
             return None
         if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > verdict:
-            return Cause(timeout, "the lock can't be renewed without a membership")
+            # A second failure makes the nodes start over, so the first one alone would have been over in time.
+            peers = (peer for peer in self.timeline[verdict].body.members if peer != event.node)
+            failures = [self.timeline[one] for peer in peers for one in self._find_failures(peer, event)]
+            has_second = len({failure.time_ns for failure in failures}) > 1
+            cause = max(failure.id for failure in failures) if has_second else timeout
+            return Cause(cause, "the lock can't be renewed without a membership")
         if (lost := self._find_latest(corosync.QuorumChanged, [("lost", event.node)], event, HA_DELAY_NS)) < 0:
             return None
         before = self._find_previous(corosync.QuorumChanged, event.node, self.timeline[lost])
@@ -169,18 +178,33 @@ class HaCausalRules(CausalRules):
             return None
         nodeid = self._node_ids.get(node[1], 0)
         reset = self._find_latest(ev.NodeFenced, [nodeid], event, body.age_s * SECOND) if self._is_simulated else -1
-        if reset >= 0:
-            return Cause(reset, "the lock is no longer renewed")  # What fails after the reboot makes no difference.
+        if reset >= 0:  # What fails after the reboot makes no difference.
+            obstacle = self._find_lasting_obstacle(self.timeline[reset])
+            is_early = self.timeline[reset].time_ns - self.timeline[max(0, obstacle)].time_ns < _MIN_COUNTDOWN_NS
+            return Cause(obstacle if obstacle >= 0 and is_early else reset, "the lock is no longer renewed")
         exits = _EXIT_EVENTS if self._is_simulated else ev.ProcessKilled
         killed = self._find_previous(exits, ("corosync", nodeid), event)
         if self._is_simulated:  # A second failure since the last renewal makes no difference either.
             renewed_id = self.timeline.position_at(event.time_ns - body.age_s * SECOND)
             kills = self._event_ids.get((ev.ProcessKilled, ("corosync", nodeid)), ())
             killed = next((kill for kill in kills if renewed_id < kill < killed), killed)
+            if killed >= 0 and (obstacle := self._find_lasting_obstacle(self.timeline[killed])) >= 0:
+                killed = obstacle
         killed = self._resolve_to_reset(killed)
         silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
         blocked = self._find_ongoing_block("pmxcfs", nodeid, event) if self._is_simulated else -1
         return Cause(max(killed, silent, blocked), "the lock is no longer renewed")
+
+    def _find_lasting_obstacle(self, failure: Event) -> int:
+        """Return the ID of a lock loss or a block that had stopped a node's renewals before it failed, or -1."""
+        node = failure.node
+        lost = self._find_previous(ev.LrmStateChanged, node, failure)
+        if lost > self._find_previous(ev.LrmStateChanged, ("active", node), failure):
+            return lost
+        # A power loss or a reset kills the daemons one after the other.
+        before = self.timeline[max(0, self.timeline.position_at(failure.time_ns - 1))]
+        blocked = self._find_ongoing_block("pmxcfs", node, before)
+        return blocked if blocked >= 0 and failure.time_ns - self.timeline[blocked].time_ns > ROUND_S * SECOND else -1
 
     def _why_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
         """Find why the HA master changed the state of a node or guest."""

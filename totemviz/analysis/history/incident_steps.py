@@ -304,7 +304,7 @@ class StepChain:
     def add_action(self, kind: str, event: ev.Event, nodes: list[int], process: str, detail: str) -> IncidentStep:
         """Add and return the step for an intervention. Only identical, simultaneous interventions share a step."""
         if (latest := self._latest.get(kind)) is not None and (latest.process, latest.detail) != (process, detail):
-            del self._latest[kind]
+            self.close(kind)
         step = self.add(kind, event, nodes, causes=[])
         step.process, step.detail = process, detail
         return step
@@ -327,6 +327,10 @@ class StepChain:
         rejoin = self._latest.get("rejoined")
         has_recovered = rejoin is not None and rejoin.last_ns > step.last_ns
         return time_ns - step.last_ns < RECURRENCE_WINDOW_NS and not has_recovered
+
+    def close(self, kind: str) -> None:
+        """Make the next event of a kind begin a new step, instead of being merged into the latest one."""
+        self._latest.pop(kind, None)
 
     def get_latest(self, kind: str) -> IncidentStep | None:
         """Return the last added step of an incident of a kind such as `fenced`, or None if there is none."""

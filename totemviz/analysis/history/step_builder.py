@@ -71,6 +71,9 @@ _ADMINISTRATION = (
 )
 """The interventions that can cause a recovery or a clean departure, whose causal path can also contain faults."""
 
+_PEERS_LOST = msgspec.structs.replace(STEP_TYPES["removed"], verb="loses its peers", plural_verb="lose peers")
+"""The type of a removal that so far only the removed nodes have reported."""
+
 _KINDS_BY_EVENT: dict[type, str] = {
     ev.BootStalled: "boot_stalled",
     ev.WatchdogExpired: "watchdog_expired",
@@ -101,6 +104,8 @@ class StepBuilder:
         self._data, self._chain = data, data.chain
         self._lost_writes = LostWriteFinder(data.graph.timeline)
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
+        self._minorities: dict[int, IncidentStep] = {}
+        """The simulated nodes that have formed their own membership and haven't been removed yet, with that step."""
         self._cut_links: set[tuple[int, int]] = set()
         self._failovers: dict[int, IncidentStep] = {}
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
@@ -389,16 +394,8 @@ class StepBuilder:
         if change.left:
             has_failed = any(stop.kind == "corosync_exited" for stop in stops)  # It still sends a leave message.
             _set_detail(chain.add("left", event, change.left, causes=stops), event, "" if has_failed else "cleanly")
-        if change.removed:
-            causes = self._find_removal_causes(event, change.removed, stops)
-            step = chain.add("removed", event, change.removed, causes=causes)
-            if change.is_split:
-                step.kind = "split"
-            elif change.removed == body.members and self._is_only_witness(body):
-                step.custom_type = msgspec.structs.replace(step.type, verb="loses its peers", plural_verb="lose peers")
-            else:
-                removers = self._data.format_nodes(change.removed_by, 5)
-                _set_detail(step, event, f"by {removers}" if removers else "")
+        if removed := sorted({*change.removed, *self._confirm_removals(event, body)}):
+            self._add_removal(event, body, removed, self._find_removal_causes(event, removed, stops))
         elif body.unannounced and (latest := chain.get_latest("removed")) and not self._has_failed_since(latest, body):
             chain.by_event[event.id] = latest
             # A capture of an isolated node shows its membership, but not what led to it.
@@ -417,6 +414,42 @@ class StepBuilder:
             self._note_captured_members(event, body)
         elif self._data.source is TimelineSource.LOG and body.members[1:]:
             self._member_since_ns.setdefault(event.node, event.time_ns)
+
+    def _add_removal(
+        self, event: ev.Event, body: totem.MembershipInstalled, removed: list[int], causes: list[IncidentStep]
+    ) -> None:
+        change = self._data.facts.membership_change
+        step = self._chain.add("removed", event, removed, causes=causes)
+        is_minority = set(removed) <= set(body.members)
+        if change.is_split:
+            step.kind, step.custom_type = "split", None
+        elif change.removed == body.members and self._is_only_witness(body):
+            step.custom_type = _PEERS_LOST
+        elif is_minority and self._data.is_simulation and (step.event_id == event.id or step.custom_type):
+            step.custom_type = _PEERS_LOST
+            self._minorities |= dict.fromkeys(removed, step)
+        else:
+            removers = self._data.format_nodes(change.removed_by, 5)
+            _set_detail(step, event, f"by {removers}" if removers else "")
+
+    def _confirm_removals(self, event: ev.Event, body: totem.MembershipInstalled) -> list[int]:
+        """Return the nodes that a membership removes, and that had formed their own membership noticeably earlier.
+
+        If both happen at about the same time, the step of their own membership becomes that of their removal.
+        """
+        change, late = self._data.facts.membership_change, []
+        for node in change.rejoined:
+            self._minorities.pop(node, None)
+        for node in self._minorities.keys() & set(body.unannounced) - set(body.members):
+            step = self._minorities.pop(node)
+            if event.time_ns - step.time_ns < SECOND or change.is_split:
+                step.custom_type = None
+            else:
+                late.append(node)
+        latest = self._chain.get_latest("removed") if self._data.is_simulation and not change.is_split else None
+        if latest and latest.custom_type and (late or set(change.removed) - set(body.members)):
+            self._chain.close("removed")
+        return late
 
     def _has_failed_since(self, removal: IncidentStep, body: totem.MembershipInstalled) -> bool:
         """Return whether a simulated membership lacks a node that failed after `removal`, such as within a minority."""
