@@ -127,7 +127,9 @@ def test_a_cycle_of_removals_and_rejoins_has_one_card_for_each_kind():
 @pytest.mark.slow
 def test_arrows_lead_through_a_fold_only_from_a_cause_to_its_effect():
     history = simulate(200, do.FailSwitch(at=seconds(12), duration=seconds(52)), ha=HA, seed=1)
-    text = get_text(draw_timeline(show(history), 120, 34).canvas)
+    wide = get_text(draw_timeline(show(history), 120, 34).canvas)
+    assert re.search(r"works again .* expires +fenced", wide)  # With room for it, a card says why the repair failed.
+    text = get_text(draw_timeline(show(history), 100, 34).canvas)
     assert re.search(r"works again +▸ fenced", text)  # The repair came too late, but it didn't cause the reset.
     assert re.search(r"fenced +▸ +▸ +fenced", text)  # The last node is fenced because the others were.
 

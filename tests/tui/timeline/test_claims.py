@@ -278,3 +278,59 @@ def test_a_loss_of_quorum_is_not_marked_in_the_lane_of_a_node_that_lost_it_later
     assert "quorate" in quorum
     own = (step for step in history.steps if step.kind == "quorum_lost" and step.nodes == [1])
     assert re.findall(r"\d+", quorum) == [str(history.find_number(step)) for step in own]
+
+
+def draw(*histories: History, width: int = 200, height: int = 50) -> str:
+    return get_text(draw_timeline(show(*histories), width, height).canvas)
+
+
+def test_a_write_that_is_lost_with_its_only_node_has_a_card():
+    faults = do.CutLinks(at=START, nodes=(1,)), do.SetExpectedVotes(at=seconds(14), node=1, votes=1)
+    history = simulate(25, *faults, do.WriteFile(at=seconds(16), node=1), do.CutPower(at=seconds(17), node=1))
+    assert history.data.chain.get_latest("write_lost").root.kind == "power_loss"
+
+
+def test_a_guest_that_cannot_start_has_an_exact_count_a_relocation_and_a_row_for_its_node():
+    history = simulate(50, do.CrashGuest(at=seconds(15), node=1, can_start="elsewhere"), ha=HA)
+    assert "VM 110 start fails on A > VM 110 relocation begins" in list_arrows(history)
+    assert "start fails on A ×2 " in draw(history)
+    rows = LaneRows(history.data, [0, seconds(50)], 5, set())
+    owners = [row.owners for row in rows.list_node_rows(show_context=False, show_healthy=True, is_shown=bool)]
+    assert owners == ["A", "B C"]
+
+
+def test_a_membership_that_keeps_forming_has_a_card():
+    history = simulate(35, do.CutLinkOneWay(at=START, source=4, target=1), cluster=ClusterSpec(nodes=4))
+    assert "D → A cut one way > membership forms repeatedly" in list_arrows(history)
+
+
+def test_a_delay_names_the_node_whose_links_it_affects():
+    assert list_arrows(simulate(6, do.SetLinkDelay(at=START, nodes=(3,), delay=seconds(0.002)))) == [
+        "links of C 2.0 ms delay"
+    ]
+
+
+def test_the_summary_counts_repeated_removals():
+    flap = do.FlapLink(at=START, node=2, duration=seconds(40), interval=seconds(20), downtime=seconds(10))
+    assert "B removed ×2+ from" in draw(simulate(40, flap))
+
+
+def test_a_run_without_the_first_fault_does_not_count_from_that_fault():
+    heal = do.RestoreLinks(at=seconds(15))
+    assert "+10.0 s" not in draw(simulate(16, do.CutLinks(at=START, nodes=(3,)), heal), simulate(16, heal))
+
+
+def test_an_expired_lock_is_marked_on_the_guests_that_wait_for_it_on_their_own_node():
+    history = simulate(145, do.CutPower(at=seconds(15), node=3), do.StartNode(at=seconds(40), node=3), ha=HA)
+    assert history.data.chain.get_latest("lock_expired").guests == ["vm:130"]
+
+
+def test_a_narrow_row_of_cards_shows_the_fencing_instead_of_a_later_detail():
+    history = simulate(160, do.FailSwitch(at=START, duration=seconds(200)), ha=HA)
+    assert re.search(r"\d+ A B C fenced", draw(history, width=60, height=8).split("\n", 1)[1])
+
+
+def test_a_label_does_not_cover_a_state_that_has_its_own_label():
+    stop = do.StopClusterServices(at=seconds(3), node=2), do.EditConf(at=START, node=1, key="totem.token", value="2000")
+    history = simulate(60, *stop, do.StartNode(at=seconds(10), node=2))
+    assert not re.search(r"◂ stopped +connecting", draw(history, width=80, height=19))

@@ -34,9 +34,10 @@ class LostWriteFinder:
         """Record that a user's write has succeeded on a node."""
         self._writers.add(nodeid)
 
-    def add_dropped_tree(self, nodeid: int) -> None:
-        """Record that pmxcfs on a node was killed, or has adopted the tree of another node."""
-        self._is_at_risk |= nodeid in self._writers
+    def add_dropped_tree(self, event: ev.Event) -> None:
+        """Record that pmxcfs on the event's node was killed, or has adopted the tree of another node."""
+        self._is_at_risk |= event.node in self._writers
+        self.add_sync(event.id)  # If no other node has the write, it is lost without any synchronization.
 
     def add_sync(self, event_id: int) -> None:
         """Record that pmxcfs on a node has synchronized. `ClusterState` checks for lost writes shortly afterward."""

@@ -14,6 +14,7 @@ import msgspec
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
+    RECURRENCE_WINDOW_NS,
     REPEAT_WINDOW_NS,
     ROUTINE_ACTIONS,
     STEP_TYPES,
@@ -106,6 +107,8 @@ class StepBuilder:
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
         self._minorities: dict[int, IncidentStep] = {}
         """The simulated nodes that have formed their own membership and haven't been removed yet, with that step."""
+        self._unchanged_ns: dict[int, int] = {}
+        """When each node formed its current membership, if that has the same members as the previous one."""
         self._cut_links: set[tuple[int, int]] = set()
         self._failovers: dict[int, IncidentStep] = {}
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
@@ -329,7 +332,7 @@ class StepBuilder:
 
     def _on_process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
         if body.process == Component.PMXCFS:
-            self._lost_writes.add_dropped_tree(event.node)
+            self._lost_writes.add_dropped_tree(event)
         is_offline = self._data.facts.get_fact(event.node, Component.HOST).status in OFFLINE_STATUSES
         if not (self._data.is_simulation or is_offline):
             self._add("process_crashed", event).process = body.process
@@ -410,10 +413,26 @@ class StepBuilder:
             chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
         if change.joined:
             chain.add("joined", event, change.joined, causes=None if self._data.is_simulation else [])
-        if self._data.source is TimelineSource.CAPTURE:
+        if self._data.is_simulation:
+            self._add_repeated_membership(event, body)
+        elif self._data.source is TimelineSource.CAPTURE:
             self._note_captured_members(event, body)
         elif self._data.source is TimelineSource.LOG and body.members[1:]:
             self._member_since_ns.setdefault(event.node, event.time_ns)
+
+    def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Add a step if a node has formed a membership with the same peers twice in a row, at different times."""
+        previous_ns = self._unchanged_ns.pop(event.node, None)
+        if body.left or body.joined or not body.members[1:]:
+            return
+        self._unchanged_ns[event.node] = event.time_ns
+        if previous_ns is not None and SECOND < event.time_ns - previous_ns < RECURRENCE_WINDOW_NS:
+            roots = [cause.root for cause in self._chain.find_causes(event, can_add=False)[:1]]
+            latest = self._chain.find_recent(["reformed"], event.time_ns - RECURRENCE_WINDOW_NS)
+            if not latest:
+                self._chain.add("reformed", event, causes=roots)
+            elif event.time_ns - latest[0].last_ns > SECOND:
+                latest[0].repeats_ns.append(event.time_ns)
 
     def _add_removal(
         self, event: ev.Event, body: totem.MembershipInstalled, removed: list[int], causes: list[IncidentStep]
@@ -531,7 +550,7 @@ class StepBuilder:
     def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
         if not body.rows:
             return
-        self._lost_writes.add_dropped_tree(event.node)
+        self._lost_writes.add_dropped_tree(event)
         # Users expect the majority to win, but the higher version does.
         if (command := self._forced_quorums.pop(event.node, None)) is not None:
             last_writer = min(body.rows, key=lambda row: row.inode).writer
@@ -578,7 +597,11 @@ class StepBuilder:
             step = self._chain.add("lock_expired", event, nodes)
             if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
                 step.detail = "found expired"
-            waiting = (guest for guest in state.guests.values() if guest.state == "fence")
+            waiting = (
+                guest
+                for guest in state.guests.values()
+                if guest.state == "fence" or (state.is_simulated and guest.down_since_ns >= 0)
+            )
             step.guests = sorted(guest.name for guest in waiting if guest.home in (0, *step.nodes))
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
@@ -588,6 +611,8 @@ class StepBuilder:
             self._add_master_change(event)
         elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
             _add_guest(self._chain.add("guest_given_up", event), event, body.name)
+        elif body.new in MIGRATING_STATES and self._is_stopped(body.name):  # A live migration has its own step.
+            _add_guest(self._chain.add("guest_relocated", event), event, body.name)
         elif body.old in MIGRATING_STATES and self._data.facts.state.guests[body.name].migration_failed_ns >= 0:
             _add_guest(self._chain.add("migration_failed", event), event, body.name)
 
@@ -597,6 +622,10 @@ class StepBuilder:
         since_ns = event.time_ns - 2 * MAX_LOCK_EXPIRY_NS
         if previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
             self._add("master_changed", event, self._chain.find_recent(("removed", "fenced"), since_ns, [previous]))
+
+    def _is_stopped(self, guest: str) -> bool:
+        """Return whether a guest of a simulation isn't running on any node."""
+        return self._data.is_simulation and not self._data.facts.state.guests[guest].runs_on
 
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
         if body.source and self._data.is_simulation:

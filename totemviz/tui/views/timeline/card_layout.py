@@ -174,7 +174,9 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     neighbors = [cards[other] for index in selected for other in (index - 1, index + 1) if 0 <= other < len(cards)]
     worst = (card for card in cards if card.step.kind in _WORST_OUTCOMES)
     actions = (card for card in cards if card.step.type.role is StepRole.ACTION or card.step.kind == "links_restored")
-    anchors = [*(cards[index] for index in selected), root, cards[-1], *worst, cards[0], *neighbors, *actions]
+    is_last_minor = surface.data.is_simulation and cards[-1].step.kind != "watchdog_due"
+    endings = (*worst, cards[-1]) if is_last_minor and not cards[-1].step.type.is_outcome else (cards[-1], *worst)
+    anchors = [*(cards[index] for index in selected), root, *endings, cards[0], *neighbors, *actions]
     essential = list(dict.fromkeys(anchors))
     matched = {*scene.matches, *scene.matches.values()}
 
@@ -184,7 +186,10 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
             return weight * 2
         if any(_ends_immediately(other.step, step) for other in cards):
             return 0
-        if descendants[step]:  # Another root cause
+        is_despite_repair = step.kind == "watchdog_expired" and any(
+            other.step.is_recovery and other.step.order < step.order for other in cards
+        )
+        if descendants[step] or is_despite_repair:  # It is another root cause, or explains why a repair didn't help.
             return weight + 4
         if effect_counts[step] > 1:  # Two chains begin here.
             return weight + 2
@@ -252,9 +257,7 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
     if len(subject) == 1 and height > 1:
         subject = f"node {subject}"
     is_ahead = step.time_ns > surface.cursor_ns and step.kind != "no_timeout"
-    if not scene.is_behind and (repeats := _count_repeats(surface, step)):  # Unread events might add to the count.
-        is_lower_bound = not surface.data.is_simulation or step.kind not in _FULLY_COUNTED_KINDS
-        verb += f" ×{repeats + 1}{'+' * is_lower_bound}"
+    verb += format_repeats(surface, step)
     time = scene.format_step_time(step.time_ns - surface.run.origin_ns)
     if step.kind == "no_timeout":
         time = "so far" if scene.can_grow else ""
@@ -282,6 +285,15 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
     is_selected = step is selected or (surface.is_gray and selected is not None and scene.matches.get(selected) is step)
     is_gray = surface.is_gray or is_undone
     return StepCard(step, badge, subject, verb, time, is_ahead, is_selected, widths[height], is_gray=is_gray)
+
+
+def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:
+    """Return a suffix such as ` ×3` for a repeated step, or "". It ends with `+` if the count is a lower bound."""
+    if surface.scene.is_behind or not (repeats := _count_repeats(surface, step)):  # Unread events might add to it.
+        return ""
+    is_one_guest = step.kind == "guest_start_failed" and len(step.guests) == len(step.nodes) == 1
+    is_exact = surface.data.is_simulation and (step.kind in _FULLY_COUNTED_KINDS or is_one_guest)
+    return f" ×{repeats + 1}{'' if is_exact else '+'}"
 
 
 def _count_repeats(surface: RunCanvas, step: IncidentStep) -> int:

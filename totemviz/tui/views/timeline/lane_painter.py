@@ -42,6 +42,11 @@ def _list_labels(state: LaneState) -> tuple[str, ...]:
     return tuple(f"≈ {label}" for label in state.labels) if state.inferred else state.labels
 
 
+def _is_plain(state: LaneState) -> bool:
+    """Return whether the label of a neighboring bar can be drawn over a state without seeming to describe it."""
+    return state.severity is LaneSeverity.HEALTHY or not (state.labels or state.is_problem)
+
+
 class LanePainter:
     """Draws lanes, which are the rows of the Timeline view that show the states of a component over time.
 
@@ -54,6 +59,8 @@ class LanePainter:
     def __init__(self, surface: RunCanvas) -> None:
         self._surface = surface
         self._labels: list[_Label] = []
+        self._offline_ends: set[tuple[int, int]] = set()
+        """The (row, column) of the cells just after each gray bar of an offline node."""
         self._row_count = 0
         self.positions: dict[FactKey, int] = {}
 
@@ -75,6 +82,8 @@ class LanePainter:
             state = span.state
             if state.is_problem or state.mark is SpecialLaneState.HOST_OFFLINE:
                 self._draw_bar(y, row, span)
+                if state.mark is SpecialLaneState.HOST_OFFLINE:
+                    self._offline_ends |= {(y, span.end + gap) for gap in range(3)}
                 if fill_above and state.mark is SpecialLaneState.HOST_OFFLINE:
                     self._fill(y - 1, span, Tone.DIM, 0.16)
             elif state.severity is LaneSeverity.HEALTHY:
@@ -138,7 +147,7 @@ class LanePainter:
         unlabeled: _Label | None = None
         for previous, label in zip([None, *self._labels], self._labels, strict=False):
             span, y, choices, color = label
-            if unlabeled and (unlabeled.y, unlabeled.span.end) == (y, span.start) and not span.state.is_problem:
+            if unlabeled and (unlabeled.y, unlabeled.span.end) == (y, span.start) and _is_plain(span.state):
                 span = self._label_from_right(unlabeled, span)
             is_line = span.state.severity is LaneSeverity.HEALTHY
             room = surface.find_room(y, span.start + 1, span.end - 1)
@@ -151,7 +160,7 @@ class LanePainter:
                 # The state has only just begun, so use the empty future.
                 room, is_line = surface.find_room(y, known + 1, surface.axis.width), False
                 text = choose_label(choices[-2:], len(room))
-            if not text and span.is_current and span.state.is_problem:
+            if not text and span.is_current and span.state.is_problem and (y, span.start) not in self._offline_ends:
                 self._label_from_left(label, previous)
             unlabeled = label if span.state.is_problem and not text else None
             if not text:

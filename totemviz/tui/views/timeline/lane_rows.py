@@ -32,7 +32,12 @@ _HEALTHY_LABELS = {
     TimelineSource.LOG: "no local fault logged",
 }
 
-_FAULTS_WITHOUT_LANE = ("skew_clock", "guest_start_failed", "write_lost")
+_LABELS_WITHOUT_LANE = {
+    "skew_clock": "its clock was changed",
+    "guest_start_failed": "a guest failed to start here",
+    "write_lost": "a write made here was lost",
+}
+_FAULTS_WITHOUT_LANE = tuple(_LABELS_WITHOUT_LANE)
 _LOGGED_FAULTS_WITHOUT_LANE = ("finding:", "lock_expired", "removed")
 """The kinds of the steps that keep a node out of the row of healthy nodes, although its lanes show no problem."""
 
@@ -279,8 +284,20 @@ class LaneRows:
         healthy = [node for node in nodes if node not in unlogged and node not in troubled]
         by_age = groupby(sorted(healthy), self._data.added_ns.get if self._data.is_simulation else bool)
         rows = [self._summarize_healthy([*same]) for _, same in by_age]
+        if not is_log:
+            rows[:0] = self._summarize_troubled([node for node in nodes if node in troubled])
         if unlogged:
             rows.append(self._create_summary_row(unlogged, LaneState(LaneSeverity.INACTIVE, ("no log provided",))))
+        return rows
+
+    def _summarize_troubled(self, nodes: list[int]) -> list[LaneRow]:
+        """Return the rows of nodes whose only problem has no lane. Each names the problem from when it occurred."""
+        rows, remaining = [], set(nodes)
+        for step in self._data.chain.steps:
+            if step.kind in _LABELS_WITHOUT_LANE and (affected := sorted(remaining.intersection(step.nodes))):
+                state = LaneState(LaneSeverity.INACTIVE, (_LABELS_WITHOUT_LANE[step.kind],))
+                rows += [self._create_summary_row(affected, state, step.time_ns)] * (step.time_ns < self._edges_ns[-1])
+                remaining -= set(affected)
         return rows
 
     def _summarize_healthy(self, nodes: list[int]) -> LaneRow:
@@ -292,9 +309,12 @@ class LaneRows:
         labels = (f"{label} · {format_count(guests, 'guest')} running", label) if shows_guests else (label,)
         return self._create_summary_row(nodes, LaneState(LaneSeverity.HEALTHY, labels))
 
-    def _create_summary_row(self, nodes: list[int], state: LaneState) -> LaneRow:
+    def _create_summary_row(self, nodes: list[int], state: LaneState, since_ns: int = 0) -> LaneRow:
         lane = Lane()
         start_ns = max(self._data.added_ns.get(node, 0) for node in nodes)
+        if since_ns > start_ns:
+            lane.append(start_ns, LaneState(LaneSeverity.HEALTHY, ()))
+        start_ns = max(start_ns, since_ns)
         lane.append(start_ns, state)
         spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
         return LaneRow([], spans, owners=self._format_owners(nodes, self._owner_width + 8))

@@ -18,6 +18,7 @@ from totemviz.tui.views.timeline.card_layout import (
     StepCard,
     arrange_cards,
     arrange_key,
+    format_repeats,
     is_time_inferred,
     make_shared_cards,
 )
@@ -262,7 +263,7 @@ class PanelRenderer:
         if not surface.data.has_times:
             return ["The log has no times", "No times"]
         steps = [step for step in self._steps if step.type.is_outcome and step.time_ns <= surface.cursor_ns]
-        outcomes = [f"{' '.join(surface.run.history.describe(step))} {self._format_when(step)}" for step in steps]
+        outcomes = [self._format_outcome(step) for step in steps]
         fencings = [text for step, text in zip(steps, outcomes, strict=True) if step.kind == "fenced"]
         if is_comparison and (fencing := next(filter(self._is_pending_fencing, self._steps), None)):
             nodes, verb = surface.data.format_nodes(fencing.nodes), "might" if fencing.detail else "will"
@@ -283,11 +284,15 @@ class PanelRenderer:
         has_problem = any(step.is_problem or step.type.role is StepRole.ACTION for step in steps)
         return has_problem or any(state.is_problem for state in worst)
 
-    def _format_when(self, step: IncidentStep) -> str:
-        """Return a phrase such as `at +63.0 s`, or `from +63.0 s` if the step reached its nodes at different times."""
+    def _format_outcome(self, step: IncidentStep) -> str:
+        count = format_repeats(self.surface, step) if self.surface.data.is_simulation else ""
+        return f"{' '.join(self.surface.run.history.describe(step))}{count} {self._format_when(step, bool(count))}"
+
+    def _format_when(self, step: IncidentStep, is_repeated: bool = False) -> str:
+        """Return a phrase such as `at +63.0 s`, or `from +63.0 s` if the step stands for different times."""
         time = self.surface.scene.format_step_time(step.time_ns - self.surface.run.origin_ns).removeprefix("at ")
         mark = "≈ " if is_time_inferred(self.surface, step) else ""
-        return f"{'from' if step.spread_ns >= SECOND else 'at'} {mark}{time}"
+        return f"{'from' if step.spread_ns >= SECOND or is_repeated else 'at'} {mark}{time}"
 
     def _is_pending_fencing(self, step: IncidentStep) -> bool:
         """Return whether a step is a reset after the cursor, and its watchdog already has a problem at the cursor."""
@@ -345,7 +350,7 @@ class PanelRenderer:
         """Put the number of each step in its lane, and return the lines that connect the open cards with theirs."""
         surface, connectors = self.surface, []
         parts = [part for card in cards for part in card.folded or [card]]
-        for card in (*parts, *make_shared_cards(surface, self._panel)):
+        for card in sorted((*parts, *make_shared_cards(surface, self._panel)), key=lambda card: card.step.order):
             column = surface.to_column(card.step.time_ns)
             if not 0 <= column < surface.axis.width or card.step.kind == "no_timeout":
                 continue

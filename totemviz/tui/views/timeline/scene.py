@@ -215,7 +215,11 @@ class TimelineScene:
 
     @cached_property
     def _has_later_fault(self) -> bool:
-        """Whether a shown problem or outcome goes back to an intervention after the first step."""
+        """Whether a shown problem or outcome goes back to an intervention after the first step.
+
+        This is also the case if one of two simulations begins with a later intervention than the other.
+        """
+        firsts = [(run, steps[0]) for run, steps in zip(self.runs, self.steps, strict=True) if steps]
         roots = (
             (run, step.root)
             for run, steps in zip(self.runs, self.steps, strict=True)
@@ -223,7 +227,8 @@ class TimelineScene:
             if step.is_problem or step.type.is_outcome
         )
         return any(
-            root.type.role is StepRole.ACTION and root.time_ns - run.origin_ns > self.fault_ns for run, root in roots
+            root.type.role is StepRole.ACTION and root.time_ns - run.origin_ns > self.fault_ns
+            for run, root in (*roots, *(firsts if all(run.history.data.is_simulation for run in self.runs) else ()))
         )
 
     @property
