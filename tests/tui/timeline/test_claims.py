@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.analysis.histories import list_arrows, simulate
+from tests.analysis.histories import list_arrows, run_demo, simulate
 from tests.analysis.test_event_to_explain import ask_why
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import HA, get_scene, show
@@ -325,12 +325,14 @@ def test_an_expired_lock_is_marked_on_the_guests_that_wait_for_it_on_their_own_n
     assert history.data.chain.get_latest("lock_expired").guests == ["vm:130"]
 
 
-def test_a_narrow_row_of_cards_shows_the_fencing_instead_of_a_later_detail():
-    history = simulate(160, do.FailSwitch(at=START, duration=seconds(200)), ha=HA)
-    assert re.search(r"\d+ A B C fenced", draw(history, width=60, height=8).split("\n", 1)[1])
+def test_a_narrow_picture_shows_the_fencing_and_puts_no_other_label_on_its_gray_bars():
+    cut = do.CutLinks(at=seconds(20), nodes=(2, 4, 6))
+    history = simulate(170, cut, cluster=ClusterSpec(nodes=6), ha=HaSpec((1, 2, 3, 4, 5, 6)), seed=1)
+    text = get_text(draw_timeline(show(history, can_grow=True), 80, 19).canvas)
+    assert ("fenced" in text.split("\n")[1], "no quorum ▸" in text) == (True, False), text
 
 
 def test_a_label_does_not_cover_a_state_that_has_its_own_label():
-    stop = do.StopClusterServices(at=seconds(3), node=2), do.EditConf(at=START, node=1, key="totem.token", value="2000")
-    history = simulate(60, *stop, do.StartNode(at=seconds(10), node=2))
-    assert not re.search(r"◂ stopped +connecting", draw(history, width=80, height=19))
+    text = get_text(draw_timeline(show(run_demo(6, 60), can_grow=True), 80, 19).canvas)
+    assert "connecting" in text
+    assert "◂ stopped" not in text
