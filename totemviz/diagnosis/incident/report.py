@@ -57,6 +57,7 @@ from totemviz.replay.logs.timestamps import detect_time_zone_hours, format_iso_t
 from totemviz.units import MS
 
 MAX_QUOTE_WIDTH = 190
+"""Maximum number of characters that the report quotes from an unexplained line."""
 MAX_KEY_FINDINGS = 10
 """Maximum number of groups of findings that the report lists."""
 MAX_QUOTED_LINES = 3

@@ -21,6 +21,7 @@ from totemviz.units import MS, SECOND
 
 _MAX_LOST_LOCK_NS = (CLIENT_TIMEOUT_S + RESET_AFTER_EXPIRY_S) * SECOND
 _REBOOT_NS = 120 * SECOND
+"""How long a fenced node is assumed to stay offline if no log shows its boot."""
 _RESTARTS = (ev.NodeBooted, ev.NodeFenced, ev.NodePoweredOff)
 _COROSYNC_CHANGES = (StateEntered, DaemonExited, ev.ProcessStarted, *_RESTARTS)
 _LRM_CHANGES = (ev.LrmStateChanged, ev.WatchdogExpired, *_RESTARTS)

@@ -294,9 +294,10 @@ class LaneRows:
         """Return the rows of nodes whose only problem has no lane. Each names the problem from when it occurred."""
         rows, remaining = [], set(nodes)
         for step in self._data.chain.steps:
-            if step.kind in _LABELS_WITHOUT_LANE and (affected := sorted(remaining.intersection(step.nodes))):
+            is_shown = step.kind in _LABELS_WITHOUT_LANE and step.time_ns < self._edges_ns[-1]
+            if is_shown and (affected := sorted(remaining.intersection(step.nodes))):
                 state = LaneState(LaneSeverity.INACTIVE, (_LABELS_WITHOUT_LANE[step.kind],))
-                rows += [self._create_summary_row(affected, state, step.time_ns)] * (step.time_ns < self._edges_ns[-1])
+                rows.append(self._create_summary_row(affected, state, step.time_ns))
                 remaining -= set(affected)
         return rows
 
