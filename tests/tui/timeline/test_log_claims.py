@@ -10,6 +10,8 @@ from tests.tui.timeline.situations import read_files, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
 from totemviz.analysis.history.state_lanes import LaneSeverity, LaneState
+from totemviz.diagnosis.report import render_text
+from totemviz.session.input_loading import InputOpener
 from totemviz.state.facts import Component, FactKey
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
@@ -138,3 +140,13 @@ def test_long_unexplained_line_is_shortened() -> None:
     quotes = report.sections[0].table
     assert quotes
     assert all(len(quote) < 200 and quote.endswith("…") for quote in quotes)
+
+
+def test_line_without_a_prefix_gets_neither_a_time_nor_a_host(tmp_path: Path) -> None:
+    error = "service 'ct:107' in error state, must be disabled and fixed first"
+    (tmp_path / "journal.txt").write_text(f"Mar 02 10:00:00 pve1 pve-ha-lrm[6]: stopping service ct:107\n{error}\n")
+    (line,) = (line for line in draw(read_files([tmp_path / "journal.txt"])).splitlines() if error in line)
+    assert line.split(error)[0].split() == ["no", "time", "HA:"]
+    with InputOpener() as opener:
+        report = render_text(opener.open_inputs([str(tmp_path / "journal.txt")]).build_report())
+    assert f"  {error}" in report

@@ -106,3 +106,9 @@ def test_isolation_is_outdated_when_the_nic_returns(tmp_path: Path) -> None:
     history = read_files([tmp_path / "journal.txt"])
     assert any(step.kind == "node_isolated" for step in history.steps)
     assert "isolated" not in history.data.lanes[FactKey(3, Component.NETWORK)].get_state(120 * SECOND).labels
+
+
+@needs_lab_recordings
+def test_removal_during_a_gap_is_not_dated_by_the_next_membership() -> None:
+    history = read_files(TRACES.with_name("replay").glob("replaced.*"))
+    assert [" ".join(history.describe(step)) for step in history.steps] == ["node 4 joined"]

@@ -417,9 +417,10 @@ def format_log_entry(entry: LogEntry) -> str:
     is_other_service = entry.process == "systemd" and entry.tag
     process = entry.tag if is_other_service else entry.process
     tag = f"[{entry.tag}] " if entry.tag and entry.tag != process else ""
-    if not (process and (entry.stamp or entry.node or entry.pid)):
+    node = "" if entry.is_node_assumed else entry.node
+    if not (process and (entry.stamp or node or entry.pid)):
         return f"{tag}{entry.text}"  # The original line had no prefix.
-    head = " ".join(part for part in (entry.stamp, entry.node, f"{process}{pid}:") if part)
+    head = " ".join(part for part in (entry.stamp, node, f"{process}{pid}:") if part)
     times = f"  ({entry.count} times)" if entry.count > 1 else ""
     return f"{head} {tag}{entry.text}{times}"
 

@@ -130,6 +130,8 @@ class NodeObserver:
         self._members: tuple[int, ...] = ()
         self._last_join: tuple[int, tuple[int, ...], tuple[int, ...]] | None = None
         self._is_join_reported = False
+        self._has_gap = False
+        """Whether the capture has had a gap since the node installed its membership."""
         self._token_received_ns = self._token_forwarded_ns = 0
         self._lagging_node = 0
         """The ID of the node that was missing messages according to the last token, or 0."""
@@ -146,7 +148,7 @@ class NodeObserver:
 
     def handle_gap(self) -> None:
         """Forget the node's Totem state, so that it is inferred again after a gap in the capture."""
-        self._state = NO_STATE
+        self._state, self._has_gap = NO_STATE, True
         self._switch_ring(self._ring)
 
     def assume_running(self) -> None:
@@ -600,7 +602,7 @@ class NodeObserver:
         )
         self._installed, self._members = ring, members
         self._announced_leaves.clear()
-        self._is_quick_commit = False
+        self._is_quick_commit = self._has_gap = False
 
     def _has_missed_change(self) -> bool:
         """Return whether the capture missed the end of the node's gather state, so that departure times are unknown."""
@@ -608,7 +610,7 @@ class NodeObserver:
             return False
         seq = self._last_join[0]
         is_later_ring = self._installed is not None and seq > self._installed.seq
-        is_unknown_ring = is_later_ring and self._facts.find_ring(self.nodeid, seq) is None
+        is_unknown_ring = is_later_ring and (self._has_gap or self._facts.find_ring(self.nodeid, seq) is None)
         return is_unknown_ring or (self._state == GATHER and not self._is_join_reported)
 
     def _compute_membership_changes(

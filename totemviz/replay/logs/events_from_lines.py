@@ -125,7 +125,9 @@ class LogEvents:
             self.drafts += drafts
             if not is_captured:
                 line = Log(_LEVELS.get(entry.level, LogLevel.NOTICE), _name_writer(entry), entry.text)
-                self.drafts.append(DraftEvent(time_ns, position, node, line, cause=drafts[-1] if drafts else None))
+                is_undated, cause = self._is_undated(entry, line), drafts[-1] if drafts else None
+                writer = ev.WORLD if is_undated and entry.is_node_assumed else node  # It might be from another log.
+                self.drafts.append(DraftEvent(time_ns, position, writer, line, is_undated, cause))
         self._add_timeout_changes()
 
     def _is_undated(self, entry: LogEntry | None, body: ev.Body) -> bool:

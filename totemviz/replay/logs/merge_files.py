@@ -165,7 +165,8 @@ def _fill_node_names(entries: list[LogEntry], file_stats: list[ParseStats]) -> N
             named = match["node"]
         owners.append(next(iter(nodes_in_file)) if len(nodes_in_file) == 1 else named or "")
     for entry in entries:
-        entry.node = entry.node or by_pid.get((entry.process, entry.pid), "") or owners[entry.file]
+        stated = entry.node or by_pid.get((entry.process, entry.pid), "")
+        entry.node, entry.is_node_assumed = stated or owners[entry.file], not (stated or entry.stamp)
 
 
 def _fill_dates(entries: list[LogEntry], file_stats: list[ParseStats]) -> None:

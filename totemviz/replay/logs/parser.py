@@ -116,6 +116,8 @@ class LogEntry(msgspec.Struct, gc=False):
     channel: str
     count: int = 1
     is_truncated: bool = False
+    is_node_assumed: bool = False
+    """Whether the line has no timestamp, and gets its node only from the other lines or the name of its file."""
     display_offset_ns: int = 0
     """The amount to add to `time_ns` to get the time that reports show.
 

@@ -7,6 +7,7 @@ from bisect import bisect_right
 
 from textual.geometry import Region
 
+from totemviz.trace.events import Event
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.drawing.text import choose_label
@@ -22,14 +23,13 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TimedTextLine]:
     timeline, event_ids = surface.run.history.timeline, surface.data.log_event_ids
     start = max(0, bisect_right(event_ids, timeline.position_at(surface.cursor_ns)) - count)
     events = (timeline[event_id] for event_id in event_ids[start : start + count])
-    return [
-        TimedTextLine(
-            f"{surface.data.format_nodes([event.node])} {event.body.subsystem}: {event.body.text}",
-            event.id,
-            event.time_ns,
-        )
-        for event in events
-    ]
+    return [_format_log_line(surface, event) for event in events]
+
+
+def _format_log_line(surface: RunCanvas, event: Event) -> TimedTextLine:
+    writer = f"{surface.data.format_nodes([event.node])} " if event.node else ""
+    text = f"{writer}{event.body.subsystem}: {event.body.text}"
+    return TimedTextLine(text, event.id, event.time_ns, has_time=not event.inferred)
 
 
 def wrap_text_lines(steps: list[TimedTextLine], width: int) -> list[TimedTextLine]:
@@ -57,7 +57,7 @@ def draw_text_lines(surface: RunCanvas, top: int, steps: list[TimedTextLine]) ->
             canvas.put(surface.left, y, step.text, Tone.FAINT)
             continue
         axis_ns = step.time_ns - surface.run.origin_ns
-        times = (scene.format_time(axis_ns, decimals) for decimals in (3, 1, 0))
+        times = [scene.format_time(axis_ns, decimals) for decimals in (3, 1, 0)] if step.has_time else ["no time"]
         if not step.is_continuation and surface.data.has_times:
             surface.put_name(y, choose_label(times, surface.left - 2), Tone.FAINT)
         tone = Tone.FAINT if step.time_ns > surface.cursor_ns else Tone.HEAD if step.event_id == current else Tone.DIM

@@ -79,12 +79,14 @@ class TimedTextLine(NamedTuple):
         event_id: The ID of the event that the line describes, or -1 for a note without an event.
         time_ns: The run's virtual time of that event.
         is_continuation: Whether this is the wrapped rest of the previous line, so that its time isn't repeated.
+        has_time: Whether the time is the line's own. A log line without a timestamp has that of the previous line.
     """
 
     text: str
     event_id: int = -1
     time_ns: int = 0
     is_continuation: bool = False
+    has_time: bool = True
 
 
 class EventExplanation(NamedTuple):
