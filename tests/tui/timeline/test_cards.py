@@ -277,3 +277,10 @@ def test_both_runs_share_a_resume_only_if_the_same_processes_resume():
     stall = do.StallDisk(at=seconds(8), node=3, duration=seconds(20))
     scene = show(*(simulate(30, stall, ha=HA, host_model=model) for model in HostModel))
     assert "resumed" in {step.kind for step in scene.matches} - {step.kind for step in scene.shared_steps}
+
+
+def test_blocks_in_quick_succession_are_counted() -> None:
+    scenario = DiskTrial("sata-ssd", HostModel.MEASURED, backup=True).create_scenario()
+    world = World(scenario, build_cluster_conf(scenario))
+    world.run_until(seconds(65))
+    assert "blocked ×" in get_text(draw_timeline(show(index_world(world)), 120, 34).canvas)

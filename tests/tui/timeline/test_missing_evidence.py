@@ -112,3 +112,9 @@ def test_isolation_is_outdated_when_the_nic_returns(tmp_path: Path) -> None:
 def test_removal_during_a_gap_is_not_dated_by_the_next_membership() -> None:
     history = read_files(TRACES.with_name("replay").glob("replaced.*"))
     assert [" ".join(history.describe(step)) for step in history.steps] == ["node 4 joined"]
+
+
+@needs_lab_recordings
+def test_retransmit_list_that_is_stuck_again_after_a_rejoin_gets_another_card() -> None:
+    history = read_files([TRACES / "n-mtu-hole" / "pve1.pcap.gz"])
+    assert [history.describe(step)[1] for step in history.steps][-2:] == ["rejoined", "is stuck"]

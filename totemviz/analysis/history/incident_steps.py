@@ -40,7 +40,9 @@ _RECURRING_KINDS = frozenset({"token_lost", "messages_resent"})
 _COUNTED_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent", "write_failed", "write_lost"})
 """The kinds for which every occurrence counts as a repetition, even within the same second."""
 
-_CHANGES_OF_FACTS = frozenset({"removed", "split", "rejoined", "quorum_lost", "quorum_regained"})
+_CHANGES_OF_FACTS = frozenset(
+    {"removed", "split", "rejoined", "quorum_lost", "quorum_regained", "pmxcfs_blocked", "corosync_blocked"}
+)
 """The kinds that are added only once for each node that they happen to, however many nodes report them."""
 
 _WRITE_RESULTS = frozenset({"write_failed", "write_slow", "write_lost", "name_in_use"})

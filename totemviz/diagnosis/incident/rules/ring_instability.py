@@ -244,15 +244,17 @@ def _find_receiver(history: LogHistory, host: HostLog, request: LogEntry) -> lis
     return [] if is_misleading or host.local_id not in members else [members[members.index(host.local_id) - 1]]
 
 
-def find_stuck_retransmit(host: HostLog) -> list[LogEntry]:
+def find_stuck_retransmit(host: HostLog, since_ns: int = NO_TIME) -> list[LogEntry]:
     """Find a message whose retransmission was requested over 20 times in a row, for more than 5 seconds.
+
+    Only the lines from the time `since_ns` on are considered.
 
     Returns:
         The first `Retransmit List` entry of the series and the entry that exceeded both limits, or an empty list.
     """
     requests: dict[str, tuple[LogEntry, int]] = {}
     last_ns = 0
-    for entry in host.iter_entries(*catalog.RETRANSMIT):
+    for entry in host.select(*catalog.RETRANSMIT).iter_since(since_ns):
         if entry.time_ns - last_ns > SAME_MOMENT_S * SECOND:
             requests = {}
         last_ns = entry.time_ns
@@ -281,11 +283,14 @@ def _find_backlog(host: HostLog) -> list[LogEntry]:
 
 @register_host_rule("message_never_arrived")
 def detect_stuck_retransmit(history: LogHistory, host: HostLog) -> Iterator[Finding]:
-    """Detect that the same message is requested in every token rotation while the ring stays up."""
-    if lines := find_stuck_retransmit(host):
+    """Detect that the same message is requested in every token rotation, at most once in each membership."""
+    first_lines = lines = find_stuck_retransmit(host)
+    while lines:
         lasted_ms = (lines[1].time_ns - lines[0].time_ns) / 1e6
         yield make_finding([], lines, duration=lasted_ms, receiver=_find_receiver(history, host, lines[0]))
-    elif lines := _find_backlog(host):
+        ring = host.rings.find_first_since(lines[1].time_ns)
+        lines = [] if ring is None else find_stuck_retransmit(host, ring.time_ns)
+    if not first_lines and (lines := _find_backlog(host)):
         first, last = (set(entry.values[0].split()) for entry in lines)
         case, messages = ("backlog", last) if first < last else ("repeated_list", first & last)
         receiver = _find_receiver(history, host, lines[0])
