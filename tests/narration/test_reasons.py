@@ -6,10 +6,12 @@ import pytest
 
 from tests.sim.runs import run_cluster, seconds
 from totemviz.debugger.cursor import Cursor
-from totemviz.narration.headline import render_headline
+from totemviz.narration.headline import render_headline, select_statements
+from totemviz.narration.statements.ring import NodeGathering
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.totem.effects import StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND, Duration
 
@@ -28,7 +30,7 @@ def read(cursor: Cursor, at_s: int) -> str:
 
 def test_master_waits_for_a_lock_only_after_it_has_begun_to_fence() -> None:
     cursor = simulate(100, do.CutPower(at=seconds(10), node=3))
-    assert "waits about a minute after it notices that C is missing." in read(cursor, 40)
+    assert "HA waits about a minute for C, and then until C's HA lock is 2 minutes old." in read(cursor, 40)
     assert "waits until C's HA lock is more than 2 minutes old." in read(cursor, 100)
     assert any("hasn't marked C as missing yet." in read(cursor, at_s) for at_s in range(16, 30))
 
@@ -40,7 +42,7 @@ def test_age_of_lock_is_given_if_it_differs_from_the_downtime() -> None:
 def test_frozen_guest_of_a_node_that_is_back_waits_for_a_master() -> None:
     headline = read(simulate(200, do.ShutDownNode(at=seconds(20), node=2, reboot=True), nodes=2), 200)
     assert "To start VM 110, A must wait" in headline
-    assert "To start VM 120, HA is waiting for a node to take over as master." in headline
+    assert "To start VM 120, HA needs a new master. To start VM 110" in headline
 
 
 def test_disconnected_pmxcfs_is_not_said_to_synchronize() -> None:
@@ -79,3 +81,45 @@ def test_idle_watchdog_has_no_last_update() -> None:
     skew = do.SkewClock(at=seconds(20), node=3, offset=Duration(-100 * SECOND))
     headline = read(Cursor(run_cluster(22, skew, ha=HaSpec((1,)), host_model=HostModel.MEASURED).timeline), 22)
     assert "was set back" in headline and "last update" not in headline
+
+
+def test_predicted_exclusions_come_true() -> None:
+    cursor, checked = simulate(180, do.CutLinkOneWay(at=seconds(20), source=1, target=2)), 0
+    states = [event for event in cursor.timeline if isinstance(event.body, StateEntered)]
+    for now_ns in range(20 * SECOND, 174 * SECOND, SECOND):
+        cursor.seek_time(now_ns)
+        for said in select_statements(cursor.state, now_ns):
+            if isinstance(said, NodeGathering) and "will exclude" in said.render(cursor.state):
+                later = (
+                    each for each in states if each.node == said.node and 0 < each.time_ns - now_ns <= said.left_ns
+                )
+                assert any({*said.silent} <= {*each.body.failed} for each in later), now_ns
+                checked += 1
+    assert checked
+
+
+def test_pause_that_ends_in_time_is_said_to() -> None:
+    for duration_s, is_in_time in (40, True), (70, False):
+        pause = do.PauseProcess(at=seconds(20), node=1, duration=seconds(duration_s), process="pmxcfs")
+        assert ("The pause ends before the watchdog expires." in read(simulate(46, pause), 45)) == is_in_time
+
+
+def test_advice_tells_offline_nodes_from_stopped_services() -> None:
+    faults = do.StopClusterServices(at=seconds(10), node=1), do.CutPower(at=seconds(10), node=4)
+    assert "To restore quorum, start D or corosync on A." in read(simulate(31, *faults, nodes=4), 30)
+
+
+def test_requested_migration_is_reported() -> None:
+    cursor = simulate(40, do.MigrateGuest(at=seconds(20), node=3, vmid=130, target=1))
+    assert any(read(cursor, at_s).startswith("HA has requested the migration of VM 130.") for at_s in range(21, 40))
+
+
+def test_split_with_disarmed_ha_says_why_no_node_is_fenced() -> None:
+    disarm = do.RunHaManager(at=seconds(10), node=2, command="crm-command disarm-ha freeze")
+    headline = read(simulate(81, disarm, do.FailSwitch(at=seconds(60), duration=seconds(80))), 80)
+    assert headline.endswith("A, B and C won't be fenced, because their watchdogs aren't armed.")
+
+
+def test_offline_qdevice_is_reported_although_there_are_spare_votes() -> None:
+    run = run_cluster(26, do.SetQdevicePower(at=seconds(20)), cluster=ClusterSpec(nodes=4, qdevice=True))
+    assert read(Cursor(run.timeline), 25).startswith("The QDevice is offline. Its last vote still counts on A, B,")

@@ -136,4 +136,4 @@ def test_there_is_no_advice_to_start_a_corosync_that_is_restarting() -> None:
     session.advance(6 * SECOND)
     session.intervene(do.StopClusterServices(node=2))
     session.advance(2 * SECOND)
-    assert nodes.NodesToStart((2,), needs_all=False, are_online=True) in select_statements(session.cursor.state)
+    assert nodes.NodesToStart((2,), needs_all=False, online=(2,)) in select_statements(session.cursor.state)

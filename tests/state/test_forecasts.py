@@ -226,7 +226,6 @@ def test_node_that_returns_waits_for_its_own_lock(failed: Cluster) -> None:
 @pytest.mark.parametrize(
     ("body", "obstacle"),
     [
-        (ev.DiskFaulted("full"), RecoveryObstacle.DISK),
         (DfsmModeChanged("dcdb", "ERROR"), RecoveryObstacle.PMXCFS),
         (DfsmModeChanged("dcdb", "START_SYNC"), RecoveryObstacle.SYNCING),
     ],
@@ -235,6 +234,14 @@ def test_obstacle_replaces_the_estimate(failed: Cluster, body: ev.Body, obstacle
     restart_c(failed)
     failed.add(C, body)
     assert (find_wait(failed), forecast(failed)) == (GuestWait(obstacle, C), [])
+
+
+def test_full_disk_is_an_obstacle_only_after_pmxcfs_has_failed(failed: Cluster) -> None:
+    restart_c(failed)
+    failed.add(C, ev.DiskFaulted("full"))
+    assert (find_wait(failed), forecast(failed)) == (GuestWait(RecoveryObstacle.OWN_LOCK, C), [])
+    failed.add(C, DfsmModeChanged("dcdb", "ERROR"))
+    assert (find_wait(failed), forecast(failed)) == (GuestWait(RecoveryObstacle.DISK, C), [])
 
 
 def test_impaired_bystander_withdraws_the_estimate_but_is_not_blamed(failed: Cluster) -> None:

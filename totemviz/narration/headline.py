@@ -119,15 +119,16 @@ def select_statements(
     is_flush = state.write_step is not None and state.write_step.stage is WriteStage.DURABLE
     # A refusal stays for several seconds, and a flush comes unasked. Neither may push a warning off the screen.
     if is_flush or (refusal and not step):
-        refusal[:0] = [problem for problem in problems if _is_warning(problem, includes_fenced=is_flush)]
+        refusal[:0] = [problem for problem in problems if _is_warning(problem, is_flush=is_flush)]
     statements = [*refusal, *step[:1], *problems, *sync, *step[1:], *routine]
     return [statement for index, statement in enumerate(statements) if statement not in statements[:index]]
 
 
-def _is_warning(problem: Statement, *, includes_fenced: bool) -> bool:
-    """Return whether a statement is a warning. If `includes_fenced` is true, a report of a fenced node also counts."""
+def _is_warning(problem: Statement, *, is_flush: bool) -> bool:
+    """Return whether a statement is a warning. During a flush, a fenced node and planned maintenance also count."""
     is_fenced = isinstance(problem, nodes.NodesOffline) and problem.cause in ("reset", "reset_on_hung_disk")
-    return isinstance(problem, _WARNINGS) or (includes_fenced and is_fenced)
+    is_maintenance = isinstance(problem, nodes.NodesShuttingDown | guests.MigrationsRequested)
+    return isinstance(problem, _WARNINGS) or (is_flush and (is_fenced or is_maintenance))
 
 
 def _omit_repetitions(problems: list[Statement], leading: list[Statement]) -> list[Statement]:
@@ -294,6 +295,8 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *at_risk,
         *down,
         *(recovered if down else ()),
+        *watchdog.report_unarmed_watchdogs(state, now_ns),
+        *guests.report_migrations(state),
         *(each for each in broken if not each.lack_locks),
         *(() if is_fence_delayed else clocks),
         *nodes.report_qdevice_keeps_quorum(state),
@@ -317,7 +320,8 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
     is_broken = any(hop[0] in down or (hop in state.links and state.links[hop].cut) for hop in hops)
     is_moving = state.token.status in ("at", "held", "flying") and not is_broken
     if is_moving and (is_brief or not topics.single_steps):
-        return [ring.TokenCirculating()]
+        is_split = is_brief and any(nodes.report_partitions(state, now_ns))  # Each partition has its own token.
+        return [] if is_split else [ring.TokenCirculating()]
     if not topics.stages:
         return [*ring.report_token_position(state, is_basic=True)]
     return [*ring.report_token_stage(state)] or [

@@ -47,7 +47,7 @@ class RecoveryObstacle(StrEnum):
         CONFIG_LOST: The guest's configuration is no longer in /etc/pve.
         FROZEN: The guest is in the freeze state.
         SHUTDOWN: The guest's node is shutting down.
-        DISK: The disk of a node that HA needs hangs, is full, or has errors.
+        DISK: pmxcfs on a node that HA needs waits for a hung disk, or has failed on one that is full or has errors.
         PMXCFS: pmxcfs on such a node is stopped, blocked, not connected, or has failed.
         SYNCING: pmxcfs on such a node is still synchronizing /etc/pve.
         CLOCK: The clock of such a node was set back, so its HA daemons can sleep.
@@ -153,7 +153,7 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
 
 
 def measure_lock_age_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
-    """Return the age of the HA lock that a guest waits for in `NODE_LOCK`. A resync of /etc/pve can reset the age."""
+    """Return the age of a failed node's HA lock, which the master needs. A resync of /etc/pve can reset the age."""
     free_ns = _find_lock_expiry_ns(_find_quorate_partition(state, now_ns), state.nodes[nodeid].ha_lock_name)
     return now_ns + LOCK_EXPIRY_NS - free_ns
 
@@ -253,8 +253,9 @@ def _find_impairment(node: NodeSnapshot, daemon: str, now_ns: int) -> GuestWait 
     """Return what keeps `pve-ha-lrm` or `pve-ha-crm` on a quorate node from working normally, or None."""
     stalled = {process for process in node.waits if find_process_stall(node, process, now_ns)}
     is_lrm = daemon == "pve-ha-lrm"
+    is_hung = node.is_disk_hung(now_ns) and any(node.waits[process].is_for_disk for process in stalled)
     applies = {
-        RecoveryObstacle.DISK: node.is_disk_hung(now_ns) or node.disk_fault in ("full", "io_error"),
+        RecoveryObstacle.DISK: is_hung or (node.dcdb_mode == "ERROR" and node.disk_fault in ("full", "io_error")),
         RecoveryObstacle.PMXCFS: bool(stalled & {"corosync", "pmxcfs"}) or not node.replicates_files,
         RecoveryObstacle.SYNCING: node.dcdb_mode != "SYNCED",
         RecoveryObstacle.LRM_STALLED if is_lrm else RecoveryObstacle.MASTER_STALLED: daemon in stalled,
@@ -285,5 +286,5 @@ def _is_healthy(node: NodeSnapshot, now_ns: int) -> bool:
     is_safe = watchdog.state in (WatchdogState.ARMED, WatchdogState.IDLE) and not watchdog.risk
     has_daemons = node.lrm_state in ("active", "wait_for_agent_lock") and node.crm_state not in ("", "stopped")
     is_impaired = any(_find_impairment(node, daemon, now_ns) for daemon in ("pve-ha-lrm", "pve-ha-crm"))
-    has_slow_disk = node.disk_fault or node.loaded_until_ns > now_ns
+    has_slow_disk = node.disk_fault or node.is_disk_hung(now_ns) or node.loaded_until_ns > now_ns
     return is_settled and is_safe and has_daemons and not (is_impaired or has_slow_disk or node.clock_ahead_ns)

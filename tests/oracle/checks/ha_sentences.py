@@ -184,6 +184,15 @@ def ends_pause_in_time(claim: Claim) -> bool:
     return claim.seconds < 0 or (max(ends_ns, default=0) - claim.sample.now_ns) // SECOND == claim.seconds
 
 
+def ends_pause_before_expiry(claim: Claim) -> bool:
+    """Return whether the node's paused threads continue within 60 s of the oldest update of its watchdog."""
+    processes, mux = claim.node.host.processes, claim.node.host.ha._daemons[MUX]
+    clients = mux.tasks[0].program.gi_frame.f_locals["self"]._clients.values()
+    end_ns = max(thread.paused_until_ns for thread in processes.threads.values() if thread.paused)
+    end_s = processes.wall_s + (end_ns - claim.sample.now_ns) / SECOND
+    return all(end_s - client.last_keepalive_s < 60 for client in clients)
+
+
 def ends_stall_in_time(claim: Claim) -> bool:
     """Return whether the disk responds again after the stated time, if there is one, and not a second earlier."""
     device, end_ns = claim.node.host.disk.device, claim.sample.now_ns + claim.seconds * SECOND
@@ -353,6 +362,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     ),
     "The clocks? on <nodes> (?:was|were) set back, which can delay HA and the watchdog there": was_clock_set_back,
     "The watchdog's last update now appears more recent than it is": was_clock_set_back_after_update,
+    "<nodes> won't be fenced, because (?:its watchdog isn't|their watchdogs aren't) armed": lambda claim: (
+        "idle" in claim.node.watchdog_states
+    ),
+    "The pause ends before the watchdog expires": ends_pause_before_expiry,
     "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))
@@ -371,6 +384,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     r"<guests> <is> running on .* after (?:[\d to]+ s|.* min .*) of downtime": lambda claim: len(claim.hosts) == 1,
     "<guests> <is> running, but in the HA state “error”": lambda claim: claim.hosts and "error" in claim.ha_states,
     "HA doesn't restart or move a guest in that state": is_general,
+    "HA has requested the migration of <guests>": lambda claim: claim.ha_states & {"migrate", "relocate"},
     "HA tried to migrate <guests>, but the migrations? failed": has_migration_failed,
     # Guests that are down
     r"<guests> (?:<is> down|have been down for \d+ to \d+ s)": lambda claim: not claim.hosts,
@@ -412,15 +426,18 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The LRM on <nodes> needs its HA lock to start <guests>": lambda claim: (
         claim.node.get_ha_daemon(LRM) and (not claim.node.holds_ha_lock or claim.node.is_lock_taken_away)
     ),
-    "The LRM on <nodes> checks its guests about every 10 s": lambda claim: (
+    "HA is waiting for the LRM on <nodes> to start <guests>": lambda claim: (
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM)
     ),
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
-    "(?:To start <guests>, )?HA is waiting for a node to take over as master": is_master_missing,
+    "HA is waiting for a node to take over as master|To start <guests>, HA needs a new master": is_master_missing,
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
-    "The (?:new )?HA master waits about a minute after it notices that <nodes> <is> missing": is_in_fence_delay,
+    "(?:HA|The new HA master) waits about a minute for <nodes> to return": is_in_fence_delay,
+    "(?:HA|The new HA master) waits about a minute for <nodes>, and then until .* HA locks? <is> 2 minutes old": (
+        lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh
+    ),
     "The HA master hasn't marked <nodes> as missing yet": is_listed_as_member,
     r"The HA master waits until <locks> <is> more than 2 minutes old(?: \(now (?:<seconds>|\d+ to \d+ s)\))?": (
         waits_for_lock
@@ -472,6 +489,7 @@ def is_sentence_true(sentence: str, statement: Statement, sample: Sample) -> boo
 def check_ha_sentences_are_true(sample: Sample) -> Iterator[str]:
     for statement in (each for each in sample.statements if isinstance(each, STATEMENT_TYPES)):
         text = statement.render(sample.state)
+        text = re.sub(r"(?<= s), and (\w+ \d+) for ", r". \1 has been down for ", text)
         for sentence in text.removesuffix(".").split(". "):
             if not (is_true := is_sentence_true(sentence, statement, sample)):
                 yield f"“{sentence}” {'has no check' if is_true is None else 'is false'}"

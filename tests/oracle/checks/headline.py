@@ -338,6 +338,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         link.delay_ns == statement.delay_ns for link in truth.world.network.links.values()
     ),
     nodes.QdeviceUnreachable: verify_qdevice_unreachable,
+    nodes.QdeviceOffline: lambda statement, truth: all(map(truth.__getitem__, statement.nodes)),
     watchdog.GuestsRunningTwice: lambda statement, truth: all(
         truth.sample.find_guest_nodes(guest) == tuple(sorted(where)) for guest, where in statement.guests
     ),

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from tests.oracle.actual import Actual
 from tests.oracle.sample import Sample, also_mid_step
 from totemviz.corosync.effects import DaemonExited
+from totemviz.corosync.vote_table import NodeFlag
 from totemviz.narration.formatting import format_node
 from totemviz.narration.statements import nodes, ring, writes
 from totemviz.totem.effects import StateEntered, TotemTimer
@@ -160,16 +161,16 @@ def has_no_other_quorum(sample: Sample, named: Nodes) -> bool:
     return all(True in node.quorum_verdicts for node in named) and all(False in node.quorum_verdicts for node in others)
 
 
-def would_restore_quorum(sample: Sample, only_corosync: str | None, text: str) -> bool:
+def would_restore_quorum(sample: Sample, text: str) -> bool:
     """Check that the nodes can start, and that they have enough votes with the nodes that run or are returning."""
     device_votes, everyone = sample.world.conf.quorum.device or 0, [*sample.actual.values()]
     majority = (count_votes(sample, everyone) + device_votes) // 2 + 1
     needed = min((node.host.daemon.votequorum.quorum for node in everyone if node.ring), default=majority)
+    if not all(node.is_powered for node in parse_nodes(sample, text.partition("corosync on ")[2])):
+        return False
     for option in text.split(" or "):
         started = parse_nodes(sample, option)
         if any(node.ring or node.is_disk_hung or node.disk_faults & {"full", "io_error"} for node in started):
-            return False
-        if only_corosync and not all(node.is_powered for node in started):
             return False
         present = [
             node for node in everyone if node.ring or node in started or sample.state.nodes[node.nodeid].is_returning
@@ -185,10 +186,10 @@ def would_restore_quorum(sample: Sample, only_corosync: str | None, text: str) -
     return True
 
 
-def have_just_started(sample: Sample) -> bool:
+def have_just_started(sample: Sample, named: Nodes) -> bool:
     recent = (event for event in sample.list_events(ev.ProcessStarted) if sample.now_ns - event.time_ns <= 10 * SECOND)
     started = {event.node for event in recent if event.body.process == "corosync"}
-    return started >= {*find_statement(sample, nodes.NodesWithoutQuorum).nodes}
+    return started >= {node.nodeid for node in named}
 
 
 def is_vote_pending(sample: Sample) -> bool:
@@ -390,8 +391,14 @@ SENTENCES: dict[str, Callable[..., object]] = {
         map(is_read_only, sample.actual.values())
     ),
     "The QDevice hasn't answered yet": is_vote_pending,
-    "corosync has just started and is looking for other nodes": have_just_started,
-    "To restore quorum, start (corosync on )?(.*)": would_restore_quorum,
+    "corosync on @ has just started and is looking for other nodes": have_just_started,
+    "To restore quorum, start (.*)": would_restore_quorum,
+    "The QDevice is offline": lambda sample: (
+        not any(node.host.qdevice._server.powered for node in sample.actual.values())
+    ),
+    "Its last vote still counts on @": each(
+        lambda node: node.host.daemon.votequorum.us.flags & NodeFlag.QDEVICE_CAST_VOTE
+    ),
     "@ still (?:has|have) enough votes": has_enough_votes,
     "Without the QDevice, @ will lose quorum if a node fails": each(
         lambda node: (

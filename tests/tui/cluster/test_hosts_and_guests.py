@@ -224,4 +224,4 @@ def test_full_disk_is_named_once_and_the_card_agrees_with_the_lane() -> None:
 
 
 def test_pending_ownership_says_what_is_happening() -> None:
-    assert "◌ VM changes owner" in draw(simulate(100, do.CutPower(at=at(12), node=3), ha=True))
+    assert "◌ failover pending" in draw(simulate(100, do.CutPower(at=at(12), node=3), ha=True))

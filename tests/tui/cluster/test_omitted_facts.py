@@ -58,11 +58,13 @@ def test_no_sentence_starts_with_an_article_that_looks_like_node_a() -> None:
         assert not re.findall(r"""^(?!#)(?:.*[."'}])? *\bA [a-z].*""", path.read_text(encoding="utf-8"), re.MULTILINE)
 
 
-def test_different_downtimes_are_given_as_a_range() -> None:
+def test_different_downtimes_are_both_given() -> None:
     state, guests = simulate(0).cursor.state, ("vm:110", "vm:120")
     assert "after 8 to 78 s of downtime" in GuestsRecovered(guests, (1, 2), 78 * SECOND, 8 * SECOND).render(state)
     state = simulate(1, ha=True).cursor.state
-    assert "down for 8 to 78 s" in GuestsDown(guests, 0, 70 * SECOND, 78 * SECOND).render(state)
+    assert "VM 110 has been down for 78 s, and VM 120 for 8 s." in GuestsDown(
+        guests, 0, 70 * SECOND, 78 * SECOND
+    ).render(state)
 
 
 @pytest.mark.slow

@@ -7,7 +7,14 @@ from collections.abc import Iterator
 from totemviz.narration.statements import EventOccurred, Statement
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition
-from totemviz.state.guest_recovery import RecoveryObstacle, classify_guest, find_guest_wait, measure_lock_age_ns
+from totemviz.state.guest_recovery import (
+    LOCK_EXPIRY_NS,
+    GuestWait,
+    RecoveryObstacle,
+    classify_guest,
+    find_guest_wait,
+    measure_lock_age_ns,
+)
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -35,7 +42,7 @@ class GuestsDown(Statement, frozen=True):
     """A statement that guests that should be running are down.
 
     Attributes:
-        guests: The HA service IDs, such as `vm:130`.
+        guests: The HA service IDs, such as `vm:130`, in the order in which the guests stopped if there are two.
         first_ns: The virtual time at which the first of these guests stopped.
         last_ns: The virtual time at which the last of these guests stopped.
         now_ns: The current virtual time.
@@ -57,6 +64,7 @@ class GuestsWaiting(Statement, frozen=True):
         within_ns: The time within which HA will try to start the guests, or -1 if that can't be predicted.
         are_all: Whether no other guest is down, so that the guests needn't be named again.
         lock_ages_ns: The ages of the HA locks that the master waits for, if the downtime doesn't imply them.
+        are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
         unless: What could delay that.
     """
 
@@ -66,6 +74,7 @@ class GuestsWaiting(Statement, frozen=True):
     within_ns: int
     are_all: bool
     lock_ages_ns: tuple[int, ...] = ()
+    are_locks_valid: bool = False
     unless: Condition = Condition.MEMBERSHIP_CHANGES
 
 
@@ -91,6 +100,12 @@ class GuestsRunningInErrorState(Statement, frozen=True):
     guests: tuple[str, ...]
 
 
+class MigrationsRequested(Statement, frozen=True):
+    """A statement that HA wants to move the guests with the HA service IDs `guests`, which run on their old nodes."""
+
+    guests: tuple[str, ...]
+
+
 class MigrationsFailed(Statement, frozen=True):
     """A statement that HA's latest attempts to move the guests with the HA service IDs `guests` have failed."""
 
@@ -109,6 +124,12 @@ def report_ha_failures(state: ClusterState, now_ns: int) -> Iterator[Statement]:
         yield MigrationsFailed(names)
 
 
+def report_migrations(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement about the running guests that HA wants to move, if there are any."""
+    if names := tuple(name for name, guest in state.guests.items() if guest.migration_source in guest.runs_on):
+        yield MigrationsRequested(names)
+
+
 def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield one statement about all guests that are down, and then one for each thing that they are waiting for.
 
@@ -118,10 +139,17 @@ def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     if state.last_event is not None and isinstance(state.last_event.body, ev.Intervened):
         return  # The intervention hasn't had any effect yet.
     waits = {name: wait for name, guest in state.guests.items() if (wait := find_guest_wait(state, guest, now_ns))}
-    if stop_times := [state.guests[name].down_since_ns for name in waits]:
-        yield GuestsDown(tuple(waits), min(stop_times), max(stop_times), now_ns)
+    if stop_times := {name: state.guests[name].down_since_ns for name in waits}:
+        first_ns, last_ns = min(stop_times.values()), max(stop_times.values())
+        ordered = sorted(waits, key=lambda name: len(waits) == 2 and stop_times[name] - first_ns >= SECOND)
+        yield GuestsDown(tuple(ordered), first_ns, last_ns, now_ns)
+    yield from _report_waits(state, waits, now_ns)
+
+
+def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int) -> Iterator[Statement]:
     groups: dict[tuple[RecoveryObstacle, int], list[str]] = {}
-    for name, wait in waits.items():
+    # A missing master affects the whole cluster, so it comes first.
+    for name, wait in sorted(waits.items(), key=lambda item: item[1].obstacle is not RecoveryObstacle.NO_MASTER):
         if wait.obstacle is not RecoveryObstacle.UNKNOWN:
             key = wait.obstacle, 0 if wait.obstacle in _SHARED_OBSTACLES else wait.node
             groups.setdefault(key, []).append(name)
@@ -129,7 +157,11 @@ def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
         nodeids, due_ns = sorted({waits[name].node for name in names}), [waits[name].due_ns for name in names]
         within_ns = -((now_ns - max(due_ns)) // OUTLOOK_STEP_NS) * OUTLOOK_STEP_NS if min(due_ns) >= 0 else -1
         ages_ns = _list_unexpected_lock_ages(state, names, now_ns) if obstacle is RecoveryObstacle.NODE_LOCK else ()
-        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, len(names) == len(waits), ages_ns)
+        are_valid = obstacle is RecoveryObstacle.FENCE_DELAY and all(
+            measure_lock_age_ns(state, nodeid, now_ns) < LOCK_EXPIRY_NS for nodeid in nodeids
+        )
+        are_all = len(names) == len(waits)
+        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid)
 
 
 def _list_unexpected_lock_ages(state: ClusterState, names: list[str], now_ns: int) -> tuple[int, ...]:

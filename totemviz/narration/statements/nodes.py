@@ -369,12 +369,12 @@ class NodesToStart(Statement, frozen=True):
     Attributes:
         nodes: The IDs of these nodes, with 0 for the QDevice.
         needs_all: Whether all of these nodes are needed. Otherwise, any one of them is enough.
-        are_online: Whether all of these nodes have power, so that only corosync must be started.
+        online: The IDs of those nodes that have power, so that only corosync must be started there.
     """
 
     nodes: tuple[int, ...]
     needs_all: bool
-    are_online: bool = False
+    online: tuple[int, ...] = ()
 
 
 class QuorumLossPredicted(Statement, frozen=True):
@@ -514,8 +514,8 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
         by_votes = sorted(votes, key=votes.__getitem__, reverse=True)
         count = 1 + sum(total < missing_votes for total in accumulate(votes[peer_id] for peer_id in by_votes))
         chosen = enough or tuple(by_votes[:count])
-        are_online = all(peer_id in state.nodes and not state.nodes[peer_id].is_powered_off for peer_id in chosen)
-        yield NodesToStart(chosen, needs_all=not enough, are_online=are_online)
+        online = tuple(peer for peer in chosen if peer in state.nodes and not state.nodes[peer].is_powered_off)
+        yield NodesToStart(chosen, needs_all=not enough, online=online)
 
 
 def _find_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
@@ -641,6 +641,12 @@ class QdeviceUnreachable(Statement, frozen=True):
     nodes: tuple[int, ...]
 
 
+class QdeviceOffline(Statement, frozen=True):
+    """A statement that the simulated QNetd host is off. The nodes with the IDs `nodes` still count its last vote."""
+
+    nodes: tuple[int, ...]
+
+
 class QdeviceLossLogged(Statement, frozen=True):
     """A statement that the logs of the nodes with the IDs `nodes` have reported the loss of the QDevice."""
 
@@ -672,7 +678,7 @@ def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
 
 
 def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a warning if a recording shows a lost QDevice, or if quorate nodes have lost it and have no spare vote."""
+    """Yield a warning if the QDevice is offline or lost. It says so if the quorate nodes then have no spare vote."""
     if not state.is_simulated and (vote := read_qdevice(state, now_ns)).status is Status.VOTE_MISSING:
         yield QdeviceVoteMissing(vote.nodes)
     lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")
@@ -682,3 +688,5 @@ def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Sta
     disconnected = [(nodeid, node) for nodeid, node in quorate if not is_connected_to_qdevice(state, nodeid)]
     if disconnected and all(count_reachable_votes(state, nodeid) == node.quorum for nodeid, node in disconnected):
         yield QdeviceUnreachable(tuple(nodeid for nodeid, _ in disconnected))
+    elif state.qdevice is not None and not state.qdevice.powered:
+        yield QdeviceOffline(tuple(nodeid for nodeid, node in quorate if node.corosync_alive and node.qdevice_votes))

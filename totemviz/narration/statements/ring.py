@@ -20,6 +20,7 @@ from totemviz.state.stall_detection import (
     measure_token_wait_ns,
 )
 from totemviz.state.token import TokenPosition
+from totemviz.state.votes import find_unreachable_peers
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -78,6 +79,7 @@ class NodeGathering(Statement, frozen=True):
         left_ns: The time until the consensus timeout, at which the `silent` nodes are considered failed.
         is_late: Whether the node has been in gather for longer than usual, so that `reason` is outdated.
         gathering: The IDs of all nodes that are in gather and whose corosync isn't stalled.
+        is_contested: Whether another node's consensus timeout expires first, and would exclude different nodes.
     """
 
     node: int
@@ -88,6 +90,7 @@ class NodeGathering(Statement, frozen=True):
     left_ns: int
     is_late: bool = False
     gathering: tuple[int, ...] = ()
+    is_contested: bool = False
 
 
 class RingFormed(Statement, frozen=True):
@@ -125,17 +128,15 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
     is_late = now_ns - node.state_since_ns > STALL_NS
     if node.state == "GATHER":
         left_ns = node.consensus_deadline_ns - now_ns
-        # A recording doesn't show all join messages, so a node that is in gather itself counts as having answered.
         gathering = [other for other in state.nodes if state.nodes[other].state == "GATHER"]
-        answered = node.answered.union(() if state.is_simulated else gathering)
-        unanswered = sorted((set(node.proc) & state.nodes.keys()).difference(node.failed, answered))
-        silent = tuple(unanswered) if left_ns >= 0 and is_late else ()
+        silent = tuple(sorted(_find_unanswered(state, node))) if left_ns >= 0 and is_late else ()
         reason = _GATHER_REASONS.get(node.state_text, "")
         # A node that was paused notices the timeout only when it resumes.
         token_ms = (node.state_since_ns - node.token_armed_ns) // MS if state.is_simulated else node.token_ms
         failed = tuple(peer for peer in node.failed if peer in node.added_to_sets)
         active = tuple(other for other in gathering if not find_process_stall(state.nodes[other], "corosync", now_ns))
-        yield NodeGathering(nodeid, reason, token_ms, failed, silent, left_ns, is_late, active)
+        is_contested = bool(silent) and _is_exclusion_contested(state, nodeid, active, now_ns)
+        yield NodeGathering(nodeid, reason, token_ms, failed, silent, left_ns, is_late, active, is_contested)
     elif node.state in ("COMMIT", "RECOVERY"):
         resent = state.multicasts.list_recovery_resends(nodeid, node.ring_id) if node.state == "RECOVERY" else ()
         yield MembershipForming(
@@ -145,6 +146,24 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
         received = state.multicasts.receive_states.get(nodeid)
         has_restarted = state.is_simulated and received is not None and received.previous is not None
         yield RingFormed(nodeid, node.members, has_restarted)
+
+
+def _find_unanswered(state: ClusterState, node: NodeSnapshot) -> set[int]:
+    """Return the IDs of the nodes that a gathering node would exclude if its consensus timeout expired now."""
+    # A recording doesn't show all join messages, so a node that is in gather itself counts as having answered.
+    assumed = (nodeid for nodeid, peer in state.nodes.items() if peer.state == "GATHER" and not state.is_simulated)
+    return (set(node.proc) & state.nodes.keys()).difference(node.failed, node.answered, assumed)
+
+
+def _is_exclusion_contested(state: ClusterState, nodeid: int, gathering: tuple[int, ...], now_ns: int) -> bool:
+    """Return the value of `NodeGathering.is_contested`. A node that is out of reach counts if a peer can relay."""
+    node, peers = state.nodes[nodeid], {*gathering} - find_unreachable_peers(state, nodeid)
+    rivals = (state.nodes[other] for other in gathering if peers - find_unreachable_peers(state, other))
+    return any(
+        {*rival.failed, *_find_unanswered(state, rival)} != {*node.failed, *_find_unanswered(state, node)}
+        for rival in rivals
+        if now_ns <= rival.consensus_deadline_ns <= node.consensus_deadline_ns
+    )
 
 
 def report_forming_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:

@@ -4,13 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, forecast_fencing
 from totemviz.state.votes import does_quorum_depend_on
-from totemviz.state.watchdog import CAUSES_WITH_RENEWED_LOCK, URGENT_NS, FenceCause, explain_late_update, read_watchdog
+from totemviz.state.watchdog import (
+    CAUSES_WITH_RENEWED_LOCK,
+    URGENT_NS,
+    FenceCause,
+    WatchdogState,
+    explain_late_update,
+    read_watchdog,
+)
 from totemviz.units import SECOND
 
 _NEAR_EXPIRY_NS = 25 * SECOND
@@ -18,6 +26,9 @@ _NEAR_EXPIRY_NS = 25 * SECOND
 
 HA needs up to 10 s to react, and the watchdog expires 11 s before the reset.
 """
+
+_EXPIRY_AND_ROUND_NS = (RESET_AFTER_EXPIRY_S + ROUND_S) * SECOND
+"""A repair that comes at least this long before the reset leaves HA a full round to update the watchdog."""
 
 
 class GuestsRunningTwice(Statement, frozen=True):
@@ -70,6 +81,13 @@ class FencingPredicted(Statement, frozen=True):
         is_mux_running = self.causes[0][0] not in (FenceCause.FROZEN, FenceCause.MUX_PAUSED)
         return first.unless is not None and is_mux_running and first.due_ns - self.now_ns < _NEAR_EXPIRY_NS
 
+    @property
+    def does_pause_end_before_expiry(self) -> bool:
+        """Whether the only node's paused processes are scheduled to continue while its watchdog accepts updates."""
+        first, *others = self.forecasts
+        is_paused = not others and self.causes[0][0] in (FenceCause.PAUSED, FenceCause.CRM_PAUSED)
+        return is_paused and self.now_ns < first.repair_ns < first.due_ns - _EXPIRY_AND_ROUND_NS
+
     def is_urgent(self, state: ClusterState) -> bool:
         """Return whether the warning precedes a problem of the ring.
 
@@ -96,6 +114,12 @@ class IdleNodeStillArmed(Statement, frozen=True):
 
 class WatchdogsAtRisk(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` don't renew their HA locks, although no update is overdue yet."""
+
+    nodes: tuple[int, ...]
+
+
+class WatchdogsNotArmed(Statement, frozen=True):
+    """A statement that the nodes with the IDs `nodes` run HA-managed guests without quorum, but won't be fenced."""
 
     nodes: tuple[int, ...]
 
@@ -174,6 +198,17 @@ def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[Watch
     restarting = {nodeid for nodeid, node in state.nodes.items() if node.restarting or node.is_starting(now_ns)}
     if nodeids := tuple(sorted(at_risk - warned - (restarting if state.is_simulated else set()))):
         yield WatchdogsAtRisk(nodeids)
+
+
+def report_unarmed_watchdogs(state: ClusterState, now_ns: int) -> Iterator[WatchdogsNotArmed]:
+    """Yield a statement about the simulated nodes that would be fenced if their watchdogs were armed, if any."""
+    hosts = {
+        nodeid for guest in state.guests.values() if guest.state not in ("", "ignored") for nodeid in guest.runs_on
+    }
+    inquorate = (nodeid for nodeid in sorted(hosts) if state.is_simulated and state.nodes[nodeid].quorate is False)
+    idle = tuple(each for each in inquorate if read_watchdog(state.nodes[each], now_ns).state is WatchdogState.IDLE)
+    if idle and not any(state.nodes[nodeid].is_starting(now_ns) for nodeid in idle):
+        yield WatchdogsNotArmed(idle)
 
 
 def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[ClocksSetBack]:

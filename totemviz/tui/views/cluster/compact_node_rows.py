@@ -147,7 +147,7 @@ def _draw_focus_card(
     ring, y, right = scene.find_ring(node.nodeid), plan.rows[LayoutRow.RING], x + plan.width
     if ring.status is RingStatus.NONE or not scene.shows_ring:
         return
-    path = [PathCell(column, y, "▶" if column in (x - 1, right + 1) else "─") for column in range(x - 2, right + 2)]
+    path = [PathCell(column, y, "▶" if column in (x - 1, right + 1) else "─") for column in range(x - 1, right + 2)]
     draw_ring_line(canvas, ring, path, None)
     draw_stage_markers(canvas, scene, ring, node, x, y, plan.width)
     token = ring.token

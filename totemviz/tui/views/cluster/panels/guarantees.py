@@ -23,7 +23,7 @@ _BROKEN_WORDINGS = {
     Guarantee.NOTHING_LOST: ("an acknowledged write is lost", "write lost"),
     Guarantee.ONE_OWNER: ("a VM was started twice", "started twice"),
 }
-_PENDING_WORDINGS = _WORDINGS | {Guarantee.ONE_OWNER: ("VM changes owner", "VMs")}
+_PENDING_WORDINGS = _WORDINGS | {Guarantee.ONE_OWNER: ("failover pending", "VMs")}
 _MARKS = {
     Status.HOLDING: ("✓", Tone.SUCCESS, Tone.FAINT),
     Status.PENDING: ("◌", Tone.HEAD, Tone.TEXT),
