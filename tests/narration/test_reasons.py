@@ -123,3 +123,10 @@ def test_split_with_disarmed_ha_says_why_no_node_is_fenced() -> None:
 def test_offline_qdevice_is_reported_although_there_are_spare_votes() -> None:
     run = run_cluster(26, do.SetQdevicePower(at=seconds(20)), cluster=ClusterSpec(nodes=4, qdevice=True))
     assert read(Cursor(run.timeline), 25).startswith("The QDevice is offline. Its last vote still counts on A, B,")
+
+
+def test_two_guests_are_named_in_the_order_of_their_downtimes() -> None:
+    outages = do.CutPower(at=seconds(10), node=1), do.CutPower(at=seconds(50), node=2)
+    cursor = simulate(281, *outages, nodes=5)
+    assert "VM 110 has been down for 90 s, and VM 120 for 50 s. HA is waiting for a node" in read(cursor, 100)
+    assert read(cursor, 280).startswith("VM 120 ")

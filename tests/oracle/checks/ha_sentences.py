@@ -435,7 +435,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA is waiting for a node to take over as master|To start <guests>, HA needs a new master": is_master_missing,
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
     "(?:HA|The new HA master) waits about a minute for <nodes> to return": is_in_fence_delay,
-    "(?:HA|The new HA master) waits about a minute for <nodes>, and then until .* HA locks? <is> 2 minutes old": (
+    "(?:HA|The new HA master) waits about a minute(?: for [A-Z])?, and then until <locks> <is> 2 minutes old": (
         lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh
     ),
     "The HA master hasn't marked <nodes> as missing yet": is_listed_as_member,

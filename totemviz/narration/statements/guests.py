@@ -188,6 +188,8 @@ def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statem
         if not guest.is_start_inferred
     ]
     recovered = [guest for guest in recovered if guest.last_downtime_ns >= SECOND and len(guest.runs_on) == 1]
+    if len(recovered) == 2:  # Two guests are named, so their order must match the range of their downtimes.
+        recovered.sort(key=lambda guest: guest.last_downtime_ns // SECOND)
     if recovered:
         names, nodeids = tuple(guest.name for guest in recovered), tuple(guest.runs_on[0] for guest in recovered)
         downtimes_ns = [guest.last_downtime_ns for guest in recovered]
