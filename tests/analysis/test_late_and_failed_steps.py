@@ -158,3 +158,15 @@ def test_a_card_for_several_nodes_that_start_without_quorum_says_so():
     cards = [history.describe(step)[:2] for step in history.steps if step.kind == "quorum_lost"]
     assert cards == [("C D", "no quorum"), ("C D", "no quorum at start")]
     assert explain(history, 65)[-1].count(", so ") == 1
+
+
+def test_resends_precede_the_timeouts_of_a_token_that_keeps_being_dropped():
+    history = simulate(32, do.DropToken(at=seconds(20), count=30), cluster=ClusterSpec(nodes=4), ha=HA, seed=1)
+    assert [step.kind for step in history.steps] == ["drop_token", "token_resent", "token_timeout"]
+    assert len(history.steps[-1].repeats_ns) == 2
+
+
+def test_a_timeout_after_a_long_pause_is_no_repetition_of_the_first_one():
+    history = simulate(47, do.PauseProcess(at=seconds(5), node=3, process="host", duration=seconds(40)))
+    kinds = [step.kind for step in history.steps]
+    assert kinds[kinds.index("resumed") + 1] == "token_timeout"

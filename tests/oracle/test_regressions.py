@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.oracle.checks.card_words import check_card_words, check_last_recovery
-from tests.oracle.checks.cards import check_causes, check_explain_why, check_removed_nodes
+from tests.oracle.checks.card_words import check_card_words, check_last_recovery, check_order_of_cards
+from tests.oracle.checks.cards import check_arrows_of_shared_cards, check_causes, check_explain_why, check_removed_nodes
 from tests.oracle.checks.cluster_screen import check_drawn_cluster
 from tests.oracle.checks.data import check_guarantees_are_true
 from tests.oracle.checks.details import find_false_fields
@@ -45,6 +45,8 @@ STUCK_AFTER_REGAINING_LOCK = make_run(
     nodes=5,
     seed=5107,
 )
+
+PAUSED_DURING_PARTITION = make_run(55, (10, "Pause corosync", 5, "30s"), (25, "Isolate", 1), nodes=5)
 
 CAUSES = {
     "a commit token is lost": make_varied_run(120054)._replace(duration_s=71),
@@ -336,6 +338,15 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "another node's pause ends": (make_random_run(147054)._replace(duration_s=20), check_ha_sentences_are_true),
     "a leader leaves during a sync": (make_random_run(148053)._replace(duration_s=135), check_labels_are_true),
     "a flush overtakes a blocked commit": (make_random_run(148054)._replace(duration_s=75), find_false_fields),
+    "a paused node loses quorum after it resumes": (PAUSED_DURING_PARTITION, check_order_of_cards),
+    "two nodes lose quorum for different reasons": (
+        make_run(25, (10, "Isolate", 1), (15, "Kill corosync", 2)),
+        check_arrows_of_shared_cards,
+    ),
+    "several nodes each form a membership alone": (
+        make_run(20, (10, "Isolate", 1), (10, "Isolate", 2), (14, "Pause corosync", 3, "30s"), nodes=5),
+        check_card_words,
+    ),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

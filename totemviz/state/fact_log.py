@@ -160,6 +160,11 @@ class FactLog:
         self._delayed_nodes: set[int] = set()
         """The nodes whose countdown makes `read_watchdog_fact` report the late updates of other nodes."""
 
+    @property
+    def departed(self) -> set[int]:
+        """The IDs of the nodes that were removed or have left, and haven't rejoined."""
+        return self._memberships.departed
+
     def get_fact(self, owner: int | str, component: Component) -> Fact:
         """Return the latest recorded fact about a component. See `FactKey` for the arguments."""
         change = self._latest.get(FactKey(owner, component))

@@ -18,7 +18,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.node import MAX_STARTUP_NS
 from totemviz.totem import effects as totem
-from totemviz.totem.states import GatherReason
+from totemviz.totem.states import TOKEN_LOSS_REASONS
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.timeline.card_layout import StepCard, arrange_cards
@@ -81,13 +81,22 @@ def is_majority(sample: Sample, nodeids: set[int]) -> bool:
 
 
 def list_removals(sample: Sample, words: re.Match[str]) -> list[Report]:
-    """List the failed nodes of each membership, and its members too unless they have more votes."""
+    """List the failed nodes of each membership, except those that have formed a membership that is at least as large.
+
+    Otherwise, two nodes that are each alone would count as having removed each other.
+    """
     removers = parse_nodes(sample, words["others"]) if words["others"] else None
-    return [
-        Report(time_ns, (*failed, *(members if count_votes(sample, members) <= count_votes(sample, failed) else ())))
-        for time_ns, members, failed in list_failures(sample)
-        if removers in (None, members)
-    ]
+    reports, latest = [], {}
+    for event in sample.list_events(totem.MembershipInstalled, ev.ProcessKilled, DaemonExited):
+        if not isinstance(event.body, totem.MembershipInstalled):
+            latest.pop(event.node, None) if getattr(event.body, "process", "corosync") == "corosync" else None
+            continue
+        members = latest[event.node] = set(event.body.members)
+        rivals = {node: own for node, own in latest.items() if members.isdisjoint(own)}
+        outvoting = {node for node, own in rivals.items() if count_votes(sample, own) >= count_votes(sample, members)}
+        if removers in (None, members):
+            reports.append(Report(event.time_ns, tuple(set(event.body.unannounced) - members - outvoting)))
+    return reports
 
 
 def list_splits(sample: Sample, _words: re.Match[str]) -> list[Report]:
@@ -208,6 +217,13 @@ def list_link_repairs(sample: Sample, words: re.Match[str]) -> list[Report]:
     return reports
 
 
+def list_token_timeouts(sample: Sample, _words: re.Match[str]) -> list[Report]:
+    """List the token timeouts in any state. A join during recovery has the same reason, but no timer as its cause."""
+    losses = (event for event in sample.list_events(totem.StateEntered) if event.body.reason in TOKEN_LOSS_REASONS)
+    timeouts = (event for event in losses if isinstance(sample.world.timeline[event.cause].body, ev.TimerExpired))
+    return [Report(event.time_ns, (event.node,)) for event in timeouts]
+
+
 def uses_link(body: ev.HostLinkChanged, words: re.Match[str]) -> bool:
     return body.change == "best" and body.link == int(words["link"])
 
@@ -238,7 +254,7 @@ REPORTS: dict[str, Reporter] = {
     "messages resent": lambda sample, _: [
         Report(event.time_ns, ()) for event in sample.list_events(totem.RetransmitChecked) for _seq in event.body.resent
     ],
-    "token timeout": reported(totem.StateEntered, lambda body, _: body.reason == GatherReason.TOKEN_LOST_OPERATIONAL),
+    "token timeout": list_token_timeouts,
     "NODES removed(?: by OTHERS)?": list_removals,
     "NODES (?:loses its|lose) peers": lambda sample, _: [
         Report(time_ns, (*members,)) for time_ns, members, _failed in list_failures(sample)
@@ -370,8 +386,8 @@ def read_period(card: StepCard, first: StepCard) -> tuple[int, int]:
     return time_ns - rounding_ns, time_ns + rounding_ns + spread_ns
 
 
-def find_false_parts(sample: Sample, card: StepCard, first: StepCard, until_ns: int) -> Iterator[str]:
-    """Yield what is wrong with a card. A count without `+` must include everything up to `until_ns`."""
+def find_false_parts(sample: Sample, card: StepCard, first: StepCard, cursor_ns: int) -> Iterator[str]:
+    """Yield what is wrong with a card. A count without `+` must include everything that belongs to it."""
     text, _, count = f"{card.subject} {card.verb}".partition(" ×")
     minimum = int(count.removesuffix("+") or 1)
     if (found := find_reports(sample, text)) is None:
@@ -388,19 +404,29 @@ def find_false_parts(sample: Sample, card: StepCard, first: StepCard, until_ns: 
         elif len(reports if text.startswith("write on") else times_ns) < minimum:  # That counts the writes.
             yield f"happened less often to {owner}: at {times_ns[:5]}"
         elif count.isdigit():
-            counted = [report.time_ns for report in reports] if text.startswith("write on") else times_ns
-            actual = sum(card.step.time_ns <= time_ns <= until_ns for time_ns in counted)
-            # Of several writes that fail at the instant at which a card begins, some can belong to the card before it.
-            passed_back, passed_on = max(0, counted.count(card.step.time_ns) - 1), counted.count(until_ns + 1)
-            if not actual - passed_back <= minimum <= actual + max(0, passed_on - 1):
-                yield f"happened {actual} times to {owner}"
+            counted = card.step.nodes if text.startswith("write on") else [owner]
+            least, most = map(
+                sum, zip(*(count_reports(sample, card, reports, each, cursor_ns) for each in counted), strict=True)
+            )
+            if not least <= minimum <= most:
+                yield f"happened {least} to {most} times to {owner}"
 
 
-def find_end_of_count_ns(sample: Sample, card: StepCard, cursor_ns: int) -> int:
-    """Return the end of the period that the count on a card covers: the cursor, or the next card of its kind."""
-    step = card.step
-    later = (other for other in sample.history.steps if other.kind == step.kind and other.order > step.order)
-    return min([sample.now_ns if card.is_ahead else cursor_ns, *(other.time_ns - 1 for other in later)])
+def count_reports(
+    sample: Sample, card: StepCard, reports: list[Report], owner: int | str | None, cursor_ns: int
+) -> tuple[int, int]:
+    """Return how many reports of an owner a card must and can count, up to the cursor or the owner's next such card."""
+    start_ns, *next_ns = (
+        step.reports_ns.get(owner, [step.time_ns])[0]
+        for step in sample.history.steps
+        if step.kind == card.step.kind and step.order >= card.step.order
+        if owner is None or owner in (*step.nodes, *step.guests)
+    )
+    until_ns = min([sample.now_ns if card.is_ahead else cursor_ns, *(time_ns - 1 for time_ns in next_ns)])
+    times_ns = [report.time_ns for report in reports if owner in (None, *report.owners)]
+    actual = sum(start_ns <= time_ns <= until_ns for time_ns in times_ns)
+    # Of several writes that fail at the instant at which a card begins, some can belong to the card before it.
+    return actual - max(0, times_ns.count(start_ns) - 1), actual + max(0, times_ns.count(until_ns + 1) - 1)
 
 
 @sometimes(0.03)
@@ -415,9 +441,26 @@ def check_card_words(sample: Sample) -> Iterator[str]:
                 )
                 problems = ["is false"] if any(timeout.time_ns in period for timeout in timeouts[1]) else []
             else:  # The forecast of a reset has its own checks.
-                until_ns = find_end_of_count_ns(sample, card, cursor_ns)
-                problems = find_false_parts(sample, card, cards[0], until_ns) if card.step.event_id >= 0 else []
+                problems = find_false_parts(sample, card, cards[0], cursor_ns) if card.step.event_id >= 0 else []
             yield from (f"“{card.subject} {card.verb}” ({card.time}) {problem}" for problem in problems)
+
+
+@sometimes(0)
+def check_order_of_cards(sample: Sample) -> Iterator[str]:
+    """Check that the cards that name a node are in the order in which that node experienced them, within a second."""
+    latest: dict[int, tuple[int, str]] = {}
+    for step in sample.history.steps:
+        text = " ".join(sample.history.describe(step)).strip()
+        _, reports = find_reports(sample, text) or (None, [])
+        for node in step.nodes:
+            own = (report for report in reports if node in report.owners)
+            first = next((report for report in own if report.time_ns + report.late_ns >= step.time_ns), None)
+            if first is None or first.late_ns:
+                continue
+            previous_ns, previous = latest.get(node, (0, ""))
+            if first.time_ns < previous_ns - SECOND:
+                yield f"“{previous}” precedes “{text}”, but node {node} had {previous_ns} ns and {first.time_ns} ns"
+            latest[node] = max((previous_ns, previous), (first.time_ns, text))
 
 
 def list_setbacks(sample: Sample, verb: str) -> list[Report]:

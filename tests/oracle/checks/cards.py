@@ -9,6 +9,7 @@ from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
+from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.trace import events as ev
 
 _EVENTS_BY_KIND = {"fenced": ev.NodeFenced, "watchdog_expired": ev.WatchdogExpired, "boot_stalled": ev.BootStalled}
@@ -66,6 +67,26 @@ def check_causes(sample: Sample) -> Iterator[str]:
             yield f"no arrow leads from an action to “{card}” at {step.time_ns} ns"
         if (root_kind := build_causal_chain(history.graph, step.event_id).root_kind) != "done":
             yield f"the explanation of “{card}” at {step.time_ns} ns has the root {root_kind}"
+
+
+@sometimes(0)
+def check_arrows_of_shared_cards(sample: Sample) -> Iterator[str]:
+    """Check that each arrow into a card of several nodes is also found from each node's own first event.
+
+    A card about the membership is left out, because its events are those of other nodes.
+    """
+    history, seen = sample.history, set()
+    for event_id, step in sorted(history.data.chain.by_event.items()):
+        event = history.timeline[event_id]
+        if not step.nodes[1:] or step.type.place == "membership" or event.node not in step.nodes:
+            continue
+        if (step, event.node) not in seen:
+            seen.add((step, event.node))
+            found = history.data.chain.find_causes(event, can_add=False)
+            true = {earlier for cause in found for earlier in trace_ancestors(cause, includes_ended=True)}
+            for cause in set(step.causes) - true:
+                arrow = " ▶ ".join(" ".join(history.describe(each)) for each in (cause, step))
+                yield f"“{arrow}” at {step.time_ns} ns isn't true for node {event.node}"
 
 
 @sometimes(0.02)

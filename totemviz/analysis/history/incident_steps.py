@@ -7,14 +7,13 @@ from bisect import insort
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
-from itertools import count, islice
+from itertools import count, islice, takewhile
 from pathlib import Path
 
 import msgspec
 
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.causal_rules import is_random_loss
-from totemviz.state.cluster_data import QDEVICE_LOST_FINDING
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -47,9 +46,6 @@ _CHANGES_OF_FACTS = frozenset(
 
 _WRITE_RESULTS = frozenset({"write_failed", "write_slow", "write_lost", "name_in_use"})
 """The kinds that are never a cause, because later events would also have followed a successful write."""
-
-_PER_CAUSE_KINDS = frozenset({"lock_lost", "watchdog_warned", "lock_expired"})
-"""The kinds that nodes share only if they have the same kind of cause, because a fencing is traced back along them."""
 
 _FAULTS_BY_RECOVERY = {
     "quorum_regained": ("quorum_lost",),
@@ -242,6 +238,8 @@ class StepChain:
         self.by_event: dict[int, IncidentStep] = {}
         self._graph = graph
         self._latest: dict[str, IncidentStep] = {}
+        self._open: dict[str, list[IncidentStep]] = {}
+        """The steps of each kind that an event might still join, in the order of their creation."""
 
     def add(
         self,
@@ -255,8 +253,8 @@ class StepChain:
     ) -> IncidentStep:
         """Add a step of an incident for an event, and return it.
 
-        If the latest step of the same kind is only seconds old or has the same causes, the event is merged into that
-        step, which is returned instead.
+        If a step of the same kind is only seconds old or has the same causes, the event is merged into that step, which
+        is returned instead. Different nodes share a step only if its causes and its position are true for each one.
 
         Args:
             kind: A key of `STEP_TYPES`, such as `token_timeout`.
@@ -267,41 +265,53 @@ class StepChain:
             ends: The step whose condition this one ends, such as the block that a resume ends. Without `causes`,
                 steps that end the same step are merged too.
         """
-        step, time_ns = self._latest.get(kind), event.time_ns if time_ns is None else time_ns
-        nodes = list(nodes)
-        if step is not None and kind in _FAULTS_BY_RECOVERY:
-            faults = self.find_recent(_FAULTS_BY_RECOVERY[kind], step.time_ns)
-            step = None if faults and faults[0].order > step.order else step
-        is_near = (
-            step is not None and _is_near(step, nodes, time_ns) and (kind != "links_restored" or ends is step.ends)
-        )
+        nodes, time_ns = list(nodes), event.time_ns if time_ns is None else time_ns
+        candidates = self._list_candidates(kind, nodes)
         if causes is None:
-            is_repeat = is_near and kind in _COUNTED_KINDS
-            causes = [] if is_repeat else self.find_causes(event)
-        if kind in _RECURRING_KINDS and (causes or not is_near):
+            is_repeat = kind in _COUNTED_KINDS and any(_is_near(step, nodes, time_ns) for step in candidates)
+            causes = [] if is_repeat and not nodes else self.find_causes(event)
+        if kind in _RECURRING_KINDS:
             causes = [cause for cause in causes if cause.kind != kind]  # One retransmit doesn't cause the next.
-            is_near |= not causes and step is not None and self._is_recurrence(step, time_ns)
-        if step is not None and not set(nodes) <= set(step.nodes):  # A node's effect can't precede its own action.
-            origins = (*causes, *(cause.root for cause in causes))
-            actions = (origin for origin in origins if origin.type.role is StepRole.ACTION or origin.kind == "left")
-            is_near &= not any(action.time_ns > step.time_ns for action in actions)
-            if kind in _PER_CAUSE_KINDS and causes and step.causes:
-                is_near &= causes[0].kind == step.causes[0].kind
-            if kind == f"finding:{QDEVICE_LOST_FINDING}":  # One node's isolation doesn't explain the others' loss.
-                is_near &= bool(causes) == bool(step.causes)
-            if self.find_recent(_STARTS, step.time_ns + 1, set(nodes) - set(step.nodes)):
-                step = None  # The node wasn't running at the time of that step.
-        if step is not None and kind == "corosync_exited" and self.find_recent(_STARTS, step.time_ns + 1, nodes):
-            step = None  # Otherwise, the boot would seem to have worked.
-        if step is not None and (is_near or (_has_same_origin(step, causes, ends) and _can_join(step, nodes, time_ns))):
+        step = next((step for step in candidates if self._can_merge(step, nodes, time_ns, causes, ends)), None)
+        if step is not None:
             _merge(step, nodes, time_ns)
         else:
-            step = self._latest[kind] = IncidentStep(kind, time_ns, event.id, nodes, ends=ends)
+            step = IncidentStep(kind, time_ns, event.id, nodes, ends=ends)
             insort(self.steps, step, key=lambda other: other.order)
-        if causes:
-            step.causes += [cause for cause in causes if cause.order < step.order and cause not in step.causes]
-        self.by_event[event.id] = step
+            self._open.setdefault(kind, []).append(step)
+        step.causes += [cause for cause in causes if cause.order < step.order and cause not in step.causes]
+        self.by_event[event.id] = self._latest[kind] = step
         return step
+
+    def _list_candidates(self, kind: str, nodes: list[int]) -> list[IncidentStep]:
+        """Return the steps that an event might join, from the newest back to the last one that has one of its nodes."""
+        faults = self.find_recent(_FAULTS_BY_RECOVERY.get(kind, ()), 0)
+        candidates = []
+        for step in reversed(self._open.get(kind, ())):
+            if faults and faults[0].order > step.order:
+                break
+            candidates.append(step)
+            if not nodes or not set(nodes).isdisjoint(step.nodes):
+                break
+        return candidates
+
+    def _can_merge(
+        self, step: IncidentStep, nodes: list[int], time_ns: int, causes: list[IncidentStep], ends: IncidentStep | None
+    ) -> bool:
+        """Return whether an event with the arguments of `add` is part of an existing step of the same kind."""
+        is_near = _is_near(step, nodes, time_ns) and (step.kind != "links_restored" or ends is step.ends)
+        if step.kind in _RECURRING_KINDS and not causes:
+            is_near |= self._is_recurrence(step, time_ns)
+        if not (is_near or (_has_same_origin(step, causes, ends) and _can_join(step, nodes, time_ns))):
+            return False
+        if step.kind == "corosync_exited" and self.find_recent(_STARTS, step.time_ns + 1, nodes):
+            return False  # Otherwise, the boot would seem to have worked.
+        if set(nodes) == set(step.nodes):
+            return True
+        added = set(nodes) - set(step.nodes)
+        later = takewhile(lambda other: other is not step, reversed(self.steps))
+        is_in_order = not added or all(added.isdisjoint(other.nodes) for other in later)
+        return is_in_order and _collect_origins(causes) == _collect_origins(step.causes)
 
     def add_action(self, kind: str, event: ev.Event, nodes: list[int], process: str, detail: str) -> IncidentStep:
         """Add and return the step for an intervention. Only identical, simultaneous interventions share a step."""
@@ -331,8 +341,8 @@ class StepChain:
         return time_ns - step.last_ns < RECURRENCE_WINDOW_NS and not has_recovered
 
     def close(self, kind: str) -> None:
-        """Make the next event of a kind begin a new step, instead of being merged into the latest one."""
-        self._latest.pop(kind, None)
+        """Make the next event of a kind begin a new step, instead of being merged into an earlier one."""
+        self._open.pop(kind, None)
 
     def get_latest(self, kind: str) -> IncidentStep | None:
         """Return the last added step of an incident of a kind such as `fenced`, or None if there is none."""
@@ -417,6 +427,16 @@ def _has_same_origin(step: IncidentStep, causes: list[IncidentStep], ends: Incid
     return is_same_loss or set(causes) <= set(step.causes)
 
 
+def _collect_origins(causes: Iterable[IncidentStep]) -> set[IncidentStep]:
+    """Return some steps together with all of their direct and indirect causes."""
+    origins: set[IncidentStep] = set()
+    pending = set(causes)
+    while pending:
+        origins |= pending
+        pending = {earlier for step in pending for earlier in step.causes} - origins
+    return origins
+
+
 def _find_source_of_loss(step: IncidentStep) -> IncidentStep:
     """Return the nearest of a step and its main causes that isn't only a symptom of lost packets, or else the root."""
     while step.causes and step.kind in _SYMPTOMS_OF_LOSS:
@@ -425,8 +445,15 @@ def _find_source_of_loss(step: IncidentStep) -> IncidentStep:
 
 
 def _can_join(step: IncidentStep, nodes: list[int], time_ns: int) -> bool:
-    """Return whether a step already has the nodes, or is so recent that its time applies to them too."""
-    return set(nodes) <= set(step.nodes) or step.kind in _SYMPTOMS_OF_LOSS or time_ns - step.last_ns < MAX_SPREAD_NS
+    """Return whether a step is so recent that its time applies to an event too, or else can count it as a repetition.
+
+    After a long gap, a symptom of lost packets is a repetition only if one of its causes has recurred too.
+    """
+    if time_ns - step.last_ns < MAX_SPREAD_NS:
+        return True
+    if step.kind in _SYMPTOMS_OF_LOSS:
+        return any(origin.last_ns > step.last_ns for origin in _collect_origins(step.causes))
+    return set(nodes) <= set(step.nodes)
 
 
 def _merge(step: IncidentStep, nodes: list[int], time_ns: int) -> None:

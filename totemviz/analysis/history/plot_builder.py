@@ -5,13 +5,14 @@ from __future__ import annotations
 from operator import itemgetter
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
+from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS
 from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.node import STARTUP_NS
 from totemviz.totem import effects as totem
-from totemviz.totem.states import GatherReason
+from totemviz.totem.states import TOKEN_LOSS_REASONS, GatherReason
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -32,6 +33,8 @@ class PlotBuilder:
         self._queued: dict[int, int] = {}
         self._timed_out_ns: dict[int, int] = {}
         self._stalled: set[int] = set()
+        self._unheard: set[int] = set()
+        """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
         self._long_pause_ends_ns: dict[int, int] = {}
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
@@ -43,6 +46,7 @@ class PlotBuilder:
             totem.MessageOrdered: self._on_message_ordered,
             totem.StateEntered: self._on_state_entered,
             totem.MembershipInstalled: self._on_membership_installed,
+            ev.DatagramDropped: self._on_packet_dropped,
             ev.TimeoutsChanged: self._on_timeouts_changed,
             ev.CaptureGap: self._on_capture_gap,
             ev.ProcessStarted: self._on_process_started,
@@ -76,20 +80,21 @@ class PlotBuilder:
         if event.node not in self._stalled:  # A capture also has the tokens that a stalled corosync doesn't read.
             self._data.token_waits.restart(event.node, event.time_ns)
 
+    def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
+        if body.kind == "orf_token":
+            self._unheard.add(body.source)
+
     def _on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
+        was_dropped = event.node in self._unheard
+        self._unheard.discard(event.node)
         if body.reason != RETRANSMIT_TIMEOUT:
             return
         self._data.tokens_resent.add(event.time_ns)
         # Nodes resend the token during every stall. That is a step of the story only if it replaces a lost packet.
         causes = self._data.chain.find_causes(event, can_add=False, max_steps=3)
         kind = causes[0].kind if causes else ""
-        if kind == "packets_lost" or (kind in ("drop_token", "drop_packet") and self._replaces_lost_token(event)):
+        if kind == "packets_lost" or (kind in ("drop_token", "drop_packet") and was_dropped):
             self._data.chain.count("token_resent", event, causes)
-
-    def _replaces_lost_token(self, event: ev.Event) -> bool:
-        """Return whether a node resends the token that was lost. The other nodes only resend duplicates."""
-        causes = (cause.body for cause, _ in self._data.graph.trace_back(event.id, 3))
-        return any(isinstance(body, ev.DatagramDropped) and body.source == event.node for body in causes)
 
     def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
         if not (body.resent or body.requested) and (self._data.is_simulation or event.inferred):
@@ -131,9 +136,11 @@ class PlotBuilder:
         self._data.queue_depth.add(event.time_ns, sum(self._queued.values()))
 
     def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
-        if body.state != "GATHER" or body.reason != GatherReason.TOKEN_LOST_OPERATIONAL:
-            return
         data = self._data
+        if body.state != "GATHER" or not (
+            body.reason == GatherReason.TOKEN_LOST_OPERATIONAL or self._is_further_timeout(event, body)
+        ):
+            return
         data.token_timeouts.add(event.time_ns)
         step = data.chain.add("token_timeout", event)
         # The members' reports of one timeout are merged, but a node's second report is always another timeout.
@@ -146,6 +153,15 @@ class PlotBuilder:
                 return  # The timer expired during the pause and fired late, so it doesn't date a wait.
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
+
+    def _is_further_timeout(self, event: ev.Event, body: totem.StateEntered) -> bool:
+        """Return whether a simulated token has timed out again before the previous timeout has removed any node."""
+        data = self._data
+        if not data.is_simulation or body.reason not in TOKEN_LOSS_REASONS:
+            return False
+        recent = data.chain.find_recent(["token_timeout"], event.time_ns - RECURRENCE_WINDOW_NS)
+        is_timer = isinstance(data.graph.timeline[event.cause].body, ev.TimerExpired)  # A join has the same reason.
+        return is_timer and bool(recent) and not data.chain.find_recent(["removed"], recent[0].time_ns)
 
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         self._captured_requests = ()  # Sequence numbers restart in each membership.

@@ -399,7 +399,7 @@ class StepBuilder:
             _set_detail(chain.add("left", event, change.left, causes=stops), event, "" if has_failed else "cleanly")
         if removed := sorted({*change.removed, *self._confirm_removals(event, body)}):
             self._add_removal(event, body, removed, self._find_removal_causes(event, removed, stops))
-        elif body.unannounced and (latest := chain.get_latest("removed")) and not self._has_failed_since(latest, body):
+        elif body.unannounced and (latest := self._find_removal(event)) and not self._has_failed_since(latest, body):
             chain.by_event[event.id] = latest
             # A capture of an isolated node shows its membership, but not what led to it.
             found = chain.find_causes(event, can_add=False) if not latest.causes else ()
@@ -437,16 +437,23 @@ class StepBuilder:
     def _add_removal(
         self, event: ev.Event, body: totem.MembershipInstalled, removed: list[int], causes: list[IncidentStep]
     ) -> None:
-        change = self._data.facts.membership_change
+        """Add the step for removed nodes. If a simulated minority reports itself, it has only lost its peers so far."""
+        change, latest = self._data.facts.membership_change, self._chain.get_latest("removed")
+        is_minority = self._data.is_simulation and set(removed) <= set(body.members)
+        if self._data.is_simulation and not change.is_split and latest and bool(latest.custom_type) != is_minority:
+            if is_minority and set(removed) <= set(latest.nodes) and causes and set(causes) <= set(latest.causes):
+                self._chain.by_event[event.id] = latest  # The repetition counts once the other nodes confirm it.
+                self._minorities |= dict.fromkeys(removed, latest)
+                return
+            self._chain.close("removed")
         step = self._chain.add("removed", event, removed, causes=causes)
-        is_minority = set(removed) <= set(body.members)
         if change.is_split:
             step.kind, step.custom_type = "split", None
-        elif change.removed == body.members and self._is_only_witness(body):
-            step.custom_type = _PEERS_LOST
-        elif is_minority and self._data.is_simulation and (step.event_id == event.id or step.custom_type):
+        elif is_minority:
             step.custom_type = _PEERS_LOST
             self._minorities |= dict.fromkeys(removed, step)
+        elif change.removed == body.members and self._is_only_witness(body):
+            step.custom_type = _PEERS_LOST
         else:
             removers = self._data.format_nodes(change.removed_by, 5)
             _set_detail(step, event, f"by {removers}" if removers else "")
@@ -454,21 +461,28 @@ class StepBuilder:
     def _confirm_removals(self, event: ev.Event, body: totem.MembershipInstalled) -> list[int]:
         """Return the nodes that a membership removes, and that had formed their own membership noticeably earlier.
 
-        If both happen at about the same time, the step of their own membership becomes that of their removal.
+        If both happen at about the same time, the step of their own membership becomes that of their removal. One
+        minority doesn't remove another.
         """
-        change, late = self._data.facts.membership_change, []
-        for node in change.rejoined:
-            self._minorities.pop(node, None)
-        for node in self._minorities.keys() & set(body.unannounced) - set(body.members):
-            step = self._minorities.pop(node)
-            if event.time_ns - step.time_ns < SECOND or change.is_split:
-                step.custom_type = None
-            else:
-                late.append(node)
-        latest = self._chain.get_latest("removed") if self._data.is_simulation and not change.is_split else None
-        if latest and latest.custom_type and (late or set(change.removed) - set(body.members)):
-            self._chain.close("removed")
-        return late
+        facts = self._data.facts
+        self._minorities = {node: step for node, step in self._minorities.items() if node in facts.departed}
+        if facts.departed.issuperset(body.members):
+            return []
+        gone = self._minorities.keys() & set(body.unannounced) - set(body.members)
+        steps = {node: self._minorities.pop(node) for node in gone}
+        recent = {step for step in steps.values() if step.custom_type and event.time_ns - step.time_ns < SECOND}
+        confirmed = {step for step in recent if gone.issuperset(step.nodes)}
+        for step in confirmed:
+            step.custom_type = None
+        return [node for node, step in steps.items() if step not in confirmed]
+
+    def _find_removal(self, event: ev.Event) -> IncidentStep | None:
+        """Return the step that a membership only repeats, which is its node's own removal, or else the latest one."""
+        latest = self._chain.get_latest("removed")
+        if latest is None or event.node not in self._data.facts.departed or latest.kind == "split":
+            return latest
+        own = (step for step in reversed(self._chain.steps) if step.kind == "removed" and event.node in step.nodes)
+        return next(own, latest)
 
     def _has_failed_since(self, removal: IncidentStep, body: totem.MembershipInstalled) -> bool:
         """Return whether a simulated membership lacks a node that failed after `removal`, such as within a minority."""
