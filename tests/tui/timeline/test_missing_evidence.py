@@ -7,11 +7,13 @@ from pathlib import Path
 import pytest
 
 from tests.analysis.histories import list_arrows
+from tests.diagnosis.incident.test_timeline_events import open_files
 from tests.replay.capture_files import read_frames, write_frames
 from tests.replay.recordings import KNET, TRACES, needs_lab_recordings
 from tests.tui.timeline.situations import read_capture, read_files, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history.state_lanes import LaneSeverity
+from totemviz.diagnosis.report import render_text
 from totemviz.lessons.recordings import find_recording
 from totemviz.state.facts import Component, FactKey
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
@@ -118,3 +120,13 @@ def test_removal_during_a_gap_is_not_dated_by_the_next_membership() -> None:
 def test_retransmit_list_that_is_stuck_again_after_a_rejoin_gets_another_card() -> None:
     history = read_files([TRACES / "n-mtu-hole" / "pve1.pcap.gz"])
     assert [history.describe(step)[1] for step in history.steps][-2:] == ["rejoined", "is stuck"]
+
+
+@needs_lab_recordings
+def test_summary_names_the_node_that_is_missing_after_a_gap() -> None:
+    def summarize(*paths: Path) -> str:
+        return " ".join(" ".join(render_text(open_files(*paths).build_report())).split())
+
+    assert "before the gap includes node 3, but no later" in summarize(*TRACES.with_name("replay").glob("replaced.*"))
+    restart = TRACES.with_name("recordings") / "all-captures" / "power-loss"
+    assert "before the gap" not in summarize(restart / "pve3.pcap.gz", restart / "authkey")

@@ -63,7 +63,21 @@ def find_evidence_gaps(history: LogHistory, *, is_healthy: bool) -> Iterator[Fin
     if absent := history.logs.absent_at_start:
         yield _make_gap("absent_at_start", others=absent)
     for capture_gap in history.iter_entries(CAPTURE_GAP):
-        yield _make_gap("not_recorded", since=capture_gap, duration=float(capture_gap.values[0]))
+        missing = _find_members_lost_in_gap(history, capture_gap.time_ns)
+        yield _make_gap("not_recorded", since=capture_gap, duration=float(capture_gap.values[0]), others=missing)
+
+
+def _find_members_lost_in_gap(history: LogHistory, gap_ns: int) -> list[str]:
+    """Return the members from before a gap in a capture that no later membership lists, not even as having left.
+
+    A node that is alone after the gap shows nothing about the others.
+    """
+    before = [ring for host in history.hosts if (ring := host.rings.find_last_before(gap_ns))]
+    after = [ring for host in history.hosts for ring in host.rings.iter_since(gap_ns)]
+    if not (before and any((ring.size or 0) > 1 for ring in after)):
+        return []
+    known = {node for ring in after for node in (*(ring.members or ()), *ring.left)}
+    return sorted({*(max(before, key=lambda ring: ring.time_ns).members or ())} - known, key=int)
 
 
 def is_too_short_to_judge(history: LogHistory) -> bool:
