@@ -150,3 +150,21 @@ def test_line_without_a_prefix_gets_neither_a_time_nor_a_host(tmp_path: Path) ->
     with InputOpener() as opener:
         report = render_text(opener.open_inputs([str(tmp_path / "journal.txt")]).build_report())
     assert f"  {error}" in report
+
+
+def test_card_from_a_line_without_a_timestamp_has_no_time_and_no_delay(tmp_path: Path) -> None:
+    (tmp_path / "journal.txt").write_text(
+        "Mar 02 10:00:00 pve1 pve-ha-lrm[5]: got shutdown request with shutdown policy 'conditional'\n"
+        "Mar 02 10:00:00 pve1 pve-ha-lrm[5]: shutdown LRM, stop all services\n"
+        "Mar 02 10:00:10 pve1 pve-ha-lrm[6]: stopping service ct:107\n"
+        "service 'ct:107' in error state, must be disabled and fixed first\n"
+    )
+    text = draw(read_files([tmp_path / "journal.txt"]))
+    assert next(line for line in text.splitlines() if "10:00:00" in line).split() == [
+        "1",
+        "10:00:00",
+        "2",
+        "no",
+        "time",
+    ]
+    assert "10.0 s" not in text

@@ -139,7 +139,7 @@ class Scrubber(CanvasWidget):
         known_ns = timeline[len(timeline) - 1].time_ns if len(timeline) else 0
         known_ns = max(known_ns, context.now_ns)
         self._end_ns = max(1, round_up_time_scale(known_ns) if context.session.can_intervene else known_ns)
-        end = f" {format_duration(self._end_ns)} " if context.state.has_times else " "
+        end = f" {format_duration(self._end_ns)} " if context.state.has_times and self._end_ns > 1 else " "
         self._width = max(10, width - self._start - len(end))
         now = self._time_to_column(context.now_ns)
         last_known = self._time_to_column(known_ns)

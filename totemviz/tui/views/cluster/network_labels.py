@@ -229,7 +229,8 @@ class NetworkLabels:
         is_isolated = len(sources) == len(state.nodes) - 1 > 1
         peers = "any node" if is_isolated else format_nodes(state, sources)
         if state.is_from_logs and state.nodes[nodeid].state_text == REMOVED and not is_isolated:
-            wordings = ["✕ link down"]  # A peer that has restarted no longer reports the link, which isn't a repair.
+            # A peer that has restarted no longer reports the link, which isn't a repair.
+            wordings = [f"✕ {peers} logged link down", f"✕ link down ({peers})", f"✕ to {peers}", "✕ link down"]
         elif not state.is_simulated:
             wordings = [f"✕ no link to {peers}", f"✕ to {peers}", f"✕ to {format_count(len(sources), 'node')}"]
         elif all((nodeid, source) in self._cuts for source in sources):

@@ -271,6 +271,8 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         time = ""
     elif step.kind == "note" and step.event_id < 0:
         time = "not recorded"
+    elif is_undated(surface, step):
+        time = "no time"
     elif step.spread_ns >= SECOND or (not surface.data.is_simulation and step.last_ns - step.time_ns >= SECOND):
         # The time applies only to the first node or the first occurrence.
         time = f"from {'≈ ' if is_time_inferred(surface, step) else ''}{time.removeprefix('at ')}"
@@ -307,6 +309,17 @@ def _count_repeats(surface: RunCanvas, step: IncidentStep) -> int:
     count = bisect_right(step.repeats_ns, surface.cursor_ns if step.time_ns <= surface.cursor_ns else step.last_ns)
     is_per_node = len(step.nodes) > 1 and step.kind not in _FULLY_COUNTED_KINDS
     return min(count, *map(step.count_repeats, step.nodes)) if is_per_node else count
+
+
+def is_undated(surface: RunCanvas, step: IncidentStep) -> bool:
+    """Return whether a step comes from a log line without a timestamp, which only has the time of a neighboring line.
+
+    The event of a step comes just before its line, or just after the last line with the same time.
+    """
+    timeline, line_ids = surface.run.history.timeline, surface.data.log_event_ids
+    index = bisect_right(line_ids, step.event_id)
+    neighbors = (timeline[line_id] for line_id in reversed(line_ids[max(0, index - 1) : index + 1]))
+    return step.event_id >= 0 and next((line.inferred for line in neighbors if line.time_ns == step.time_ns), False)
 
 
 def is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:

@@ -20,6 +20,7 @@ from totemviz.tui.views.timeline.card_layout import (
     arrange_key,
     format_repeats,
     is_time_inferred,
+    is_undated,
     make_shared_cards,
 )
 from totemviz.tui.views.timeline.card_painter import draw_badge, draw_cards, draw_key
@@ -290,6 +291,8 @@ class PanelRenderer:
 
     def _format_when(self, step: IncidentStep, is_repeated: bool = False) -> str:
         """Return a phrase such as `at +63.0 s`, or `from +63.0 s` if the step stands for different times."""
+        if is_undated(self.surface, step):
+            return "at an unknown time"
         time = self.surface.scene.format_step_time(step.time_ns - self.surface.run.origin_ns).removeprefix("at ")
         mark = "≈ " if is_time_inferred(self.surface, step) else ""
         return f"{'from' if step.spread_ns >= SECOND or is_repeated else 'at'} {mark}{time}"

@@ -237,10 +237,10 @@ class TokenPlot:
 
         The text avoids other text, so call this after `draw` and after the numbers of the incident's steps are drawn.
         """
-        self._label_peak(self._verdicts)
+        peak = self._label_peak(self._verdicts)
         for timeout_ns, columns in self._list_timeout_periods() if self._height > 1 else ():
             self._label_timeout(timeout_ns, columns)
-        self._describe_calm_periods(self._verdicts)
+        self._describe_calm_periods(self._verdicts, peak)
 
     def _label_timeout(self, timeout_ns: int, columns: range) -> None:
         surface = self._surface
@@ -270,11 +270,12 @@ class TokenPlot:
                 verdicts.append(_Wait.LATE if wait_ns and end_ns > late_since_ns else _Wait.NORMAL)
         return verdicts[::-1]
 
-    def _label_peak(self, verdicts: list[_Wait]) -> None:
+    def _label_peak(self, verdicts: list[_Wait]) -> range:
+        """Write the longest wait if it is abnormal, and return the columns of that text if it is near the bottom."""
         surface, peak_ns = self._surface, max(self._waits_ns, default=0)
         is_estimate = surface.data.facts.state.are_timeouts_assumed and surface.data.source is TimelineSource.LOG
         if not peak_ns or is_estimate:  # An estimate would only repeat the assumed timeout.
-            return
+            return range(0)
         column = self._waits_ns.index(peak_ns)
         y = max(self._top, self._top + self._height - math.ceil(peak_ns / self._row_ns))
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
@@ -286,10 +287,12 @@ class TokenPlot:
             free = find_longest_true_streak(is_free)
             text = choose_label((f" longest wait {duration} ",), len(free) if column - free.stop < 8 else 0)
             start = free.stop - len(text)
-        if verdicts[column] is not _Wait.NORMAL:
-            surface.put(start, y, text, surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
+        if verdicts[column] is _Wait.NORMAL:
+            return range(0)
+        surface.put(start, y, text, surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
+        return range(start, start + len(text) if y > self._top + self._height - 4 else start)
 
-    def _describe_calm_periods(self, verdicts: list[_Wait]) -> None:
+    def _describe_calm_periods(self, verdicts: list[_Wait], peak: range) -> None:
         surface, bottom = self._surface, self._top + self._height - 1
         if surface.data.source is TimelineSource.LOG:
             labels = ["logs show only the waits that time out"]
@@ -305,6 +308,7 @@ class TokenPlot:
             for wait_ns, verdict, (start_ns, _) in zip(self._waits_ns, verdicts, self._columns, strict=True)
         ]
         whole = [severity in (LaneSeverity.HEALTHY, LaneSeverity.UNKNOWN) for severity in severities]
+        whole[peak.start : peak.stop] = [False] * len(peak)  # The two texts would be read as one.
         labels = ["the token keeps circulating", "circulating"]
         if set(verdicts) == {_Wait.NORMAL}:
             labels.insert(0, f"{labels[0]}: no node waits longer than {format_duration(max(self._waits_ns))}")
