@@ -73,12 +73,14 @@ def check_causes(sample: Sample) -> Iterator[str]:
 def check_arrows_of_shared_cards(sample: Sample) -> Iterator[str]:
     """Check that each arrow into a card of several nodes is also found from each node's own first event.
 
-    A card about the membership is left out, because its events are those of other nodes.
+    A card about the membership is left out, because its events are those of other nodes. So is one about adopted files,
+    because the causal graph doesn't lead from them to the forced quorum.
     """
     history, seen = sample.history, set()
     for event_id, step in sorted(history.data.chain.by_event.items()):
         event = history.timeline[event_id]
-        if not step.nodes[1:] or step.type.place == "membership" or event.node not in step.nodes:
+        is_left_out = step.type.place == "membership" or step.kind == "changes_adopted"
+        if is_left_out or not step.nodes[1:] or event.node not in step.nodes:
             continue
         if (step, event.node) not in seen:
             seen.add((step, event.node))
