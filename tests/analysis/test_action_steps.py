@@ -47,7 +47,11 @@ def test_a_refused_command_has_a_card():
 def test_a_failed_migration_has_a_card():
     migration = do.MigrateGuest(at=START, node=1, vmid=110, target=3)
     history = simulate(45, migration, do.CutPower(at=seconds(12), node=3), ha=HA)
-    assert "migration to C requested > VM 110 migration failure noticed" in list_arrows(history)
+    assert set(list_arrows(history)) >= {
+        "migration to C requested > VM 110 migration to C fails",
+        "C loses power > VM 110 migration to C fails",
+        "VM 110 migration to C fails > VM 110 migration failure noticed",
+    }
 
 
 @pytest.mark.slow

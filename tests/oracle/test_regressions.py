@@ -49,6 +49,9 @@ STUCK_AFTER_REGAINING_LOCK = make_run(
 PAUSED_DURING_PARTITION = make_run(55, (10, "Pause corosync", 5, "30s"), (25, "Isolate", 1), nodes=5)
 
 CAUSES = {
+    "the target of a migration has no quorum": make_run(
+        60, (10, "Run ha-manager", 1, "crm-command migrate vm:110 pve2"), (11, "Isolate", 2)
+    ),
     "a commit token is lost": make_varied_run(120054)._replace(duration_s=71),
     "QNetd drops a frozen node": make_run(
         60, (5, "Break the watchdog", 2), (6, "Freeze all", 2, "30s"), nodes=2, has_qdevice=True
@@ -347,6 +350,7 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_run(20, (10, "Isolate", 1), (10, "Isolate", 2), (14, "Pause corosync", 3, "30s"), nodes=5),
         check_card_words,
     ),
+    "the last node is alone too": (make_busy_run(177001)._replace(duration_s=11), check_card_words),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

@@ -270,7 +270,8 @@ class HaCausalRules(CausalRules):
         if body.old in (*_HA_REQUEST_STATES, "freeze"):
             if previous >= 0 and self.timeline[previous].body.new != body.old:  # The master has read an older status.
                 return Cause(self._find_previous(ev.GuestStopped, body.name, event), "so")
-            return Cause(previous, "so")
+            failure = self._find_previous(ev.GuestMigrationFailed, body.name, event)
+            return Cause(failure, "the HA master reads the result") if failure > previous else Cause(previous, "so")
         vmid = body.name.partition(":")[2]
         actions = [("ha_manager", vmid), _NODE_COMMAND, *([("migrate_guest", vmid)] if body.new == "migrate" else [])]
         command = self._find_latest(ev.Intervened, actions, event, HA_DELAY_NS)
@@ -340,6 +341,21 @@ class HaCausalRules(CausalRules):
     def _why_guest_start_failed(self, event: Event, body: ev.GuestStartFailed) -> Cause:
         """Attribute a failed start to the HA master's decision, or to the stop that the guest's node detected."""
         return Cause(self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.guest, event), "so HA starts it")
+
+    def _why_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Cause:
+        """Attribute a failed migration to a failure of its target since the request, or to its lack of quorum."""
+        ended = self._find_previous(_EXIT_EVENTS, ("corosync", body.target), event)
+        lost = self._find_previous(corosync.QuorumChanged, ("lost", body.target), event)
+        has_ended = ended > min(lost, *self._also_guest_migration_failed(event, body))
+        return Cause(self._resolve_to_reset(ended) if has_ended else lost, "the target can't take the guest")
+
+    def _also_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Iterator[int]:
+        """Find the request for a migration."""
+        keys = [
+            *((body.guest, state) for state in ("migrate", "relocate")),
+            ("migrate_guest", body.guest.split(":")[1]),
+        ]
+        yield self._find_latest((ev.HaStateChanged, ev.Intervened), keys, event, event.time_ns)
 
     def _why_ha_command_ignored(self, event: Event, body: ev.HaCommandIgnored) -> Cause:
         """Attribute an ignored command to the change that appended it to the HA master's queue."""

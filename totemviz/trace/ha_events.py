@@ -130,6 +130,16 @@ class GuestStartFailed(Observation, frozen=True, gc=False, tag="guest_start_fail
     guest: str
 
 
+class GuestMigrationFailed(Observation, frozen=True, gc=False, tag="guest_migration_failed"):
+    """A guest stays on this node, because the target of its migration went down or had no quorum.
+
+    `guest` is the HA service ID, such as `vm:100`. `target` is the ID of the node that it was to move to.
+    """
+
+    guest: str
+    target: int
+
+
 class GuestStopped(Observation, frozen=True, gc=False, tag="guest_stopped"):
     """A guest is no longer running on this node.
 

@@ -291,6 +291,10 @@ REPORTS: dict[str, Reporter] = {
     "GUESTS migrated to NODES": reported(ev.GuestStarted, lambda body, _: body.source),
     "GUESTS relocation begins": reported(ev.HaStateChanged, lambda body, _: body.new in ("migrate", "relocate")),
     "GUESTS started twice": reported(ev.GuestStarted, lambda body, _: body.twice),
+    "GUESTS migration to NODES fails": lambda sample, _: [
+        Report(event.time_ns, (event.body.guest, event.body.target))
+        for event in sample.list_events(ev.GuestMigrationFailed)
+    ],
     "GUESTS migration failure noticed": list_failed_migrations,
     "GUESTS start fails on NODES": reported(ev.GuestStartFailed),
     "GUESTS crashed on NODES": reported(ev.GuestStopped, lambda body, _: body.reason == "crashed"),

@@ -44,6 +44,7 @@ from totemviz.state.facts import (
     get_disk_fault_status,
 )
 from totemviz.state.node import MIGRATING_STATES
+from totemviz.state.votes import count_votes
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -151,6 +152,7 @@ class StepBuilder:
             ev.HaStateChanged: self._on_ha_state_changed,
             ev.GuestStarted: self._on_guest_started,
             ev.GuestStartFailed: self._on_guest_start_failed,
+            ev.GuestMigrationFailed: self._on_migration_failed,
             ev.GuestStopped: self._on_guest_stopped,
         }
 
@@ -468,7 +470,9 @@ class StepBuilder:
         self._minorities = {node: step for node, step in self._minorities.items() if node in facts.departed}
         if facts.departed.issuperset(body.members):
             return []
-        gone = self._minorities.keys() & set(body.unannounced) - set(body.members)
+        absent = self._minorities.keys() & set(body.unannounced) - set(body.members)
+        state, votes = facts.state, count_votes(facts.state, body.members)
+        gone = {node for node in absent if count_votes(state, state.nodes[node].members) < votes}
         steps = {node: self._minorities.pop(node) for node in gone}
         recent = {step for step in steps.values() if step.custom_type and event.time_ns - step.time_ns < SECOND}
         confirmed = {step for step in recent if gone.issuperset(step.nodes)}
@@ -647,6 +651,13 @@ class StepBuilder:
 
     def _on_guest_start_failed(self, event: ev.Event, body: ev.GuestStartFailed) -> None:
         _add_guest(self._add("guest_start_failed", event), event, body.guest)
+
+    def _on_migration_failed(self, event: ev.Event, body: ev.GuestMigrationFailed) -> None:
+        """Add a step whose causes are the fault on the target and whatever began the migration."""
+        chain, graph = self._chain, self._data.graph
+        request = graph.timeline[graph.find_causes(event)[-1].event_id]
+        causes = [*chain.find_causes(event), *chain.find_causes(request, can_add=False)]
+        _add_guest(chain.add("migration_aborted", event, [body.target], causes=causes), event, body.guest)
 
     def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
         if body.reason == "crashed" and not self._data.is_simulation:  # A simulation shows the intervention.
