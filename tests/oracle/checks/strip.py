@@ -83,11 +83,12 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     "a token circulates, but no node has quorum|no quorum": lambda sample, _, period: (
         has_token(sample, period) and lacks_quorum(sample, period)
     ),
-    f"(?:token )?timeout {_DURATION}": lambda sample, words, _: is_configured(sample, read_duration_ns(words)),
-    f"longest wait {_DURATION}": lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
-    _DURATION: lambda sample, words, _: (
-        is_configured(sample, read_duration_ns(words)) or is_longest_wait(sample, read_duration_ns(words))
+    f"(?:token timeout|timeout|limit) {_DURATION}": lambda sample, words, _: is_configured(
+        sample, read_duration_ns(words)
     ),
+    "timeout": lambda *_: True,  # This only names the line of the threshold.
+    f"longest wait {_DURATION}": lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
+    _DURATION: lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
 }
 """For each note in the token plot, a function that says whether it is true of the period that it is written over."""
 

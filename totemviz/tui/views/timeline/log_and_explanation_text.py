@@ -7,6 +7,7 @@ from bisect import bisect_right
 
 from textual.geometry import Region
 
+from totemviz.totem.effects import Log
 from totemviz.trace.events import Event
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.drawing.palette import Tone
@@ -27,6 +28,7 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TimedTextLine]:
 
 
 def _format_log_line(surface: RunCanvas, event: Event) -> TimedTextLine:
+    assert isinstance(event.body, Log)
     writer = f"{surface.data.format_nodes([event.node])} " if event.node else ""
     text = f"{writer}{event.body.subsystem}: {event.body.text}"
     return TimedTextLine(text, event.id, event.time_ns, has_time=not event.inferred)
