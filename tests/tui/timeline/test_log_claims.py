@@ -168,3 +168,19 @@ def test_card_from_a_line_without_a_timestamp_has_no_time_and_no_delay(tmp_path:
         "time",
     ]
     assert "10.0 s" not in text
+
+
+def test_first_sign_of_a_running_node_is_only_the_latest_time_of_its_boot(tmp_path: Path) -> None:
+    history = read_lines(
+        tmp_path,
+        "10:00:04 pve1 watchdog-mux[3]: client watchdog expired - disable watchdog updates",
+        "10:20:42 pve1 kernel: tg3 nic0: Link is up at 1000 Mbps, full duplex",
+        "10:20:51 pve1 pve-ha-lrm[9]: starting service vm:100",
+    )
+    assert "by 10:20:42" in draw(history)
+
+
+@needs_lab_recordings
+def test_node_whose_log_breaks_off_has_a_lane_of_its_own() -> None:
+    text = draw(read_files([TRACES.with_name("cases") / "post-seven-nodes-at-once" / "journal.txt"]))
+    assert [line.split()[0] for line in text.splitlines() if " host " in line] == ["pve7"]

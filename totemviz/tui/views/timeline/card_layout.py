@@ -38,6 +38,9 @@ _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_cra
 _DATED_BY_THEIR_LINES = frozenset({"lock_expired", "guest_restarted"})
 """The steps whose `inferred_verb` says only what a log line states at that time."""
 
+_DATED_BY_A_LATER_SIGN = frozenset({"booted", "corosync_restarted"})
+"""The steps that a recording can imply by a sign that comes any time later."""
+
 _WORST_OUTCOMES = frozenset({"fenced", "corosync_exited", "guest_duplicated", "guest_given_up", "write_lost"})
 """The kinds of steps whose cards are among the last to collapse."""
 
@@ -273,6 +276,8 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         time = "not recorded"
     elif is_undated(surface, step):
         time = "no time"
+    elif step.kind in _DATED_BY_A_LATER_SIGN and is_time_inferred(surface, step):
+        time = "by " + scene.format_step_time(step.time_ns + step.spread_ns - surface.run.origin_ns).removeprefix("at ")
     elif step.spread_ns >= SECOND or (not surface.data.is_simulation and step.last_ns - step.time_ns >= SECOND):
         # The time applies only to the first node or the first occurrence.
         time = f"from {'≈ ' if is_time_inferred(surface, step) else ''}{time.removeprefix('at ')}"
