@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from math import inf
@@ -195,8 +195,8 @@ class LaneRows:
         self.membership, self._qdevice = rows.get(MEMBERSHIP_KEY), rows.get(QDEVICE_KEY)
         self.components = {key.component for key in rows}
         guests = sorted(str(key.owner) for key in rows if key.component is Component.GUEST)
-        is_log = data.source is TimelineSource.LOG
-        self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, data.added_ns, is_log=is_log)
+        logged = data.logged_nodes if data.source is TimelineSource.LOG else set()
+        self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, data.added_ns, logged)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows, {})
 
     def put_threatened_first(self) -> None:
@@ -348,10 +348,10 @@ def _is_host_row_redundant(rows: list[LaneRow]) -> bool:
     return first is not last and last.name == Component.HOST and not (is_stopping or ends_blank)
 
 
-def _is_noteworthy(row: LaneRow, is_log: bool) -> bool:
+def _is_noteworthy(row: LaneRow, has_log: bool) -> bool:
     """Return whether a row has a problem, or shows a host whose log breaks off and later continues."""
     severities = [severity for severity, _ in groupby(span.state.severity for span in row.spans)]
-    return row.has_problem or (is_log and row.name == Component.HOST and LaneSeverity.UNKNOWN in severities[1:-1])
+    return row.has_problem or (has_log and row.name == Component.HOST and LaneSeverity.UNKNOWN in severities[1:-1])
 
 
 def _group_owners(
@@ -359,8 +359,7 @@ def _group_owners(
     components: tuple[Component, ...],
     rows: dict[FactKey, LaneRow],
     added_ns: Mapping[Any, int],
-    *,
-    is_log: bool = False,
+    logged_nodes: Container[object] = (),
 ) -> list[_Group]:
     """Group nodes or guests by the appearance of their problems, in the order in which the problems began.
 
@@ -373,7 +372,9 @@ def _group_owners(
             continue
         if _repeats_lack_of_quorum(own.get(Component.PMXCFS), own.get(Component.QUORUM)):
             del own[Component.PMXCFS]
-        shapes = {component: _get_shape(row) for component, row in own.items() if _is_noteworthy(row, is_log)}
+        shapes = {
+            component: _get_shape(row) for component, row in own.items() if _is_noteworthy(row, owner in logged_nodes)
+        }
         peers = (group for group in groups if added_ns.get(group.owners[0]) == added_ns.get(owner))
         group = next((group for group in peers if _look_alike(group.shapes, shapes)), None)
         if group is None:
