@@ -66,7 +66,7 @@ class HistoryData:
         self.facts = FactLog()
         self.lanes: defaultdict[FactKey, Lane] = defaultdict(Lane)
         self.graph = graph
-        self.chain = StepChain(graph)
+        self.chain = StepChain(graph, is_recording=not self.is_simulation)
         # A recording can end, or lose sight of a node, during a wait.
         self.token_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)
         self.fsync_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)

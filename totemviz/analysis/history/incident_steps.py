@@ -227,16 +227,17 @@ class StepChain:
     """The steps of incidents of a timeline, with their causes.
 
     Create an empty chain with the timeline's `CausalGraph`, and call `add` for each step in the order of the events.
+    Set `is_recording` unless the timeline is that of a simulation.
 
     Attributes:
         steps: All steps, in time order.
         by_event: The step that each event is part of, by event ID.
     """
 
-    def __init__(self, graph: CausalGraph) -> None:
+    def __init__(self, graph: CausalGraph, *, is_recording: bool = False) -> None:
         self.steps: list[IncidentStep] = []
         self.by_event: dict[int, IncidentStep] = {}
-        self._graph = graph
+        self._graph, self._is_recording = graph, is_recording
         self._latest: dict[str, IncidentStep] = {}
         self._open: dict[str, list[IncidentStep]] = {}
         """The steps of each kind that an event might still join, in the order of their creation."""
@@ -308,6 +309,8 @@ class StepChain:
             return False  # Otherwise, the boot would seem to have worked.
         if set(nodes) == set(step.nodes):
             return True
+        if self._is_recording and abs(time_ns - step.time_ns) < SECOND and bool(causes) == bool(step.causes):
+            return True  # Reports within the same second can be out of order, and so can their causes.
         added = set(nodes) - set(step.nodes)
         later = takewhile(lambda other: other is not step, reversed(self.steps))
         is_in_order = not added or all(added.isdisjoint(other.nodes) for other in later)
