@@ -103,7 +103,7 @@ def test_capture_shows_the_deliveries_and_the_written_line():
         assert read_watched_value(state, nodeid) == WatchedValue(Presence.PRESENT, "memory: 2048", 2)
         assert summarize(state, nodeid)[1:] == [
             "1: create 100.conf",
-            "1: 100.conf: memory: 2048",
+            "1: 100.conf.tmp: memory: 2048",
             "1: rename 100.conf",
             "2: create 101.conf",
             "2: memory: 2048",

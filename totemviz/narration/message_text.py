@@ -31,6 +31,8 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
     if content.purpose is not Purpose.FILE_CHANGE:
         return (PURPOSE_LABELS[content.purpose][0],)
     name = content.file.rpartition("/")[2]
+    if content.operation == "write" and content.path != content.file:
+        name += ".tmp"  # The content reaches the file itself only with a later rename.
     if content.operation == "write" and not content.offset and not content.is_secret:
         watched = state.files.watched
         is_watched = watched is not None and watched.matches(content.file)

@@ -165,6 +165,12 @@ class ClusterData:
         has_reported = node.quorate is not None or any(key[0] == nodeid for key in self.host_links)
         return has_reported and node.state_text not in (REMOVED, LEFT_CLEANLY)
 
+    def is_membership_current(self, ring_id: totem.RingId) -> bool:
+        """Return whether a membership is known to last. A recording must still show one of its members in it."""
+        return self.is_simulated or any(
+            node.ring_id == ring_id and node.state == "OPERATIONAL" for node in self.nodes.values()
+        )
+
     def might_be_member(self, peer: int, nodeid: int) -> bool:
         """Return whether `peer` is in a node's membership, or logs show neither that membership nor its absence."""
         node, other = self.nodes[nodeid], self.nodes.get(peer)

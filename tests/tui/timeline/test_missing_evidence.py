@@ -13,9 +13,11 @@ from tests.replay.recordings import KNET, TRACES, needs_lab_recordings
 from tests.tui.timeline.situations import read_capture, read_files, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history.state_lanes import LaneSeverity
+from totemviz.debugger.cursor import Cursor
 from totemviz.diagnosis.report import render_text
 from totemviz.lessons.recordings import find_recording
 from totemviz.state.facts import Component, FactKey
+from totemviz.totem.effects import MembershipInstalled
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
 
@@ -130,3 +132,21 @@ def test_summary_names_the_node_that_is_missing_after_a_gap() -> None:
     assert "before the gap includes node 3, but no later" in summarize(*TRACES.with_name("replay").glob("replaced.*"))
     restart = TRACES.with_name("recordings") / "all-captures" / "power-loss"
     assert "before the gap" not in summarize(restart / "pve3.pcap.gz", restart / "authkey")
+
+
+@needs_lab_recordings
+def test_rate_of_messages_includes_the_nodes_without_a_capture() -> None:
+    sent = read_files([TRACES / "n-coldboot-busy" / "pve3.pcap.gz"]).data.messages_sent
+    assert 85 <= sent.get_count(3 * SECOND, 6 * SECOND) <= 95  # Three clients each send 10 messages per second.
+
+
+@needs_lab_recordings
+def test_capture_of_a_paused_node_shows_its_rejoin_but_no_current_members() -> None:
+    directory = TRACES.with_name("recordings") / "all-captures" / "corosync-paused"
+    history = read_files(directory / name for name in ("pve3.pcap.gz", "corosync.conf", "authkey"))
+    assert [" ".join(history.describe(step)) for step in history.steps] == ["pve3 stalls", "pve3 rejoined"]
+    cursor = Cursor(history.timeline)
+    ring_id = next(event.body.ring_id for event in history.timeline if isinstance(event.body, MembershipInstalled))
+    for at_s, is_current in (4, True), (15, False):
+        cursor.move_to(history.timeline.position_at(at_s * SECOND))
+        assert cursor.state.is_membership_current(ring_id) == is_current

@@ -36,6 +36,7 @@ class PlotBuilder:
         self._unheard: set[int] = set()
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
         self._long_pause_ends_ns: dict[int, int] = {}
+        self._highest_seqs: dict[totem.RingId, int] = {}
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
         self.handlers: Handlers = {
@@ -57,8 +58,6 @@ class PlotBuilder:
             ev.FsyncFinished: lambda event, body: data.fsync_waits.stop(event.node, event.time_ns),
             ev.WriteFinished: self._on_write_finished,
         }
-        if not data.is_simulation:  # A simulation has an event for each message, which is rarer than a token visit.
-            self.handlers[totem.MessagesMulticast] = self._on_messages_multicast
 
     def add_change(self, change: FactChange) -> None:
         """End the waits of a node that is offline. A corosync that is blocked doesn't wait for the token either."""
@@ -79,6 +78,11 @@ class PlotBuilder:
     def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
         if event.node not in self._stalled:  # A capture also has the tokens that a stalled corosync doesn't read.
             self._data.token_waits.restart(event.node, event.time_ns)
+        if not self._data.is_simulation:  # A capture lacks the visits to other nodes, but `seq` counts their messages.
+            count = body.seq - self._highest_seqs.setdefault(body.ring_id, body.seq)
+            if count > 0:
+                self._data.messages_sent.add(event.time_ns, count)
+                self._highest_seqs[body.ring_id] = body.seq
 
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
         if body.kind == "orf_token":
@@ -116,10 +120,6 @@ class PlotBuilder:
                 chain.add("messages_resent", event, causes=causes)
         elif event.time_ns >= STARTUP_NS or chain.steps:
             chain.add("messages_resent", event).repeats_ns += [event.time_ns] * (count - 1)
-
-    def _on_messages_multicast(self, event: ev.Event, body: totem.MessagesMulticast) -> None:
-        if body.count > 0:
-            self._data.messages_sent.add(event.time_ns, body.count)
 
     def _on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
         self._submitted[event.node] = body.number
@@ -188,6 +188,7 @@ class PlotBuilder:
 
     def _on_capture_gap(self, event: ev.Event, body: ev.CaptureGap) -> None:
         self._data.token_waits.open_waits.clear()
+        self._highest_seqs.clear()
         if body.lasted_ns != ev.UNKNOWN:
             self._data.gap_ends_ns.append(event.time_ns + body.lasted_ns)
 

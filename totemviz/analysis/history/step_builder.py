@@ -406,10 +406,10 @@ class StepBuilder:
             # A capture of an isolated node shows its membership, but not what led to it.
             found = chain.find_causes(event, can_add=False) if not latest.causes else ()
             latest.causes += [cause for cause in found if cause.order < latest.order]
-        if change.rejoined:
+        if rejoined := change.rejoined or self._find_unseen_rejoin(event, body):
             causes = self._find_recovery_causes(event)
             removal = self._find_recurring_fault("removed", causes)
-            step = chain.add("rejoined", event, change.rejoined, causes=causes, ends=removal)
+            step = chain.add("rejoined", event, rejoined, causes=causes, ends=removal)
             self._rejoin = body.ring_id, step
         elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
             chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
@@ -421,6 +421,13 @@ class StepBuilder:
             self._note_captured_members(event, body)
         elif self._data.source is TimelineSource.LOG and body.members[1:]:
             self._member_since_ns.setdefault(event.node, event.time_ns)
+
+    def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
+        """Return the capturing node if all of its peers come from another membership, so that it had been removed."""
+        peers = set(body.members) - {event.node}
+        is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
+        were_apart = len(peers) > 1 and peers == set(body.joined) == set(body.left)
+        return (event.node,) if self._data.source is TimelineSource.CAPTURE and were_apart and not is_shown else ()
 
     def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add a step if a node has formed a membership with the same peers twice in a row, at different times."""

@@ -318,7 +318,10 @@ class _BlockPainter:
         if isinstance(item, Configuration):
             if item not in self._table.columns[-2:] or self._block.membership is None:
                 return []
-            return ["these came along", "came along"] if item.is_transitional else ["the members now", "members"]
+            if item.is_transitional:
+                return ["these came along", "came along"]
+            is_current = self._state.is_membership_current(self._block.membership.ring_id)
+            return ["the members now", "members"] if is_current else ["the last known members", "last known"]
         if self._is_lost(item):
             return [f"{format_node(self._state, item.sender)}'s client got its OK here", "got its OK"]
         progress = self._state.multicasts.messages.get((item.membership.ring_id, item.seq))
