@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import run_cluster, seconds
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.headline import render_headline, select_statements
 from totemviz.narration.statements.ring import NodeGathering
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
@@ -130,3 +132,16 @@ def test_two_guests_are_named_in_the_order_of_their_downtimes() -> None:
     cursor = simulate(281, *outages, nodes=5)
     assert "VM 110 has been down for 90 s, and VM 120 for 50 s. HA is waiting for a node" in read(cursor, 100)
     assert read(cursor, 280).startswith("VM 120 ")
+
+
+def test_late_crm_is_not_described_as_a_missing_renewal_of_the_node_lock() -> None:
+    simulation = Simulation(*build_scenario(ClusterOptions(nodes=5, fault=("delay nodes=2 delay=400ms jitter=200ms",))))
+    simulation.advance(48 * SECOND)
+    assert "unless its CRM updates the watchdog in time" in read(Cursor(simulation.timeline), 47)
+
+
+def test_pmxcfs_that_is_starting_is_not_described_as_faulty() -> None:
+    faults = "fail_switch duration=30s at=10s", "kill node=4 process=watchdog-mux at=25s"
+    simulation = Simulation(*build_scenario(ClusterOptions(nodes=4, fault=faults)))
+    simulation.advance(101 * SECOND)
+    assert "corosync on D has just started, and pmxcfs" in read(Cursor(simulation.timeline), 100)

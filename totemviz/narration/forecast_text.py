@@ -21,6 +21,7 @@ _CONDITIONS = {
     Condition.MEMBERSHIP_FORMS: ("the membership change ends in time",),
     Condition.COROSYNC_SYNCS: ("corosync finishes synchronizing in time",),
     Condition.LOCK_IS_RENEWED: ("{node} renews its HA lock in time", "they renew their HA locks in time"),
+    Condition.CRM_UPDATES: ("its CRM updates the watchdog in time", "their CRMs update the watchdogs in time"),
     Condition.UPDATE_IS_IN_TIME: ("the next update comes in time", "the next updates come in time"),
     Condition.NETWORK_RECOVERS: ("the network recovers",),
     Condition.NODE_RETURNS: ("the missing votes return",),

@@ -59,6 +59,7 @@ class Condition(StrEnum):
         MEMBERSHIP_FORMS: corosync completes the new membership.
         COROSYNC_SYNCS: corosync finishes synchronizing its services in the new membership.
         LOCK_IS_RENEWED: The HA daemons update the watchdog again.
+        CRM_UPDATES: The CRM of the HA master renews its own lock, and then updates the watchdog.
         UPDATE_IS_IN_TIME: The next update reaches the watchdog before it expires, which can be at its next check.
         NETWORK_RECOVERS: A link that is cut works again.
         NODE_RETURNS: corosync starts on another node, or another node or the QNetd host can be reached again.
@@ -76,6 +77,7 @@ class Condition(StrEnum):
     MEMBERSHIP_FORMS = "membership_forms"
     COROSYNC_SYNCS = "corosync_syncs"
     LOCK_IS_RENEWED = "lock_is_renewed"
+    CRM_UPDATES = "crm_updates"
     UPDATE_IS_IN_TIME = "update_is_in_time"
     NETWORK_RECOVERS = "network_recovers"
     NODE_RETURNS = "node_returns"
@@ -121,6 +123,7 @@ _CONDITION_BY_CAUSE = {
     FenceCause.DISCONNECTED: Condition.LOCK_IS_RENEWED,
     FenceCause.SYNCING: Condition.LOCK_IS_RENEWED,
     FenceCause.NEXT_ROUND: Condition.LOCK_IS_RENEWED,
+    FenceCause.CRM_LATE: Condition.CRM_UPDATES,
     FenceCause.CLOCK_JUMPED: Condition.UPDATE_IS_IN_TIME,
     FenceCause.UNKNOWN: Condition.LOCK_IS_RENEWED,
 }

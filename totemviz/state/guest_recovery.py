@@ -16,7 +16,7 @@ from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.cluster import ClusterState
-from totemviz.state.node import MIGRATING_STATES, STOPPED_STATES, GuestSnapshot, NodeSnapshot
+from totemviz.state.node import MAX_STARTUP_NS, MIGRATING_STATES, STOPPED_STATES, GuestSnapshot, NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import can_keep_quorum, has_degraded_link
 from totemviz.state.watchdog import WatchdogState, read_watchdog
@@ -48,6 +48,7 @@ class RecoveryObstacle(StrEnum):
         FROZEN: The guest is in the freeze state.
         SHUTDOWN: The guest's node is shutting down.
         DISK: pmxcfs on a node that HA needs waits for a hung disk, or has failed on one that is full or has errors.
+        PMXCFS_START: corosync on such a node has just started, and pmxcfs hasn't joined its CPG group yet.
         PMXCFS: pmxcfs on such a node is stopped, blocked, not connected, or has failed.
         SYNCING: pmxcfs on such a node is still synchronizing /etc/pve.
         CLOCK: The clock of such a node was set back, so its HA daemons can sleep.
@@ -73,6 +74,7 @@ class RecoveryObstacle(StrEnum):
     FROZEN = "frozen"
     SHUTDOWN = "shutdown"
     DISK = "disk"
+    PMXCFS_START = "pmxcfs_start"
     PMXCFS = "pmxcfs"
     SYNCING = "syncing"
     CLOCK = "clock"
@@ -254,8 +256,11 @@ def _find_impairment(node: NodeSnapshot, daemon: str, now_ns: int) -> GuestWait 
     stalled = {process for process in node.waits if find_process_stall(node, process, now_ns)}
     is_lrm = daemon == "pve-ha-lrm"
     is_hung = node.is_disk_hung(now_ns) and any(node.waits[process].is_for_disk for process in stalled)
+    is_recent = node.corosync_alive and now_ns - node.corosync_started_ns < MAX_STARTUP_NS
+    is_starting = is_recent and node.pmxcfs_alive and node.dcdb_mode in ("", "START") and not stalled
     applies = {
         RecoveryObstacle.DISK: is_hung or (node.dcdb_mode == "ERROR" and node.disk_fault in ("full", "io_error")),
+        RecoveryObstacle.PMXCFS_START: is_starting,
         RecoveryObstacle.PMXCFS: bool(stalled & {"corosync", "pmxcfs"}) or not node.replicates_files,
         RecoveryObstacle.SYNCING: node.dcdb_mode != "SYNCED",
         RecoveryObstacle.LRM_STALLED if is_lrm else RecoveryObstacle.MASTER_STALLED: daemon in stalled,

@@ -70,6 +70,7 @@ class FenceCause(StrEnum):
         DISCONNECTED: pmxcfs has left its CPG group, or hasn't joined it yet.
         SYNCING: pmxcfs is still synchronizing /etc/pve with the other members.
         NEXT_ROUND: An earlier cause has ended, but HA hasn't updated the watchdog since.
+        CRM_LATE: The LRM has updated the watchdog, but the CRM of the HA master hasn't finished its round.
         CLOCK_JUMPED: The clock was set forward, so the last update seems older than it is.
         UNKNOWN: None of the other causes applies.
     """
@@ -88,16 +89,17 @@ class FenceCause(StrEnum):
     DISCONNECTED = "disconnected"
     SYNCING = "syncing"
     NEXT_ROUND = "next_round"
+    CRM_LATE = "crm_late"
     CLOCK_JUMPED = "clock_jumped"
     UNKNOWN = "unknown"
 
 
-CAUSES_WITH_RENEWED_LOCK = (FenceCause.CRM_PAUSED, FenceCause.MUX_PAUSED, FenceCause.CLOCK_JUMPED)
+CAUSES_WITH_RENEWED_LOCK = (FenceCause.CRM_PAUSED, FenceCause.CRM_LATE, FenceCause.MUX_PAUSED, FenceCause.CLOCK_JUMPED)
 """The causes that make the watchdog count down, but don't stop the renewals of the node's HA lock."""
 
 PASSING_CAUSES = (
     *(FenceCause.SLOW_DISK, FenceCause.NO_MEMBERSHIP, FenceCause.DISCONNECTED, FenceCause.SYNCING),
-    *(FenceCause.NEXT_ROUND, FenceCause.CLOCK_JUMPED, FenceCause.UNKNOWN),
+    *(FenceCause.NEXT_ROUND, FenceCause.CRM_LATE, FenceCause.CLOCK_JUMPED, FenceCause.UNKNOWN),
 )
 """The causes that usually delay an update by only a few seconds, or that often replace one another."""
 
@@ -166,12 +168,20 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     if has_begun and cause is FenceCause.UNKNOWN and is_ready:
         cause = FenceCause.NEXT_ROUND
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
-        is_clock = cause is FenceCause.UNKNOWN and node.has_clock_jumped(now_ns)
-        return Watchdog(WatchdogState.COUNTING, reset_ns, FenceCause.CLOCK_JUMPED if is_clock else cause, is_inferred)
+        return Watchdog(WatchdogState.COUNTING, reset_ns, _refine_cause(node, report, cause, now_ns), is_inferred)
     has_lost_lock = node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0
     is_pmxcfs_paused = cause is FenceCause.PAUSED and "pmxcfs" in node.waits and not node.waits["pmxcfs"].is_for_disk
     is_at_risk = (cause in _LASTING_CAUSES or has_lost_lock or is_pmxcfs_paused) and not is_inferred
     return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred, cause if is_at_risk else None)
+
+
+def _refine_cause(node: NodeSnapshot, report: WatchdogChanged, cause: FenceCause, now_ns: int) -> FenceCause:
+    """Return a more precise cause for a countdown if nothing is wrong with the node's corosync, pmxcfs, or disk."""
+    if cause is FenceCause.UNKNOWN and node.has_clock_jumped(now_ns):
+        return FenceCause.CLOCK_JUMPED
+    is_lrm_on_time = report.lrm_reset_ns > report.reset_ns and not _is_update_missed(report.lrm_reset_ns, now_ns)
+    is_only_crm = is_lrm_on_time and node.crm_state == "master" and not node.is_watchdog_inferred
+    return FenceCause.CRM_LATE if is_only_crm and cause in (FenceCause.UNKNOWN, FenceCause.NEXT_ROUND) else cause
 
 
 def explain_late_update(node: NodeSnapshot, now_ns: int) -> FenceCause | None:
@@ -187,7 +197,7 @@ def keep_countdown(node: NodeSnapshot, now_ns: int) -> None:
     """
     if node.watchdog is not None and _is_update_missed(node.watchdog.reset_ns, now_ns):
         watchdog = read_watchdog(node, now_ns - 1)  # A stall of the disk has already ended at `now_ns`.
-        is_explained = watchdog.cause not in (FenceCause.UNKNOWN, FenceCause.CLOCK_JUMPED)
+        is_explained = watchdog.cause not in (FenceCause.UNKNOWN, FenceCause.CRM_LATE, FenceCause.CLOCK_JUMPED)
         if watchdog.state is WatchdogState.COUNTING and is_explained and _is_update_missed(watchdog.reset_ns, now_ns):
             node.announced_reset_ns = watchdog.reset_ns
 

@@ -67,6 +67,7 @@ CONDITIONS: dict[Condition, Matcher] = {
     Condition.MEMBERSHIP_FORMS: on_node(MembershipInstalled, QuorumChanged),
     Condition.COROSYNC_SYNCS: on_node(QuorumChanged),
     Condition.LOCK_IS_RENEWED: is_lock_renewal,
+    Condition.CRM_UPDATES: is_lock_renewal,
     Condition.UPDATE_IS_IN_TIME: on_node(ev.WatchdogFed),
     Condition.NETWORK_RECOVERS: lambda event, _: isinstance(event.body, ev.LinkChanged) and not event.body.cut,
     Condition.NODE_RETURNS: is_return_of_votes,

@@ -419,6 +419,11 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA needs /etc/pve on <nodes>, but pmxcfs there can't process changes": lambda claim: (
         cannot_write(claim.node) or claim.node.is_syncing or has_blocked_daemon(claim.node)
     ),
+    "corosync on <nodes> has just started, and pmxcfs hasn't connected yet": lambda claim: (
+        claim.node.host.pmxcfs is not None
+        and cannot_write(claim.node)
+        and claim.sample.now_ns - find_last_corosync_start(claim).time_ns <= 10 * SECOND
+    ),
     "HA can't write to /etc/pve on <nodes> until pmxcfs has synchronized it": is_synchronizing,
     "HA on <nodes> might not act until the clock there has caught up": was_clock_set_back,
     "The LRM on <nodes> isn't responding": lambda claim: claim.node.is_blocked(LRM),

@@ -164,7 +164,8 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
             for forecast in group:
                 cause = explain_late_update(state.nodes[forecast.node], now_ns) or FenceCause.UNKNOWN
                 by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))
-            is_unexplained = has_ring_problem and state.is_simulated and {*by_cause} == {FenceCause.UNKNOWN}
+            is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
+            is_unexplained = has_ring_problem and state.is_simulated and is_vague
             is_brief = is_unexplained or (is_certain and group != tuple(forecasts))
             costs_quorum = does_quorum_depend_on(state, [forecast.node for forecast in group])
             yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, is_brief=is_brief)
