@@ -116,8 +116,13 @@ def apply_planned_stop(state: ClusterData, event: ev.Event) -> None:
 
 
 def apply_guest_request(state: ClusterData, body: ev.HaStateChanged) -> None:
-    """Forget where a guest is when HA moves or starts it, because the log of the node that acts might be missing."""
+    """Forget where a guest is when HA moves or starts it, because the log of the node that acts might be missing.
+
+    The reason that a guest can't run also ends with the HA state that stood for it.
+    """
     guest = state.guests[body.name]
+    if body.old in ("error", "freeze", "recovery") and body.new not in (body.old, "error"):
+        guest = state.guests[body.name] = replace(guest, problem="")
     if body.new in MIGRATING_STATES and guest.runs_on:
         state.guests[body.name] = replace(guest, runs_on=(), stop_reason="")
     elif body.new == "started" and body.old in ("stopped", "request_start") and guest.stop_reason == "stopped":

@@ -428,7 +428,8 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool)
         end_time = format_time(entries[-1], (entries[-1].time_ns - captured_ns[1]) / MS).partition(".")[0]
         return f"{events} The capture ends at {end_time}, and it shows no node failure.".strip()
     has_crash = any(
-        finding.case == "crashed" for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
+        finding.case in ("crashed", "error_cleared")
+        for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
     )
     failure = "failure" if is_routine and not has_crash else "node failure"
     excerpt_summary = f"{events} These lines show no {failure}, but a partial log can't rule one out.".strip()

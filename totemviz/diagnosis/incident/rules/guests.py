@@ -290,7 +290,7 @@ def detect_guest_downtime(history: LogHistory) -> Iterator[Finding]:
             outage.cause,
             outage.is_start_certain,
             is_open,
-            outage.cause is OutageCause.CRASHED and outage.guest,
+            (outage.cause is OutageCause.CRASHED or _was_in_error_state(outage)) and outage.guest,
         )
         group = latest_group.get(key, [])
         if not group or outage.since_ns - group[0].since_ns > SERIES_S * SECOND:
@@ -358,6 +358,8 @@ def _classify_outage(history: LogHistory, outage: GuestOutage) -> str:
         return "not_restarted" if is_abandoned else "ongoing"
     if outage.cause is OutageCause.NODE and not _is_start_bounded(history, outage):
         return "undated"
+    if _was_in_error_state(outage):
+        return "error_cleared"
     if outage.cause is OutageCause.NODE:
         return "stopped" if _was_shut_down_cleanly(outage) else "node_failed"
     return {OutageCause.MOVED: "moved", OutageCause.CRASHED: "crashed", OutageCause.FENCED: "fenced"}[outage.cause]
@@ -375,6 +377,12 @@ def _is_start_logged(outage: GuestOutage) -> bool:
 
 def _has_evidence(outage: GuestOutage, *templates: str) -> bool:
     return any(entry.template in templates for entry in outage.evidence)
+
+
+def _was_in_error_state(outage: GuestOutage) -> bool:
+    """Return whether a guest was in the error state, which HA never leaves automatically."""
+    changes = (entry for entry in outage.evidence if entry.template in catalog.GUEST_STATE)
+    return _has_evidence(outage, *catalog.GUEST_IN_ERROR) or any("error" in entry.values[1:3] for entry in changes)
 
 
 def _was_shut_down_cleanly(outage: GuestOutage) -> bool:
