@@ -177,7 +177,8 @@ def narrate_chain(
             yield None, f"⋮ {label}"
         text = describe_event(step.event, state, cursor.timeline)
         gap_ns = step.event.time_ns - before_ns
-        later = f"{format_duration(gap_ns)} later, " if gap_ns >= MIN_REPORTED_DELAY_NS else ""
+        bound = "at least " if index and ev.might_be_older(chain.steps[index - 1].event.body) else ""
+        later = f"{bound}{format_duration(gap_ns)} later, " if gap_ns >= MIN_REPORTED_DELAY_NS else ""
         before_ns = step.event.time_ns
         connector = _describe_implicit_cause(chain.steps[index - 1].event, step.event, state) if index else ""
         yield step.event, (f"→ {later}{connector}{text}" if index else text)

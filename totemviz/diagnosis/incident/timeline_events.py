@@ -22,7 +22,9 @@ from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_c
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
     HA_LOCK_S,
+    HA_ROUND_S,
     INCIDENT_S,
+    REACTION_S,
     SAME_MOMENT_S,
     get_failure_detection_s,
 )
@@ -121,6 +123,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         _link_stops_without_leave_message(episodes, host)
     episodes.events.add_remaining_exits()
     episodes.link_causes()
+    _check_causes_of_countdowns(episodes)
     add_recoveries(episodes)
     add_guest_events(episodes)
     return episodes
@@ -453,6 +456,26 @@ def _add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
         line = host.entries.find_first_since(first.time_ns) or host.entries[-1]
         for finding in during or [Finding((host.name,), [line], kind="fenced_by_watchdog")]:
             episodes.add_episode(finding, countdown)
+
+
+def _check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
+    """Handle each root cause of a watchdog's warning or expiry that was logged long after the updates had stopped.
+
+    A reported problem or a silence might have begun earlier. Any other event has an exact time, so it isn't the cause.
+    """
+    for draft in episodes.events.drafts:
+        if not isinstance(draft.body, ev.WatchdogWarned | ev.WatchdogExpired) or not draft.body.silent_s:
+            continue
+        root = draft.cause
+        if root is None or isinstance(root.body, ev.WatchdogWarned):
+            continue
+        while root.cause is not None and root.cause.order < root.order:
+            root = root.cause
+        late_s = draft.body.silent_s - (draft.time_ns - root.time_ns) / SECOND - HA_ROUND_S - REACTION_S
+        if late_s > 0 and isinstance(root.body, ev.ProblemReported | ev.NodeSilent):
+            root.body = replace(root.body, might_be_older=True)
+        elif late_s > get_failure_detection_s(episodes.history) and not root.is_captured:
+            draft.cause = None
 
 
 def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:

@@ -15,7 +15,7 @@ from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
-from totemviz.trace.events import NodeSilent, ProblemReported
+from totemviz.trace.events import NodeSilent, ProblemReported, might_be_older
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.timeline.panels import Panel
 from totemviz.tui.views.timeline.run_canvas import ROLE_TONES, RunCanvas
@@ -276,7 +276,7 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         time = "not recorded"
     elif is_undated(surface, step):
         time = "no time"
-    elif step.kind in _DATED_BY_A_LATER_SIGN and is_time_inferred(surface, step):
+    elif is_time_latest(surface, step):
         time = "by " + scene.format_step_time(step.time_ns + step.spread_ns - surface.run.origin_ns).removeprefix("at ")
     elif step.spread_ns >= SECOND or (not surface.data.is_simulation and step.last_ns - step.time_ns >= SECOND):
         # The time applies only to the first node or the first occurrence.
@@ -325,6 +325,13 @@ def is_undated(surface: RunCanvas, step: IncidentStep) -> bool:
     index = bisect_right(line_ids, step.event_id)
     neighbors = (timeline[line_id] for line_id in reversed(line_ids[max(0, index - 1) : index + 1]))
     return step.event_id >= 0 and next((line.inferred for line in neighbors if line.time_ns == step.time_ns), False)
+
+
+def is_time_latest(surface: RunCanvas, step: IncidentStep) -> bool:
+    """Return whether a recording shows only that a step had happened by its time."""
+    if step.kind in _DATED_BY_A_LATER_SIGN:
+        return is_time_inferred(surface, step)
+    return step.event_id >= 0 and might_be_older(surface.run.history.timeline[step.event_id].body)
 
 
 def is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:

@@ -12,7 +12,7 @@ from totemviz.narration.formatting import format_duration, format_seconds
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.drawing.palette import Paint, Tone
 from totemviz.tui.drawing.text import choose_label
-from totemviz.tui.views.timeline.card_layout import StepCard, is_time_inferred, is_undated
+from totemviz.tui.views.timeline.card_layout import StepCard, is_time_inferred, is_time_latest, is_undated
 from totemviz.tui.views.timeline.run_canvas import RunCanvas, tint
 from totemviz.tui.views.timeline.scene import WHOLE_SECONDS_NS
 from totemviz.units import SECOND
@@ -140,7 +140,8 @@ def _draw_gap(surface: RunCanvas, top: int, height: int, previous: StepCard, car
         is_in_whole_seconds = WHOLE_SECONDS_NS <= delay_ns < 1000 * SECOND  # Longer delays are in minutes.
         delay = f" {format_seconds(delay_ns) if is_in_whole_seconds else format_duration(delay_ns)} "
         is_estimate = is_time_inferred(surface, previous.step) or is_time_inferred(surface, card.step)
-        delay = f" ≈{delay}" if is_estimate else delay
+        is_minimum = is_time_latest(surface, previous.step) and not is_time_latest(surface, card.step)
+        delay = f" ≥{delay}" if is_minimum else f" ≈{delay}" if is_estimate else delay
         has_times = surface.data.has_times and not any(is_undated(surface, end.step) for end in (previous, card))
         if room > len(delay) + 5 and has_times and len(previous.folded) <= 1:
             canvas.put_centered(start + room // 2, y, delay, color)

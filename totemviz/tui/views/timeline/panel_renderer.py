@@ -20,6 +20,7 @@ from totemviz.tui.views.timeline.card_layout import (
     arrange_key,
     format_repeats,
     is_time_inferred,
+    is_time_latest,
     is_undated,
     make_shared_cards,
 )
@@ -294,6 +295,8 @@ class PanelRenderer:
         if is_undated(self.surface, step):
             return "at an unknown time"
         time = self.surface.scene.format_step_time(step.time_ns - self.surface.run.origin_ns).removeprefix("at ")
+        if is_time_latest(self.surface, step) and step.spread_ns < SECOND and not is_repeated:
+            return f"by {time}"
         mark = "≈ " if is_time_inferred(self.surface, step) else ""
         return f"{'from' if step.spread_ns >= SECOND or is_repeated else 'at'} {mark}{time}"
 
