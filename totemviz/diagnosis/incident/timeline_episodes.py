@@ -37,6 +37,7 @@ from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.node_history import HostLog
+from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -250,10 +251,11 @@ class EpisodeBuilder:
         alive_ns = 0 if kind == ev.STALLED else self._find_last_sign_of_life_ns(nodes, kind, logged_ns)
         is_captured = finding.first_entry is not None and finding.first_entry.channel == CAPTURE_CHANNEL
         is_dated = finding.earlier_ms or (kind == ev.STALLED and is_captured)
+        might_be_older = False
         # Another node might have caused the token loss. What the HA master has missed keeps the time of its own line.
         if kind != "missed" and (not is_dated or since_ns < alive_ns - SECOND):
-            symptom = self._find_first_symptom(nodes, alive_ns, logged_ns)
-            since_ns, position = min((logged_ns, position), symptom.order if symptom else (logged_ns, position))
+            onset, might_be_older = self._estimate_onset(nodes, alive_ns, logged_ns)
+            since_ns, position = min((logged_ns, position), onset or (logged_ns, position))
         if kind == ev.STALLED and finding.earlier_ms:
             until_ns = logged_ns
         elif (rejoin := self._find_rejoin(nodes, logged_ns + 1)) is not None:
@@ -261,7 +263,7 @@ class EpisodeBuilder:
             links = select_draft_events_between(self._links, since_ns, until_ns) if kind == "cut off" else []
             ups = (link for link in links if link.node in nodes and getattr(link.body, "change", "") == "up")
             until_ns = next(ups, rejoin).time_ns  # The merge can come seconds after the isolation has ended.
-        body = ev.NodeSilent(nodes, kind, ev.UNKNOWN, since_ns, until_ns)
+        body = ev.NodeSilent(nodes, kind, ev.UNKNOWN, since_ns, until_ns, might_be_older)
         node = nodes[0] if len(nodes) == 1 else ev.WORLD
         return self.note_onset(self.events.add_at(since_ns, position - 0.5, node, body))
 
@@ -283,13 +285,18 @@ class EpisodeBuilder:
         """Return the logs of the nodes with these IDs, skipping nodes that have no log."""
         return [host for host in self.history.hosts if self.events.node_ids.get(host.name) in nodes]
 
-    def _find_first_symptom(self, nodes: Sequence[int], since_ns: int, membership_ns: int) -> DraftEvent | None:
-        """Return the first failed link, token timeout, or membership that shows the removal of some nodes, or None."""
+    def _estimate_onset(
+        self, nodes: Sequence[int], alive_ns: int, membership_ns: int
+    ) -> tuple[tuple[int, float] | None, bool]:
+        """Return when some removed nodes fell silent, as a `DraftEvent.order` or None, and whether it might be earlier.
+
+        A failed link or the start of a token wait dates the silence. A repaired link or the removal only limits it.
+        """
         timeout = self.find_token_timeout(membership_ns)
-        timeout = timeout if timeout is not None and timeout.time_ns >= since_ns else None
+        timeout = timeout if timeout is not None and timeout.time_ns >= alive_ns else None
         repaired: DraftEvent | None = None
         failed_links: dict[tuple[int, int], DraftEvent] = {}
-        since_ns = max(since_ns, membership_ns - self.change_ns)
+        since_ns = max(alive_ns, membership_ns - self.change_ns)
         for draft in select_draft_events_between(self._links, since_ns, membership_ns):
             assert isinstance(draft.body, ev.HostLinkChanged)
             if draft.body.change == "up":
@@ -298,9 +305,16 @@ class EpisodeBuilder:
                 failed_links[draft.node, draft.body.host] = draft
         if timeout and failed_links and all(link.time_ns > timeout.time_ns + SECOND for link in failed_links.values()):
             timeout = None  # Another fault caused the timeout, because the links failed later.
+        onsets = [link.order for link in failed_links.values()]
+        if timeout is not None:
+            token_ns = infer_timeouts_ms(self.history, len(self.events.node_ids))["token"] * MS
+            onsets += [timeout.order, (max(alive_ns + 1, timeout.time_ns - token_ns), timeout.position)]
+        if onsets:
+            return min(onsets), False
         recent = select_draft_events_between(self._memberships, membership_ns - SECOND, membership_ns)
         removal = next((draft for draft in recent if {*nodes} & {*get_membership_event_body(draft).left}), None)
-        return min(filter(None, (timeout, *failed_links.values())), key=BY_ORDER, default=repaired or removal)
+        sign = repaired or removal
+        return sign.order if sign else None, True
 
     def _find_rejoin(self, nodes: Sequence[int], since_ns: int) -> DraftEvent | None:
         """Return the first membership since a time that unites any of the nodes with other nodes."""
