@@ -117,7 +117,9 @@ class PlotBuilder:
         if not data.is_simulation:
             causes = [cause for cause in chain.find_causes(event, max_steps=1) if cause.kind.startswith("finding:")]
             if causes or event.time_ns >= self._settled_ns:
-                chain.add("messages_resent", event, causes=causes)
+                step = chain.add("messages_resent", event, causes=causes)
+                if not is_logged or step.event_id == event.id:
+                    step.detail = "requested again" if is_logged else ""
         elif event.time_ns >= STARTUP_NS or chain.steps:
             chain.add("messages_resent", event).repeats_ns += [event.time_ns] * (count - 1)
 

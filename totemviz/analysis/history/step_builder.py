@@ -337,7 +337,8 @@ class StepBuilder:
             self._lost_writes.add_dropped_tree(event)
         is_offline = self._data.facts.get_fact(event.node, Component.HOST).status in OFFLINE_STATUSES
         if not (self._data.is_simulation or is_offline):
-            self._add("process_crashed", event).process = body.process
+            step = self._add("process_crashed", event)
+            step.process, step.detail = body.process, "is killed"  # Logs show this event only for the OOM killer.
 
     def _on_corosync_exited(self, event: ev.Event, body: DaemonExited) -> None:
         self._member_since_ns.pop(event.node, None)
