@@ -461,4 +461,4 @@ def test_nodes_that_left_within_a_second_do_not_share_an_exact_age(tmp_path: Pat
 
 def test_flapping_does_not_seem_to_end_when_it_reaches_the_last_node() -> None:
     path = Path(__file__).parents[1] / "diagnosis/cases/log-second-link-flaps/journal.txt"
-    assert "Between 10:36:03 and 10:59:58, a link" in build_incident_report(open_files(path).diagnosis).headline
+    assert "Between 10:36:03 and 10:59:58, link 1" in build_incident_report(open_files(path).diagnosis).headline

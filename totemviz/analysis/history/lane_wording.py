@@ -42,7 +42,8 @@ def _format_fields(
         amounts = {"percent": f"{fact.amount:g}%", "duration": format_duration(int(fact.amount))} if fact.amount else {}
         if fact.is_maximum:
             amounts = {field: f"up to {text}" for field, text in amounts.items()}
-        return {"nodes": nodes, "name": fact.name.replace("{node}", nodes), **amounts}
+        down = "" if fact.name else "down"  # Without its number, one failed link would read as the whole network.
+        return {"nodes": nodes, "name": fact.name.replace("{node}", nodes), "down_if_unnamed": down, **amounts}
     size = len(fact.memberships[0])
     are_few_missing = len(fact.nodes) <= min(2, size) or not fact.is_size_known
     members = "" if are_few_missing else format_nodes(fact.memberships[0])
