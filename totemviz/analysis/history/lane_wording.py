@@ -42,8 +42,7 @@ def _format_fields(
         amounts = {"percent": f"{fact.amount:g}%", "duration": format_duration(int(fact.amount))} if fact.amount else {}
         if fact.is_maximum:
             amounts = {field: f"up to {text}" for field, text in amounts.items()}
-        down = "" if fact.name else "down"  # Without its number, one failed link would read as the whole network.
-        return {"nodes": nodes, "name": fact.name.replace("{node}", nodes), "down_if_unnamed": down, **amounts}
+        return {"nodes": nodes, "name": fact.name.replace("{node}", nodes), **amounts}
     size = len(fact.memberships[0])
     are_few_missing = len(fact.nodes) <= min(2, size) or not fact.is_size_known
     members = "" if are_few_missing else format_nodes(fact.memberships[0])
@@ -67,6 +66,8 @@ def describe_change(
     """
     fact, template = change.fact, LANE_TEMPLATES[change.fact.status]
     labels = template.labels
+    if fact.status is Status.KNET_LINK_DOWN and fact.name:  # Without its number, a link reads as the whole network.
+        labels = tuple(label for label in labels if "name" in _list_fields(label))
     if fact.status in _STATUSES_WITH_FIELDS:
         fields = _format_fields(fact, format_nodes, is_total_unknown)
         labels = tuple(label.format_map(fields) for label in labels if all(map(fields.get, _list_fields(label))))
