@@ -14,6 +14,7 @@ from tests.tui.timeline.situations import HA, get_scene, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import build_causal_chain, find_last_event
 from totemviz.analysis.history import History
+from totemviz.analysis.history.state_lanes import SpecialLaneState
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
@@ -336,3 +337,17 @@ def test_a_label_does_not_cover_a_state_that_has_its_own_label():
     text = get_text(draw_timeline(show(run_demo(6, 60), can_grow=True), 80, 19).canvas)
     assert "connecting" in text
     assert "◂ stopped" not in text
+
+
+def test_a_shared_row_shows_a_countdown_only_while_every_node_counts_down():
+    fault = do.FailSwitch(at=START, duration=seconds(30))
+    history = simulate(60, fault, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 2, 3, 4, 5)))
+    edges_ns = [seconds(column / 2) for column in range(121)]
+    rows = LaneRows(history.data, edges_ns, 20, set()).list_node_rows(
+        show_context=False, show_healthy=False, is_shown=lambda row: row.name == Component.WATCHDOG
+    )
+    assert len(rows) < 5
+    for row in rows:
+        for span in (span for span in row.spans if span.state.mark is SpecialLaneState.COUNTDOWN):
+            times_ns = edges_ns[span.start + 2 : span.end - 2]
+            assert all(history.data.lanes[key].get_state(at_ns).is_problem for key in row.keys for at_ns in times_ns)

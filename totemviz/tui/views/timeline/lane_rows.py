@@ -48,6 +48,9 @@ _ROUND_NS = ROUND_S * SECOND
 _PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",))
 """The state of a shared row while only some of its nodes use the component. A gap would mean that none does."""
 
+_PARTLY_COUNTING = LaneState(LaneSeverity.WARNING, ("counting down on some nodes", "on some nodes", "some"))
+"""The state of a shared row while the watchdog counts down on only some of its nodes."""
+
 _IDLE_STATES = (LANE_TEMPLATES[Status.UNUSED], LANE_TEMPLATES[Status.CONNECTING])
 
 
@@ -404,7 +407,7 @@ def _repeats_lack_of_quorum(pmxcfs: LaneRow | None, quorum: LaneRow | None) -> b
 def _merge_rows(row: LaneRow, other: LaneRow) -> None:
     """Let a row also stand for another one that has the same problems, and keep only the labels that fit both."""
     row.keys += other.keys
-    if not row.has_problem or any(span.state.mark is SpecialLaneState.COUNTDOWN for span in row.spans):
+    if not row.has_problem or any(span.state.mark in _COUNTDOWN for span in (*row.spans, *other.spans)):
         row.spans = _unite_spans(row.spans, other.spans)
     for index, span in enumerate(row.spans):
         middle = (span.start + span.end - 1) // 2
@@ -415,10 +418,14 @@ def _merge_rows(row: LaneRow, other: LaneRow) -> None:
 
 
 def _unite_spans(spans: list[LaneSegment], others: list[LaneSegment]) -> list[LaneSegment]:
-    """Return the states of two lanes. A column has a countdown if either has one, and is healthy only if both are."""
+    """Return the states that two lanes have in common. A countdown can begin or end one column apart."""
 
     def choose(ours: LaneSegment, theirs: LaneSegment) -> LaneSegment:
         states = ours.state, theirs.state
+        for one, other in ((ours, theirs), (theirs, ours)):
+            is_brief = min(one.end, other.end) - max(one.start, other.start) == 1
+            if one.state.mark in _COUNTDOWN and not other.state.is_problem and not is_brief:
+                return one._replace(state=_PARTLY_COUNTING)
         is_idle = any(state in _IDLE_STATES for state in states)
         if is_idle and any(state.severity is LaneSeverity.HEALTHY for state in states):
             return ours._replace(state=_PARTLY_USED)
