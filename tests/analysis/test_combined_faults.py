@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -11,7 +12,7 @@ from tests.analysis.test_event_to_explain import HA, START, ask_why
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
-from totemviz.analysis.causal_chain import build_causal_chain
+from totemviz.analysis.causal_chain import build_causal_chain, explain_event
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
@@ -22,6 +23,7 @@ from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 pytestmark = pytest.mark.slow
 
 TWO_NODES = ClusterSpec(nodes=2)
+ALL_SEVEN = HaSpec(tuple(range(1, 8)))
 
 
 def test_a_second_removal_is_not_a_repetition_of_the_one_that_led_to_it():
@@ -280,3 +282,37 @@ def test_an_expired_lock_is_not_blamed_on_the_failure_of_a_node_that_no_longer_r
 def test_a_block_is_not_blamed_on_a_fault_that_the_disk_already_had():
     faults = (do.InjectDiskFault(at=seconds(time_s), node=3, fault="stuck") for time_s in (12, 14))
     assert simulate(25, *faults, ha=HA).data.chain.get_latest("pmxcfs_blocked").root.time_ns == seconds(12)
+
+
+def test_a_retransmit_is_not_blamed_on_a_packet_for_a_node_that_is_not_a_member():
+    faults = do.ShutDownNode(at=seconds(3), node=4), do.AddNode(at=seconds(7))
+    history = simulate(13, *faults, cluster=ClusterSpec(nodes=6))
+    resent = history.data.chain.get_latest("messages_resent")
+    assert resent.root.kind == "add_node"
+    assert build_causal_chain(history.graph, resent.event_id).first.body.action == "add_node"
+
+
+@pytest.mark.parametrize(
+    ("fault", "cause"),
+    [
+        (do.InjectDiskFault(at=START, node=3, fault="stuck"), "pmxcfs_blocked"),
+        (do.CutLinks(at=START, nodes=(3,)), "lock_lost"),
+        (do.PauseProcess(at=START, node=3, process="pve-ha-lrm", duration=seconds(200)), "pause"),
+        (do.KillProcess(at=START, node=3, process="pve-ha-lrm"), "kill"),
+    ],
+)
+def test_a_lock_expires_because_of_what_stopped_its_renewals_before_the_reset(fault, cause):
+    history = simulate(170, fault, ha=HA)
+    assert [step.kind for step in history.data.chain.get_latest("lock_expired").causes] == [cause]
+    started = history.data.chain.get_latest("guest_restarted")
+    assert any("the watchdog resets C" in line for line in explain_event(history.timeline, started.event_id))
+    is_reset_needed = cause == "pmxcfs_blocked"  # Otherwise, C had already left, or has rejoined in time.
+    assert ("C fenced > VM 130 in recovery" in list_arrows(history)) == is_reset_needed
+
+
+def test_the_token_cards_of_a_split_cluster_name_the_nodes_that_they_concern():
+    history = simulate(95, do.CutLinks(at=seconds(20), nodes=(1, 5, 6)), cluster=ClusterSpec(nodes=7), ha=ALL_SEVEN)
+    cards = [" ".join(history.describe(step)) for step in history.steps if step.kind in ("token_lost", "token_timeout")]
+    assert cards[:2] == ["token lost", "token timeout"]
+    assert cards[2:]
+    assert all(re.fullmatch(r"token (lost for|timeout on) [AEF]( [AEF])*", card) for card in cards[2:])

@@ -144,7 +144,7 @@ def test_a_failure_after_the_reboot_does_not_explain_an_expired_lock():
     history = simulate(198, do.InjectDiskFault(at=seconds(11), node=1, fault="io_error"), ha=HA)
     *causes, expiry = explain(history, 198)
     assert "A's HA lock" in expiry
-    assert causes[-1].endswith("the watchdog resets A")
+    assert causes[-1] == "(meanwhile, the watchdog resets A)"  # So every cause precedes the reset.
 
 
 @pytest.mark.slow

@@ -57,7 +57,7 @@ class CausalChain(msgspec.Struct, frozen=True):
             caused), `start` (the start of the cluster), `routine` (the cluster's normal work), `unknown` (the recording
             doesn't show it), or `far` (the step limit was reached).
         other_actions: The faults, repairs, and commands between the first and the last step that aren't steps
-            themselves. The event might depend on them too.
+            themselves, and the reset of a node whose HA lock expires. The event might depend on them too.
     """
 
     steps: tuple[ChainStep, ...]
@@ -104,7 +104,9 @@ def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_C
     root_kind = "far" if len(chain) == max_steps and root.cause >= 0 else _classify_root_cause(root)
     between = graph.list_interventions(root, steps[-1].event)
     actions = (one for one in between if getattr(one.body, "action", "") not in ROUTINE_ACTIONS)
-    return CausalChain(tuple(steps), root_kind, tuple(actions))
+    resets = graph.list_resets(step.event for step in steps)  # These make the recovery of the guests safe.
+    others = [*actions, *(reset for reset in resets if all(step.event.id != reset.id for step in steps))]
+    return CausalChain(tuple(steps), root_kind, tuple(sorted(others, key=lambda event: event.id)))
 
 
 def _is_restated_by(event: ev.Event, following: ev.Event) -> bool:
@@ -159,6 +161,8 @@ def narrate_chain(
     timeline, and doesn't move. `cause_ids` contains the IDs of other actions that are also known causes.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
+    # A reset would seem to be a cause of the lock's expiry, which follows it.
+    cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids and isinstance(one.body, ev.Intervened)}
     for index, step in enumerate(chain.steps):
         actions = [action for action in chain.other_actions if past.position < action.id < step.event.id]
         past.move_to(step.event.id)

@@ -7,7 +7,7 @@ this graph. Its rules are in `causal_rules` and `ha_causal_rules`, and they look
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from itertools import islice
 from typing import Any
@@ -80,6 +80,11 @@ class CausalGraph(HaCausalRules):
         self._catch_up()
         event_ids = self._event_ids.get((ev.Intervened, ""), [])
         return [self.timeline[event_id] for event_id in event_ids if after.id < event_id < before.id]
+
+    def list_resets(self, events: Iterable[Event]) -> list[Event]:
+        """Return the resets of the nodes whose HA locks expire in some of the events."""
+        self._catch_up()
+        return [self.timeline[reset] for reset in map(self._find_reset_of_owner, events) if reset >= 0]
 
     def find_guest_stop(self, guest: str, before: Event) -> int:
         """Return the ID of the last stop of a guest, such as `vm:130`, that precedes an event, or -1."""

@@ -136,8 +136,7 @@ def _get_intervention_keys(event: Event, body: ev.Intervened, _timeline: Timelin
 def _get_state_keys(event: Event, body: totem.StateEntered, _timeline: Timeline) -> tuple[object, ...]:
     """Return the index keys of a change of state: its node if a capture implies it, and its reason if it has a rule."""
     keys: tuple[object, ...] = (event.node,) if event.inferred else ()
-    if body.state == "GATHER":
-        keys += (("gather", event.node),)
+    keys += (("gather" if body.state == "GATHER" else "agreed", event.node),)
     if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL:
         return (*keys, "timeout")
     return (*keys, "discovery") if body.reason in FOREIGN_NODE_REASONS else keys
@@ -166,7 +165,8 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     **dict.fromkeys(
         (
             *(ev.TimeoutsChanged, ev.ClockSet, ev.DiskLoadStarted, ev.DiskRepaired),
-            *(ev.NodeFenced, ev.BootStalled, ev.WatchdogExpired, ev.QdeviceVoted, corosync.ConfigReloaded),
+            *(ev.NodeFenced, ev.BootStalled, ev.WatchdogWarned, ev.WatchdogExpired),
+            *(ev.QdeviceVoted, corosync.ConfigReloaded),
         ),
         lambda event, body, _: (event.node,),
     ),

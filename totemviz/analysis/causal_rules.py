@@ -107,10 +107,26 @@ class CausalRules(CausalIndex):
     def _why_datagram_sent(self, event: Event, body: ev.DatagramSent) -> Cause | None:
         """Attribute a retransmitted message to the loss of the original."""
         message = decode_mcast(body) if body.kind == "mcast" else None
-        lost = self._find_previous(ev.DatagramDropped, message.seq, event) if message is not None else -1
+        lost = self._find_lost_message(message.seq, event) if message is not None else -1
         first = decode_mcast(self.timeline[self.timeline[lost].body.sent].body) if lost >= 0 else None
         is_same = first is not None and message is not None and first.ring_id == message.ring_id
         return Cause(lost, "it was lost") if is_same else None
+
+    def _find_lost_message(self, seq: int, event: Event) -> int:
+        """Return the ID of the latest drop of a message between two members of the node's current ring, or -1.
+
+        Each ring numbers its messages from 1, and corosync also sends them to the nodes that aren't members.
+        """
+        lost = self._find_previous(ev.DatagramDropped, seq, event)
+        if lost < 0 or not self._is_simulated:
+            return lost
+        gather = self._find_previous(totem.StateEntered, ("gather", event.node), event)
+        if (agreed := self._find_previous(totem.StateEntered, ("agreed", event.node), event)) < 0:
+            return -1
+        members = set(self.timeline[agreed].body.proc) - set(self.timeline[agreed].body.failed)
+        while lost > gather and not {self.timeline[lost].body.source, self.timeline[lost].body.target} <= members:
+            lost = self._find_previous(ev.DatagramDropped, seq, self.timeline[lost])
+        return lost if lost > gather else -1
 
     def _why_message_ordered(self, event: Event, body: totem.MessageOrdered) -> Cause | None:
         """Attribute an ordered message to its submission instead of the token's arrival."""
@@ -600,10 +616,8 @@ class CausalRules(CausalIndex):
     def _why_retransmit_checked(self, event: Event, body: totem.RetransmitChecked) -> Cause | None:
         """Attribute a retransmit to the lost packet. In a recording, only a finding about the same period shows it."""
         seqs = (*body.resent, *body.requested, *(seq for seq, _ in body.missing))
-        lost = max((self._find_previous(ev.DatagramDropped, seq, event) for seq in seqs), default=-1)
-        if self._is_simulated and lost < self._find_previous(totem.StateEntered, ("gather", event.node), event):
-            return None  # Each ring numbers its messages from 1, so that was another message.
-        if lost < 0 and (seqs or not event.inferred):
+        lost = max((self._find_lost_message(seq, event) for seq in seqs), default=-1)
+        if lost < 0 and not self._is_simulated and (seqs or not event.inferred):
             lost = self._find_latest(ev.ProblemReported, _RETRANSMIT_FINDINGS, event, LOSS_PERIOD_NS)
             lost = lost if lost > self._find_previous(totem.MembershipInstalled, "joined", event) else -1
         return Cause(lost, "a node is missing the message")

@@ -42,9 +42,6 @@ HA_DELAY_NS = 30 * SECOND
 _OVERDUE_NS = 14 * SECOND
 """This long after its last update of the watchdog, an LRM has certainly missed a round."""
 
-_MIN_COUNTDOWN_NS = 40 * SECOND
-"""A reset that follows an obstacle to the watchdog's updates sooner than this might have another cause."""
-
 
 class HaCausalRules(CausalRules):
     """The rules of `CausalRules`, and those for the events of the HA daemons and the watchdog."""
@@ -169,19 +166,17 @@ class HaCausalRules(CausalRules):
         return -1
 
     def _why_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Cause | None:
-        """Attribute an expired HA agent lock to the failure of its LRM or node.
+        """Attribute an expired HA agent lock to whatever stopped its renewals.
 
         The request of another node for the lock is only the trigger.
         """
-        node = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
-        if node is None or (event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ClockSet)):
+        if not (nodeid := self._get_lock_owner(body)) or (
+            event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ClockSet)
+        ):
             return None
-        nodeid = self._node_ids.get(node[1], 0)
-        reset = self._find_latest(ev.NodeFenced, [nodeid], event, body.age_s * SECOND) if self._is_simulated else -1
-        if reset >= 0:  # What fails after the reboot makes no difference.
-            obstacle = self._find_lasting_obstacle(self.timeline[reset])
-            is_early = self.timeline[reset].time_ns - self.timeline[max(0, obstacle)].time_ns < _MIN_COUNTDOWN_NS
-            return Cause(obstacle if obstacle >= 0 and is_early else reset, "the lock is no longer renewed")
+        if (reset := self._find_reset_of_owner(event)) >= 0:  # What fails after the reboot makes no difference.
+            renewed_ns = event.time_ns - body.age_s * SECOND
+            return Cause(self._find_end_of_renewals(self.timeline[reset], renewed_ns), "the lock is no longer renewed")
         exits = _EXIT_EVENTS if self._is_simulated else ev.ProcessKilled
         killed = self._find_previous(exits, ("corosync", nodeid), event)
         if self._is_simulated:  # A second failure since the last renewal makes no difference either.
@@ -194,6 +189,28 @@ class HaCausalRules(CausalRules):
         silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
         blocked = self._find_ongoing_block("pmxcfs", nodeid, event) if self._is_simulated else -1
         return Cause(max(killed, silent, blocked), "the lock is no longer renewed")
+
+    def _get_lock_owner(self, body: pmxcfs.LockExpired) -> int:
+        """Return the ID of the node whose HA agent lock has expired, or 0 for any other lock."""
+        node = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
+        return self._node_ids.get(node[1], 0) if node else 0
+
+    def _find_reset_of_owner(self, event: Event) -> int:
+        """For the expiry of a simulated HA agent lock, return the ID of its node's reset since the renewal, or -1."""
+        if not isinstance(event.body, pmxcfs.LockExpired) or not self._is_simulated:
+            return -1
+        return self._find_latest(ev.NodeFenced, [self._get_lock_owner(event.body)], event, event.body.age_s * SECOND)
+
+    def _find_end_of_renewals(self, reset: Event, renewed_ns: int) -> int:
+        """Return the ID of the event that stopped the renewals of a lock, which can be the reset of its node."""
+        warned = self._find_latest(ev.WatchdogWarned, [reset.node], reset, reset.time_ns - renewed_ns)
+        warning = self.timeline[warned]
+        # If the updates of the watchdog ended together with the renewals, the same fault stopped both.
+        if warned >= 0 and renewed_ns < warning.time_ns - warning.body.silent_s * SECOND + _OVERDUE_NS:
+            cause = self._why_watchdog_warned(warning, warning.body)
+            return cause.event_id if cause is not None else warning.cause
+        killed = self._find_latest(ev.ProcessKilled, [("pve-ha-lrm", reset.node)], reset, reset.time_ns - renewed_ns)
+        return next(cause for cause in (self._find_lasting_obstacle(reset), killed, reset.id) if cause >= 0)
 
     def _find_lasting_obstacle(self, failure: Event) -> int:
         """Return the ID of a lock loss or a block that had stopped a node's renewals before it failed, or -1."""
@@ -225,12 +242,15 @@ class HaCausalRules(CausalRules):
         return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
 
     def _also_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Iterator[int]:
-        """Find the event in which a simulated HA master regained the quorum that it needed to recover a guest."""
+        """Find the reset that removed a simulated guest's node, and the quorum that the master needed to recover it."""
         if body.new != "recovery" or not self._is_simulated:
             return
         started = self._find_previous(ev.GuestStarted, body.name, event)
         shared = self._find_membership(event, lambda change: self.timeline[started].node in change.members)
         lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+        reset = self._find_previous(ev.NodeFenced, self.timeline[started].node, event)
+        if 0 <= started < reset < self._find_membership(event, lambda change: self.timeline[reset].node in change.left):
+            yield reset  # The HA master recovers only the guests of a node that has left.
         if started >= 0 and lost > shared:
             verdicts = self._event_ids[corosync.QuorumChanged, event.node]
             yield from verdicts[bisect_right(verdicts, lost) :][:1]

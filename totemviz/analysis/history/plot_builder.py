@@ -5,12 +5,13 @@ from __future__ import annotations
 from operator import itemgetter
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
-from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS
+from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS, IncidentStep
 from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.node import STARTUP_NS
+from totemviz.state.rings import find_rings
 from totemviz.totem import effects as totem
 from totemviz.totem.states import TOKEN_LOSS_REASONS, GatherReason
 from totemviz.trace import events as ev
@@ -32,6 +33,8 @@ class PlotBuilder:
         self._submitted: dict[int, int] = {}
         self._queued: dict[int, int] = {}
         self._timed_out_ns: dict[int, int] = {}
+        self._nodes_in_split: dict[IncidentStep, set[int]] = {}
+        """The nodes on which the token timed out, for each step of a timeout or lost token in a split cluster."""
         self._stalled: set[int] = set()
         self._unheard: set[int] = set()
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
@@ -145,6 +148,7 @@ class PlotBuilder:
             return
         data.token_timeouts.add(event.time_ns)
         step = data.chain.add("token_timeout", event)
+        self._name_nodes_if_split(step, event)
         # The members' reports of one timeout are merged, but a node's second report is always another timeout.
         if step.last_ns <= self._timed_out_ns.get(event.node, -1) < event.time_ns:
             step.repeats_ns.append(event.time_ns)
@@ -155,6 +159,20 @@ class PlotBuilder:
                 return  # The timer expired during the pause and fired late, so it doesn't date a wait.
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
+
+    def _name_nodes_if_split(self, timeout: IncidentStep, event: ev.Event) -> None:
+        """Name the nodes on the cards of a simulated timeout and of its lost token, if there are several tokens."""
+        data = self._data
+        if data.is_simulation and timeout.event_id == event.id and len(find_rings(data.facts.state, event.time_ns)) > 1:
+            self._nodes_in_split[timeout] = set()
+        if (nodes := self._nodes_in_split.get(timeout)) is None:
+            return
+        nodes.add(event.node)
+        timeout.detail = f"on {data.format_nodes(nodes)}"
+        for cause in timeout.causes:
+            if cause.kind == "token_lost":
+                self._nodes_in_split.setdefault(cause, set()).update(nodes)
+                cause.detail = f"for {data.format_nodes(self._nodes_in_split[cause])}"
 
     def _is_further_timeout(self, event: ev.Event, body: totem.StateEntered) -> bool:
         """Return whether a simulated token has timed out again before the previous timeout has removed any node."""
