@@ -224,6 +224,20 @@ def list_token_timeouts(sample: Sample, _words: re.Match[str]) -> list[Report]:
     return [Report(event.time_ns, (event.node,)) for event in timeouts]
 
 
+list_lost_tokens = reported(ev.DatagramDropped, lambda body, _: body.kind == "orf_token")
+
+
+def require_timeouts(reporter: Reporter) -> Reporter:
+    """Return a function that lists the same reports, provided that the token has timed out on every named node."""
+
+    def list_reports(sample: Sample, words: re.Match[str]) -> list[Report]:
+        timed_out = {report.owners[0] for report in list_token_timeouts(sample, words)}
+        named = parse_nodes(sample, words["others"]) or ()
+        return reporter(sample, words) if timed_out.issuperset(named) else []
+
+    return list_reports
+
+
 def uses_link(body: ev.HostLinkChanged, words: re.Match[str]) -> bool:
     return body.change == "best" and body.link == int(words["link"])
 
@@ -248,13 +262,15 @@ REPORTS: dict[str, Reporter] = {
     ),
     "knet marks a link down": reported(ev.HostLinkChanged, lambda body, _: body.change == "down"),
     "packets lost": reported(ev.DatagramDropped),
-    "token lost": reported(ev.DatagramDropped, lambda body, _: body.kind == "orf_token"),
+    "token lost": list_lost_tokens,
+    "token lost for OTHERS": require_timeouts(list_lost_tokens),
     "token stuck at NODES": reported(ev.DatagramQueued, lambda body, _: body.kind == "orf_token"),
     "token resent": reported(totem.TokenReleased, lambda body, _: body.reason == RETRANSMIT_TIMEOUT),
     "messages resent": lambda sample, _: [
         Report(event.time_ns, ()) for event in sample.list_events(totem.RetransmitChecked) for _seq in event.body.resent
     ],
     "token timeout": list_token_timeouts,
+    "token timeout on OTHERS": require_timeouts(list_token_timeouts),
     "NODES removed(?: by OTHERS)?": list_removals,
     "NODES (?:loses its|lose) peers": lambda sample, _: [
         Report(time_ns, (*members,)) for time_ns, members, _failed in list_failures(sample)
