@@ -104,7 +104,7 @@ def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_C
     root_kind = "far" if len(chain) == max_steps and root.cause >= 0 else _classify_root_cause(root)
     between = graph.list_interventions(root, steps[-1].event)
     actions = (one for one in between if getattr(one.body, "action", "") not in ROUTINE_ACTIONS)
-    resets = graph.list_resets(step.event for step in steps)  # These make the recovery of the guests safe.
+    resets = graph.list_resets(step.event for step in steps)  # These resets make it safe to recover the guests.
     others = [*actions, *(reset for reset in resets if all(step.event.id != reset.id for step in steps))]
     return CausalChain(tuple(steps), root_kind, tuple(sorted(others, key=lambda event: event.id)))
 
@@ -161,7 +161,7 @@ def narrate_chain(
     timeline, and doesn't move. `cause_ids` contains the IDs of other actions that are also known causes.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
-    # A reset would seem to be a cause of the lock's expiry, which follows it.
+    # Exclude resets, which would appear to cause the lock expiry that follows them.
     cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids and isinstance(one.body, ev.Intervened)}
     for index, step in enumerate(chain.steps):
         actions = [action for action in chain.other_actions if past.position < action.id < step.event.id]

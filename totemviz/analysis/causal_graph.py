@@ -82,7 +82,7 @@ class CausalGraph(HaCausalRules):
         return [self.timeline[event_id] for event_id in event_ids if after.id < event_id < before.id]
 
     def list_resets(self, events: Iterable[Event]) -> list[Event]:
-        """Return the resets of the nodes whose HA locks expire in some of the events."""
+        """Return the resets of the nodes whose HA locks expire in any of these events."""
         self._catch_up()
         return [self.timeline[reset] for reset in map(self._find_reset_of_owner, events) if reset >= 0]
 

@@ -283,9 +283,9 @@ class CausalRules(CausalIndex):
         return loss if is_total and not 0 <= cut < loss else cut
 
     def _find_failures(self, peer: int, event: Event) -> list[int]:
-        """Return the IDs of the faults that keep a simulated node from hearing a peer, from the first to the last.
+        """Return the IDs of the faults that keep a simulated node from hearing a peer, oldest first.
 
-        A fault is left out if an earlier one still lasts, because it makes no difference.
+        A fault is left out if an earlier fault is still active, because the later fault makes no difference.
         """
         since = self._find_previous(totem.MembershipInstalled, event.node, event)
         killed = self._find_previous(ev.ProcessKilled, ("corosync", peer), event)

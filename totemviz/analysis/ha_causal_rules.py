@@ -97,7 +97,7 @@ class HaCausalRules(CausalRules):
         if verdict < 0 or not self.timeline[verdict].body.quorate:
             return None
         if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > verdict:
-            # A second failure makes the nodes start over, so the first one alone would have been over in time.
+            # A second failure makes the nodes start over. With only the first, they would have finished in time.
             peers = (peer for peer in self.timeline[verdict].body.members if peer != event.node)
             failures = [self.timeline[one] for peer in peers for one in self._find_failures(peer, event)]
             has_second = len({failure.time_ns for failure in failures}) > 1
@@ -168,18 +168,18 @@ class HaCausalRules(CausalRules):
     def _why_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Cause | None:
         """Attribute an expired HA agent lock to whatever stopped its renewals.
 
-        The request of another node for the lock is only the trigger.
+        Another node's request for the lock is only the trigger.
         """
         if not (nodeid := self._get_lock_owner(body)) or (
             event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ClockSet)
         ):
             return None
-        if (reset := self._find_reset_of_owner(event)) >= 0:  # What fails after the reboot makes no difference.
+        if (reset := self._find_reset_of_owner(event)) >= 0:  # Failures after the reboot don't matter.
             renewed_ns = event.time_ns - body.age_s * SECOND
             return Cause(self._find_end_of_renewals(self.timeline[reset], renewed_ns), "the lock is no longer renewed")
         exits = _EXIT_EVENTS if self._is_simulated else ev.ProcessKilled
         killed = self._find_previous(exits, ("corosync", nodeid), event)
-        if self._is_simulated:  # A second failure since the last renewal makes no difference either.
+        if self._is_simulated:  # Only the first failure since the last renewal matters.
             renewed_id = self.timeline.position_at(event.time_ns - body.age_s * SECOND)
             kills = self._event_ids.get((ev.ProcessKilled, ("corosync", nodeid)), ())
             killed = next((kill for kill in kills if renewed_id < kill < killed), killed)
@@ -196,7 +196,7 @@ class HaCausalRules(CausalRules):
         return self._node_ids.get(node[1], 0) if node else 0
 
     def _find_reset_of_owner(self, event: Event) -> int:
-        """For the expiry of a simulated HA agent lock, return the ID of its node's reset since the renewal, or -1."""
+        """Return the ID of the owner's reset since an expired, simulated HA agent lock was last renewed, or -1."""
         if not isinstance(event.body, pmxcfs.LockExpired) or not self._is_simulated:
             return -1
         return self._find_latest(ev.NodeFenced, [self._get_lock_owner(event.body)], event, event.body.age_s * SECOND)
@@ -205,7 +205,7 @@ class HaCausalRules(CausalRules):
         """Return the ID of the event that stopped the renewals of a lock, which can be the reset of its node."""
         warned = self._find_latest(ev.WatchdogWarned, [reset.node], reset, reset.time_ns - renewed_ns)
         warning = self.timeline[warned]
-        # If the updates of the watchdog ended together with the renewals, the same fault stopped both.
+        # If the watchdog updates and the lock renewals stopped together, the same fault stopped both.
         if warned >= 0 and renewed_ns < warning.time_ns - warning.body.silent_s * SECOND + _OVERDUE_NS:
             cause = self._why_watchdog_warned(warning, warning.body)
             return cause.event_id if cause is not None else warning.cause

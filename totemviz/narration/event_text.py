@@ -100,7 +100,8 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
         packet, is_current = _name_packet(event.body, state, timeline), _is_current(event.body, state)
         variables = {"node": node, "packet": packet, "is_current": is_current, "is_inferred": event.inferred}
         text = render_template(description, event.body, state, **variables)
-    is_assignment = isinstance(event.body, ev.GuestStarted) and not event.body.source  # Its text says what is logged.
+    # The text of an assignment states only what the log shows.
+    is_assignment = isinstance(event.body, ev.GuestStarted) and not event.body.source
     return f"{text} (inferred)" if event.inferred and not is_assignment else text
 
 

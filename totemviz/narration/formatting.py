@@ -168,7 +168,7 @@ def format_rules(rules: Iterable[str]) -> str:
 
 
 def format_nodes(state: ClusterState, nodeids: Collection[int]) -> str:
-    """Format node IDs as `A, B and C`, `A and C–F`, or `pve2 and nodes 1 and 3–7`. No IDs give `nobody`."""
+    """Format node IDs as `A, B and C`, `A and C–F`, or `pve2 and nodes 1 and 3–7`. Return `nobody` if empty."""
     unnamed = [nodeid for nodeid in nodeids if format_node(state, nodeid) == f"node {nodeid}"]
     if len(unnamed) < 2:
         return join_with_and(list_node_labels(state, nodeids))

@@ -69,7 +69,7 @@ class ClusterData:
         self.link_restored_ns = -1
         """The virtual time at which a cut link between two nodes was last restored, or -1 if none was."""
         self.is_script_modified = False
-        """Whether the run has both scripted interventions and those of the user."""
+        """Whether the run has both scripted and user interventions."""
         self.sync_hang_ns: int | None = None
         """The virtual time of the latest membership in a log that never finishes synchronizing, if there is one."""
         self.is_ha_overridden = False

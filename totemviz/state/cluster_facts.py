@@ -115,7 +115,7 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
         return UNKNOWN_FACT
     if not state.is_simulated:  # In a capture, a vote is known only while its node is in a membership.
         heard = [node for node in state.nodes.values() if node.state in RING_STATES]
-        # A loss that only a log shows has another value, and might be over.
+        # A vote loss that only a log shows has a different `qdevice_vote` value, and might have ended.
         if missing := tuple(node.info.nodeid for node in heard if node in voters and node.qdevice_vote == "missing"):
             return Fact(Status.VOTE_MISSING, missing)
         return Fact(Status.VOTES_FOR_ALL) if heard and all(node.qdevice_votes for node in heard) else UNKNOWN_FACT

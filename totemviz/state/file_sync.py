@@ -74,7 +74,7 @@ class FileSync(NamedTuple):
             return None
         if self.versions[node.info.nodeid] == best:
             return SyncRole.EQUAL
-        is_behind = is_simulated and node.version < best.version  # The leader might leave in the middle.
+        is_behind = is_simulated and node.version < best.version  # The leader might leave during the sync.
         is_updated = self.finished_ns >= 0 and node.dcdb_mode == "SYNCED" and not is_behind
         return SyncRole.UPDATED if is_updated else SyncRole.OLDER
 

@@ -165,7 +165,7 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
         Condition.PMXCFS_RESTARTS: node.starts_ns.get("pmxcfs", -1),
     }
     repair_ns = repairs_ns.get(condition, -1)
-    # A paused watchdog-mux can save the node until the last moment. One that runs gives up earlier.
+    # A paused watchdog-mux can prevent the reset until the last moment. A running watchdog-mux gives up earlier.
     is_mux_paused = cause in (FenceCause.FROZEN, FenceCause.MUX_PAUSED)
     is_late = repair_ns >= watchdog.reset_ns - (0 if is_mux_paused else DEVICE_TIMEOUT_S * SECOND) and repair_ns >= 0
     return Forecast(Outcome.FENCED, nodeid, watchdog.reset_ns, condition, "", watchdog.is_inferred, repair_ns, is_late)

@@ -36,9 +36,9 @@ START_NS = 5 * SECOND
 
 
 class RecoveryObstacle(StrEnum):
-    """What keeps a guest that should run from being started.
+    """What prevents a guest from starting when it should be running.
 
-    The nodes that HA needs are the one with the HA master and, if it is in the quorate partition, the guest's own node.
+    HA needs the HA master's node. It also needs the guest's node if that node is in the quorate partition.
 
     Attributes:
         UNMANAGED: HA ignores the guest.

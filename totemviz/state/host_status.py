@@ -23,7 +23,7 @@ class PmxcfsProblem(Enum):
 
 
 class Durability(Enum):
-    """How far a change that a node has applied in memory has come on its way to the disk."""
+    """How close a change is to being stored on disk after a node has applied it in memory."""
 
     IN_MEMORY = auto()
     IN_PAGE_CACHE = auto()
@@ -80,14 +80,14 @@ def find_pmxcfs_problem(state: ClusterState, node: NodeSnapshot) -> PmxcfsProble
 
 
 def count_unapplied_changes(state: ClusterState, node: NodeSnapshot) -> int:
-    """Return how many changes of the other members are waiting for the blocked pmxcfs of a node."""
+    """Return how many changes from the other members are waiting for the blocked pmxcfs of a node."""
     if not node.corosync_alive or "corosync" in node.waits or node.dcdb_mode != "SYNCED":
-        return 0  # The changes of the other nodes don't reach this pmxcfs.
+        return 0  # Changes from the other nodes don't reach this pmxcfs.
     return max(peer.version for peer in state.nodes.values() if peer.ring_id == node.ring_id) - node.version
 
 
 def classify_durability(node: NodeSnapshot, change: FileOperationProgress) -> Durability:
-    """Return how far a change that a node has applied has come on its way to the node's disk."""
+    """Return how close a change is to being stored on a node's disk after the node has applied it."""
     if node.info.nodeid in change.durable:
         return Durability.ON_DISK
     if change.get_version(node.info.nodeid) <= node.committed_version:

@@ -118,7 +118,7 @@ def apply_planned_stop(state: ClusterData, event: ev.Event) -> None:
 def apply_guest_request(state: ClusterData, body: ev.HaStateChanged) -> None:
     """Forget where a guest is when HA moves or starts it, because the log of the node that acts might be missing.
 
-    The reason that a guest can't run also ends with the HA state that stood for it.
+    The reason that a guest can't run is also cleared when the guest leaves the corresponding HA state.
     """
     guest = state.guests[body.name]
     if body.old in ("error", "freeze", "recovery") and body.new not in (body.old, "error"):
@@ -182,7 +182,7 @@ def apply_quorum(state: ClusterData, event: ev.Event, body: QuorumChanged) -> No
 
 
 def _forget_lost_qdevice(state: ClusterData, node: NodeSnapshot) -> None:
-    """Forget that a node has lost the QDevice. Logs don't show its return, so only other changes can outdate that."""
+    """Forget that a node has lost the QDevice. Logs don't show its return, so only other changes can clear the loss."""
     if state.is_from_logs:
         node.qdevice_vote = ""
 

@@ -224,10 +224,10 @@ class IncidentStep:
 
 
 class StepChain:
-    """The steps of incidents of a timeline, with their causes.
+    """The incident steps in a timeline, with their causes.
 
     Create an empty chain with the timeline's `CausalGraph`, and call `add` for each step in the order of the events.
-    Set `is_recording` unless the timeline is that of a simulation.
+    Set `is_recording` unless the timeline comes from a simulation.
 
     Attributes:
         steps: All steps, in time order.
@@ -240,7 +240,7 @@ class StepChain:
         self._graph, self._is_recording = graph, is_recording
         self._latest: dict[str, IncidentStep] = {}
         self._open: dict[str, list[IncidentStep]] = {}
-        """The steps of each kind that an event might still join, in the order of their creation."""
+        """The steps of each kind that an event might still join, in creation order."""
 
     def add(
         self,
@@ -431,7 +431,7 @@ def _has_same_origin(step: IncidentStep, causes: list[IncidentStep], ends: Incid
 
 
 def _collect_origins(causes: Iterable[IncidentStep]) -> set[IncidentStep]:
-    """Return some steps together with all of their direct and indirect causes."""
+    """Return the given steps together with all of their direct and indirect causes."""
     origins: set[IncidentStep] = set()
     pending = set(causes)
     while pending:
@@ -448,7 +448,7 @@ def _find_source_of_loss(step: IncidentStep) -> IncidentStep:
 
 
 def _can_join(step: IncidentStep, nodes: list[int], time_ns: int) -> bool:
-    """Return whether a step is so recent that its time applies to an event too, or else can count it as a repetition.
+    """Return whether an event can join a step, either because the step is recent enough or as a repetition.
 
     After a long gap, a symptom of lost packets is a repetition only if one of its causes has recurred too.
     """

@@ -66,7 +66,8 @@ def describe_change(
     """
     fact, template = change.fact, LANE_TEMPLATES[change.fact.status]
     labels = template.labels
-    if fact.status is Status.KNET_LINK_DOWN and fact.name:  # Without its number, a link reads as the whole network.
+    # A label without the link number would suggest that the whole network is down.
+    if fact.status is Status.KNET_LINK_DOWN and fact.name:
         labels = tuple(label for label in labels if "name" in _list_fields(label))
     if fact.status in _STATUSES_WITH_FIELDS:
         fields = _format_fields(fact, format_nodes, is_total_unknown)

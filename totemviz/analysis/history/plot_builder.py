@@ -81,7 +81,8 @@ class PlotBuilder:
     def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
         if event.node not in self._stalled:  # A capture also has the tokens that a stalled corosync doesn't read.
             self._data.token_waits.restart(event.node, event.time_ns)
-        if not self._data.is_simulation:  # A capture lacks the visits to other nodes, but `seq` counts their messages.
+        # A capture doesn't show the token's visits to other nodes, but `seq` counts their messages.
+        if not self._data.is_simulation:
             count = body.seq - self._highest_seqs.setdefault(body.ring_id, body.seq)
             if count > 0:
                 self._data.messages_sent.add(event.time_ns, count)
@@ -180,7 +181,8 @@ class PlotBuilder:
         if not data.is_simulation or body.reason not in TOKEN_LOSS_REASONS:
             return False
         recent = data.chain.find_recent(["token_timeout"], event.time_ns - RECURRENCE_WINDOW_NS)
-        is_timer = isinstance(data.graph.timeline[event.cause].body, ev.TimerExpired)  # A join has the same reason.
+        # A join message can produce the same `reason`.
+        is_timer = isinstance(data.graph.timeline[event.cause].body, ev.TimerExpired)
         return is_timer and bool(recent) and not data.chain.find_recent(["removed"], recent[0].time_ns)
 
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:

@@ -107,9 +107,9 @@ class StepBuilder:
         self._lost_writes = LostWriteFinder(data.graph.timeline)
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
         self._minorities: dict[int, IncidentStep] = {}
-        """The simulated nodes that have formed their own membership and haven't been removed yet, with that step."""
+        """The step in which each simulated node formed its own membership, if the node hasn't been removed yet."""
         self._unchanged_ns: dict[int, int] = {}
-        """When each node formed its current membership, if that has the same members as the previous one."""
+        """When each node formed its current membership, if the members are the same as in the previous one."""
         self._cut_links: set[tuple[int, int]] = set()
         self._failovers: dict[int, IncidentStep] = {}
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
@@ -119,7 +119,7 @@ class StepBuilder:
         self._supported_by_qdevice: set[int] = set()
         self._capturing_nodes: set[int] = set()
         self._master = ev.UNKNOWN
-        """The node that a log has last shown as the HA master."""
+        """The node that a log most recently showed as the HA master."""
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each recorded node was first seen in a membership with others."""
         self.handlers: Handlers = {
@@ -398,7 +398,8 @@ class StepBuilder:
         chain, change = self._chain, self._data.facts.membership_change
         stops = self._find_stops(event, change.removed) if change.left else []
         if change.left:
-            has_failed = any(stop.kind == "corosync_exited" for stop in stops)  # It still sends a leave message.
+            # corosync sends a leave message even when it exits with an error.
+            has_failed = any(stop.kind == "corosync_exited" for stop in stops)
             _set_detail(chain.add("left", event, change.left, causes=stops), event, "" if has_failed else "cleanly")
         if removed := sorted({*change.removed, *self._confirm_removals(event, body)}):
             self._add_removal(event, body, removed, self._find_removal_causes(event, removed, stops))
@@ -424,7 +425,7 @@ class StepBuilder:
             self._member_since_ns.setdefault(event.node, event.time_ns)
 
     def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
-        """Return the capturing node if all of its peers come from another membership, so that it had been removed."""
+        """Return the capturing node if all of its peers come from another membership, which implies its removal."""
         peers = set(body.members) - {event.node}
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
         were_apart = len(peers) > 1 and peers == set(body.joined) == set(body.left)
@@ -447,7 +448,10 @@ class StepBuilder:
     def _add_removal(
         self, event: ev.Event, body: totem.MembershipInstalled, removed: list[int], causes: list[IncidentStep]
     ) -> None:
-        """Add the step for removed nodes. If a simulated minority reports itself, it has only lost its peers so far."""
+        """Add the step for removed nodes.
+
+        A simulated minority that reports its own removal has only lost its peers so far.
+        """
         change, latest = self._data.facts.membership_change, self._chain.get_latest("removed")
         is_minority = self._data.is_simulation and set(removed) <= set(body.members)
         if self._data.is_simulation and not change.is_split and latest and bool(latest.custom_type) != is_minority:
@@ -489,7 +493,7 @@ class StepBuilder:
         return [node for node, step in steps.items() if step not in confirmed]
 
     def _find_removal(self, event: ev.Event) -> IncidentStep | None:
-        """Return the step that a membership only repeats, which is its node's own removal, or else the latest one."""
+        """Return the removal step that a membership repeats. Prefer the node's own removal to the latest removal."""
         latest = self._chain.get_latest("removed")
         if latest is None or event.node not in self._data.facts.departed or latest.kind == "split":
             return latest

@@ -145,7 +145,7 @@ def find_recoveries(
 
 
 def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None:
-    """Return the line in which a node recovered from a finding, or None if there is none or the finding says that."""
+    """Return the line in which a node recovered from a finding, or None if there is none or the finding covers it."""
     if loss.time_ns == NO_TIME or loss.case in _CASES_WITH_REJOIN or "is_brief" in loss.values:
         return None
     if loss.kind not in _ABSENCES:

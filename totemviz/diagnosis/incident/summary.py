@@ -514,7 +514,8 @@ def _find_final_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> Ring
     times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin or each.kind == "fenced_by_watchdog"]
     if not times_ns or history.latest_ring is None or any(finding.is_current for finding in diagnosis.findings):
         return None
-    exits = (each for each in diagnosis.events if each.kind == "config_version_mismatch")  # It follows a rejoin.
+    # Such an exit follows a rejoin.
+    exits = (each for each in diagnosis.events if each.kind == "config_version_mismatch")
     times_ns += [line.time_ns for stop in (*stops, *exits) for line in stop.evidence]
     last_ns = max(*times_ns, *(max(each.time_ns, each.began_ns) for each in failures))  # A reset follows its last line.
     end_ns = max(last_ns, history.latest_ring.time_ns + REACTION_S * SECOND)

@@ -252,7 +252,7 @@ class EpisodeBuilder:
         is_captured = finding.first_entry is not None and finding.first_entry.channel == CAPTURE_CHANNEL
         is_dated = finding.earlier_ms or (kind == ev.STALLED and is_captured)
         might_be_older = False
-        # Another node might have caused the token loss. What the HA master has missed keeps the time of its own line.
+        # Another node might have caused the token loss. A `missed` silence keeps the time of its own log line.
         if kind != "missed" and (not is_dated or since_ns < alive_ns - SECOND):
             onset, might_be_older = self._estimate_onset(nodes, alive_ns, logged_ns)
             since_ns, position = min((logged_ns, position), onset or (logged_ns, position))
@@ -290,7 +290,8 @@ class EpisodeBuilder:
     ) -> tuple[tuple[int, float] | None, bool]:
         """Return when some removed nodes fell silent, as a `DraftEvent.order` or None, and whether it might be earlier.
 
-        A failed link or the start of a token wait dates the silence. A repaired link or the removal only limits it.
+        A failed link or the start of a token wait shows when the silence began. A repaired link or the removal gives
+        only a bound.
         """
         timeout = self.find_token_timeout(membership_ns)
         timeout = timeout if timeout is not None and timeout.time_ns >= alive_ns else None

@@ -87,7 +87,7 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
 
 
 def _add_possible_recoveries(events: LogEvents) -> None:
-    """Stop claiming that a guest is down once HA can have recovered it, if no log shows what became of the guest."""
+    """Stop claiming that a guest is down once HA might have recovered it, if no log shows what became of the guest."""
     outages = find_guest_outages(events.history)
     drafts = sorted(events.drafts, key=BY_ORDER)
     running: dict[str, int] = {}

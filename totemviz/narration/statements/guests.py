@@ -62,7 +62,7 @@ class GuestsWaiting(Statement, frozen=True):
         obstacle: What the guests are waiting for.
         nodes: The IDs of the nodes that the obstacle is about.
         within_ns: The time within which HA will try to start the guests, or -1 if that can't be predicted.
-        are_all: Whether no other guest is down, so that the guests needn't be named again.
+        are_all: Whether no other guest is down, so the guests don't have to be named again.
         lock_ages_ns: The ages of the HA locks that the master waits for, if the downtime doesn't imply them.
         are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
         unless: What could delay that.

@@ -197,7 +197,7 @@ class PmxcfsUnavailable(Statement, frozen=True):
 def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[Statement]:
     """Yield a statement about each simulated member on which pmxcfs has exited, has failed, or is disconnected."""
     for nodeid, node in state.nodes.items():
-        # Without quorum, pmxcfs leaves its group as a matter of course, which is no further problem.
+        # Without quorum, pmxcfs leaves its group as expected, so that isn't a separate problem.
         has_failed, is_disconnected = node.dcdb_mode == "ERROR", node.is_pmxcfs_disconnected and bool(node.quorate)
         if state.is_simulated and node.state == "OPERATIONAL" and (node.pmxcfs_exit or has_failed or is_disconnected):
             yield PmxcfsUnavailable(nodeid, has_failed, is_disconnected)
@@ -678,7 +678,7 @@ def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
 
 
 def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a warning if the QDevice is offline or lost. It says so if the quorate nodes then have no spare vote."""
+    """Yield a warning if the QDevice is offline or lost. Mention if the quorate nodes have no spare vote left."""
     if not state.is_simulated and (vote := read_qdevice(state, now_ns)).status is Status.VOTE_MISSING:
         yield QdeviceVoteMissing(vote.nodes)
     lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")

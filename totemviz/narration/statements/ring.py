@@ -150,7 +150,7 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
 
 def _find_unanswered(state: ClusterState, node: NodeSnapshot) -> set[int]:
     """Return the IDs of the nodes that a gathering node would exclude if its consensus timeout expired now."""
-    # A recording doesn't show all join messages, so a node that is in gather itself counts as having answered.
+    # A recording doesn't show all join messages, so any node that is also in gather counts as having answered.
     assumed = (nodeid for nodeid, peer in state.nodes.items() if peer.state == "GATHER" and not state.is_simulated)
     return (set(node.proc) & state.nodes.keys()).difference(node.failed, node.answered, assumed)
 
@@ -249,7 +249,7 @@ class TokenOverdue(Statement, frozen=True):
 
 
 def report_overdue_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement if the token is overdue in a capture, which can last longer than the silence that caused it."""
+    """Yield a statement if the token is overdue in a capture. The delay can outlast the silence that caused it."""
     if state.silence_event and any(measure_token_wait_ns(state, node, now_ns) for node in state.nodes.values()):
         yield TokenOverdue()
 

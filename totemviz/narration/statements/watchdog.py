@@ -65,7 +65,7 @@ class FencingPredicted(Statement, frozen=True):
 
     @property
     def is_expiring_after_jump(self) -> bool:
-        """Whether the only node's clock has jumped so far that its watchdog expires at the next check."""
+        """Whether there is one node, and its clock has jumped so far that its watchdog expires at the next check."""
         is_due = self.forecasts[0].due_ns - self.now_ns <= (RESET_AFTER_EXPIRY_S + 1) * SECOND
         return is_due and [forecast.unless for forecast in self.forecasts] == [Condition.UPDATE_IS_IN_TIME]
 
@@ -83,7 +83,7 @@ class FencingPredicted(Statement, frozen=True):
 
     @property
     def does_pause_end_before_expiry(self) -> bool:
-        """Whether the only node's paused processes are scheduled to continue while its watchdog accepts updates."""
+        """Whether there is one node, and its pause is scheduled to end while its watchdog still accepts updates."""
         first, *others = self.forecasts
         is_paused = not others and self.causes[0][0] in (FenceCause.PAUSED, FenceCause.CRM_PAUSED)
         return is_paused and self.now_ns < first.repair_ns < first.due_ns - _EXPIRY_AND_ROUND_NS

@@ -516,7 +516,7 @@ class TokenDelayDetector:
             # If the nodes were isolated, the others would have formed a membership without them.
             has_link |= len({*members} - silent.keys()) > 1 and not any(len(ring) > 1 for ring in rings)
             minority = others if 0 < len(others) < len(nodes) else nodes
-            nodes = tuple(members) if len(members) == 2 else minority  # Of two nodes, neither is more isolated.
+            nodes = tuple(members) if len(members) == 2 else minority  # With only two nodes, both are equally isolated.
         return None if has_link else (kind, nodes, quiet)
 
     def _find_silent_nodes(self, wait: _TokenWait, members: Sequence[int]) -> tuple[dict[int, _SilentPeriod], bool]:

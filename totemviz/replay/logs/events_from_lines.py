@@ -126,7 +126,8 @@ class LogEvents:
             if not is_captured:
                 line = Log(_LEVELS.get(entry.level, LogLevel.NOTICE), _name_writer(entry), entry.text)
                 is_undated, cause = self._is_undated(entry, line), drafts[-1] if drafts else None
-                writer = ev.WORLD if is_undated and entry.is_node_assumed else node  # It might be from another log.
+                # The line might be from another log.
+                writer = ev.WORLD if is_undated and entry.is_node_assumed else node
                 self.drafts.append(DraftEvent(time_ns, position, writer, line, is_undated, cause))
         self._add_timeout_changes()
 

@@ -82,7 +82,8 @@ def _iter_missed_changes(own: list[DraftEvent]) -> Iterator[int]:
             times_ns.append(draft.time_ns)
         elif isinstance(body, (DaemonExited, *_RESTARTS)):
             members, absent = set(), set()
-        elif getattr(body, "finding", "") == PLANNED_STOP_FINDING:  # If the exit is missing, it came after this.
+        # If the exit isn't logged, it happened after the planned stop.
+        elif getattr(body, "finding", "") == PLANNED_STOP_FINDING:
             times_ns = [draft.time_ns]
         elif isinstance(body, MembershipInstalled):
             members, times_ns = set() if draft.inferred else {*body.members}, [draft.time_ns]

@@ -247,7 +247,7 @@ def _find_receiver(history: LogHistory, host: HostLog, request: LogEntry) -> lis
 def find_stuck_retransmit(host: HostLog, since_ns: int = NO_TIME) -> list[LogEntry]:
     """Find a message whose retransmission was requested over 20 times in a row, for more than 5 seconds.
 
-    Only the lines from the time `since_ns` on are considered.
+    Lines before `since_ns` are ignored.
 
     Returns:
         The first `Retransmit List` entry of the series and the entry that exceeded both limits, or an empty list.

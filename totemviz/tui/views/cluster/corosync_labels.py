@@ -169,7 +169,7 @@ class CorosyncLabels:
                 running = create_label("corosync_logged", Tone.DIM, "running")
                 return create_not_recorded_label(self._state) if node.is_inferred else running, NO_LABEL
             count = format_count(len(node.members), "member")
-            # A log can lack the ID, and that of corosync 2 begins with an address, for which there is no room.
+            # A log might omit the ring ID. In corosync 2, the ID begins with an address, which doesn't fit.
             ring_id = node.ring_id if node.ring_id is not None and node.ring_id.rep else None
             wordings = [f"membership {ring_id} with {count}", f"{ring_id}: {count}", count] if ring_id else [count]
             words = ("operational (inferred)", "≈ running") if node.is_inferred else ("operational", "running")

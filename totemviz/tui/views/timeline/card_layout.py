@@ -33,13 +33,13 @@ _FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent
 """The kinds of steps that count every repetition in a simulation. Other kinds skip rapid repetitions."""
 
 _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed", "corosync_restarted"})
-"""The steps whose time a capture might only imply, apart from those of silences and findings."""
+"""The steps, other than silences and findings, whose time might have to be inferred from a capture."""
 
 _DATED_BY_THEIR_LINES = frozenset({"lock_expired", "guest_restarted"})
 """The steps whose `inferred_verb` says only what a log line states at that time."""
 
 _DATED_BY_A_LATER_SIGN = frozenset({"booted", "corosync_restarted"})
-"""The steps that a recording can imply by a sign that comes any time later."""
+"""The steps that can be inferred from evidence at any later time in a recording."""
 
 _WORST_OUTCOMES = frozenset({"fenced", "corosync_exited", "guest_duplicated", "guest_given_up", "write_lost"})
 """The kinds of steps whose cards are among the last to collapse."""
@@ -192,7 +192,8 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         is_despite_repair = step.kind == "watchdog_expired" and any(
             other.step.is_recovery and other.step.order < step.order for other in cards
         )
-        if descendants[step] or is_despite_repair:  # It is another root cause, or explains why a repair didn't help.
+        # The step is another root cause, or explains why a repair didn't help.
+        if descendants[step] or is_despite_repair:
             return weight + 4
         if effect_counts[step] > 1:  # Two chains begin here.
             return weight + 2
@@ -296,7 +297,8 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
 
 def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:
     """Return a suffix such as ` ×3` for a repeated step, or "". It ends with `+` if the count is a lower bound."""
-    if surface.scene.is_behind or not (repeats := _count_repeats(surface, step)):  # Unread events might add to it.
+    # Unread events might increase the count.
+    if surface.scene.is_behind or not (repeats := _count_repeats(surface, step)):
         return ""
     is_one_guest = step.kind == "guest_start_failed" and len(step.guests) == len(step.nodes) == 1
     is_exact = surface.data.is_simulation and (step.kind in _FULLY_COUNTED_KINDS or is_one_guest)
@@ -342,7 +344,7 @@ def is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:
         return False
     if step.event_id < 0 or not (event := surface.run.history.timeline[step.event_id]).inferred:
         return False
-    # A fault begins before a packet goes unanswered, but a packet dates the other steps of a capture.
+    # A fault begins before a packet goes unanswered. Other steps in a capture get their time from a packet.
     is_fault = step.kind in _INFERABLE_KINDS or isinstance(event.body, NodeSilent | ProblemReported)
     return is_fault or surface.data.source is TimelineSource.LOG
 

@@ -155,7 +155,8 @@ class LanePainter:
             while earlier_text := choose_label(
                 choices, len(earlier := surface.find_room(y, span.start + 1, room.start)) - is_line
             ):
-                room, text = earlier, earlier_text  # After a number, the state would seem to begin with that step.
+                # A label after a step number would suggest that the state began with that step.
+                room, text = earlier, earlier_text
             if not text and span.is_current and span.end == known < surface.axis.width:
                 # The state has only just begun, so use the empty future.
                 room, is_line = surface.find_room(y, known + 1, surface.axis.width), False
@@ -173,7 +174,7 @@ class LanePainter:
                 surface.put(column, y, text, color)
 
     def _label_from_left(self, bar: _Label, previous: _Label | None) -> None:
-        """Draw the label of a short bar at the end of a lane before the bar, unless it would cover another bar."""
+        """Draw a label to the left of a short bar at the end of a lane, unless the label would cover another bar."""
         start = previous.span.start if previous is not None and previous.y == bar.y else 0
         if previous is not None and previous.y == bar.y and previous.span.state.is_problem:
             start = previous.span.end

@@ -295,7 +295,7 @@ class LaneRows:
         return rows
 
     def _summarize_troubled(self, nodes: list[int]) -> list[LaneRow]:
-        """Return the rows of nodes whose only problem has no lane. Each names the problem from when it occurred."""
+        """Return the rows of nodes whose only problem has no lane. Each row shows the problem from its start."""
         rows, remaining = [], set(nodes)
         for step in self._data.chain.steps:
             is_shown = step.kind in _LABELS_WITHOUT_LANE and step.time_ns < self._edges_ns[-1]

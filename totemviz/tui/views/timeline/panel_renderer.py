@@ -171,7 +171,7 @@ class PanelRenderer:
             self._draw_legend(bottom - 1)
         draw_key(surface, top + 1, key)
         draw_cards(surface, cards_top, card_height, cards)
-        if surface.scene.is_compact and surface.scene.is_behind:  # Otherwise, the title has this notice.
+        if surface.scene.is_compact and surface.scene.is_behind:  # In the full layout, the title shows this notice.
             surface.canvas.put_right(surface.canvas.width, top, f" {_READING_NOTICES[0]} ", Tone.HEAD, bold=True)
         connectors = self._draw_badges(cards)
         self._draw_labels(detail)

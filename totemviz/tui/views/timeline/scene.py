@@ -79,7 +79,7 @@ class TimedTextLine(NamedTuple):
         event_id: The ID of the event that the line describes, or -1 for a note without an event.
         time_ns: The run's virtual time of that event.
         is_continuation: Whether this is the wrapped rest of the previous line, so that its time isn't repeated.
-        has_time: Whether the time is the line's own. A log line without a timestamp has that of the previous line.
+        has_time: Whether the time is the line's own. A log line without a timestamp uses the previous line's time.
     """
 
     text: str
@@ -162,7 +162,7 @@ class TimelineScene:
 
     @cached_property
     def _comparison_numbers(self) -> dict[IncidentStep, int]:
-        """The numbers of the steps of two runs. Matching steps share one, unless that would put a row out of order."""
+        """The step numbers for two runs. Matching steps share a number, unless that would put a row out of order."""
         merged, twins, start = list(self.runs[0].history.steps), dict(self.shared_steps), 0
         pending: list[IncidentStep] = []
         for step in self._incidents[1]:
