@@ -43,7 +43,7 @@ class PlotBuilder:
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
         self.handlers: Handlers = {
-            totem.TokenReceived: self._on_token_received,
+            totem.TokenReceived: self._on_token_received if data.is_simulation else self._on_token_captured,
             totem.TokenReleased: self._on_token_released,
             totem.RetransmitChecked: self._on_retransmit_checked,
             totem.MessageSubmitted: self._on_message_submitted,
@@ -79,16 +79,20 @@ class PlotBuilder:
             self._data.write_latency.add(event.time_ns, body.took_ns)
 
     def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
+        self._data.token_waits.restart(event.node, event.time_ns)
+
+    def _on_token_captured(self, event: ev.Event, body: totem.TokenReceived) -> None:
         if event.node not in self._stalled:  # A capture also has the tokens that a stalled corosync doesn't read.
-            self._data.token_waits.restart(event.node, event.time_ns)
-        # A capture doesn't show the token's visits to other nodes, but `seq` counts their messages.
-        if not self._data.is_simulation:
-            count = body.seq - self._highest_seqs.setdefault(body.ring_id, body.seq)
-            if count > 0:
-                self._data.messages_sent.add(event.time_ns, count)
-                self._highest_seqs[body.ring_id] = body.seq
+            self._on_token_received(event, body)
+        # A capture lacks the visits to other nodes, but `seq` counts their messages too.
+        count = body.seq - self._highest_seqs.setdefault(body.ring_id, body.seq)
+        if count > 0:
+            self._data.messages_sent.add(event.time_ns, count)
+            self._highest_seqs[body.ring_id] = body.seq
 
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
+        if body.reason == ev.RANDOM_LOSS_REASON:
+            self._data.chain.count("packets_lost", event)
         if body.kind == "orf_token":
             self._unheard.add(body.source)
 

@@ -139,7 +139,6 @@ class StepBuilder:
             ev.NicChanged: self._on_nic_changed,
             ev.HostLinkChanged: self._on_knet_link_changed,
             ev.NodeSilent: self._on_node_silent,
-            ev.DatagramDropped: self._on_packet_dropped,
             totem.MembershipInstalled: self._on_membership_installed,
             QuorumChanged: self._on_quorum_changed,
             ev.QdeviceVoted: self._on_qdevice_voted,
@@ -387,10 +386,6 @@ class StepBuilder:
         else:
             nodes = body.nodes if body.is_attributed or kind == "token_held" else ()
             chain.add(kind, event, nodes, causes=[] if cause is None else [cause])
-
-    def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
-        if body.reason == ev.RANDOM_LOSS_REASON:
-            self._chain.count("packets_lost", event)
 
     # The membership and quorum
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, field, replace
-from itertools import groupby
+from itertools import groupby, product
 from math import inf
 from string import digits
 from typing import Any, NamedTuple, TypeAlias
@@ -433,13 +433,16 @@ def _unite_spans(spans: list[LaneSegment], others: list[LaneSegment]) -> list[La
         prevails |= theirs.state == ours.state._replace(inferred=True)
         return theirs if prevails and not ours.state.is_problem else ours
 
-    by_column = ([span for span in each for _ in range(span.start, span.end)] for each in (spans, others))
     united: list[LaneSegment] = []
-    for column, span in enumerate(map(choose, *by_column)):
+    for ours, theirs in product(spans, others):
+        start, end = max(ours.start, theirs.start), min(ours.end, theirs.end)
+        if start >= end:
+            continue
+        span = choose(ours, theirs)
         if united and united[-1].state == span.state:
-            united[-1] = united[-1]._replace(end=column + 1, is_current=span.is_current)
+            united[-1] = united[-1]._replace(end=end, is_current=span.is_current)
         else:
-            united.append(span._replace(start=column, end=column + 1))
+            united.append(span._replace(start=start, end=end))
     return united
 
 

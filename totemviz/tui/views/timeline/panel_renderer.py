@@ -77,6 +77,7 @@ class PanelRenderer:
             self.rows.put_threatened_first()
         self._row_cache: dict[tuple[bool, ...], tuple[list[LaneRow], list[LaneRow]]] = {}
         self._card_cache: dict[tuple[int, bool], list[StepCard]] = {}
+        self._key_cache: dict[tuple[int, bool, int], list[list[StepCard]]] = {}
         has_plots = surface.data.has_times and not panel.is_shared
         self._plots = choose_plots(surface, steps) if has_plots else []
         is_log, edges_ns = surface.data.source is TimelineSource.LOG, surface.edges_ns
@@ -126,7 +127,11 @@ class PanelRenderer:
     def _arrange_key(self, detail: DetailLevel) -> list[list[StepCard]]:
         if not detail.key_height or self.surface.scene.is_compact:
             return []
-        return arrange_key(self._arrange_cards(detail), self.surface.canvas.width, detail.key_height)
+        key = self._measure_cards(detail)[0], self._measure_padding(detail) > 0, detail.key_height
+        if key not in self._key_cache:
+            cards = self._arrange_cards(detail)
+            self._key_cache[key] = arrange_key(cards, self.surface.canvas.width, detail.key_height)
+        return self._key_cache[key]
 
     def _list_plots(self, detail: DetailLevel) -> list[Plot]:
         return self._plots[: detail.plot_count]
