@@ -26,4 +26,4 @@ def test_every_handler_is_named_after_an_event(owner: object) -> None:
 
 def test_binary_file_has_no_line_of_text() -> None:
     assert select_line(bytes(range(255, 0, -1)), "memory") == "(binary data)"
-    assert select_line("name: caf\xe9-server\n".encode("latin-1"), "memory").startswith("name: caf")
+    assert select_line("name: men\xe9-server\n".encode("latin-1"), "memory").startswith("name: men")
