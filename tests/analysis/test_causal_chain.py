@@ -153,6 +153,15 @@ def test_chain_text_matches_golden_file(name: str) -> None:
     assert text == golden.read_text(encoding="utf-8")
 
 
+def test_causes_do_not_depend_on_the_order_of_the_questions() -> None:
+    loss, write = SetPacketLoss(percent=20, at=to_duration(1)), WriteFile(node=1, count=9, at=to_duration(1))
+    timeline = simulate(loss, write, seconds=3)
+    forward, backward = CausalGraph(timeline), CausalGraph(timeline)
+    causes = [backward.find_causes(event) for event in reversed(timeline)]
+    assert [forward.find_causes(event) for event in timeline] == causes[::-1]
+    assert "a node is missing the message" in {cause.relation for each in causes for cause in each}
+
+
 def test_a_chain_leads_through_random_packet_loss_to_the_intervention() -> None:
     timeline = simulate(
         SetPacketLoss(percent=20, at=to_duration(3)),

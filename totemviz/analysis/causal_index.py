@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from bisect import bisect_left
+from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -37,7 +37,7 @@ AVAILABILITY_KEY = ("a node has become available or unavailable",)
 
 _POSTPONED_EVENTS = (
     *(totem.MessageSubmitted, totem.MessageOrdered, pmxcfs.ChangeQueued, pmxcfs.ChangeApplied),
-    *(ev.WriteStarted, ev.SystemCallMade),
+    *(ev.WriteStarted, ev.SystemCallMade, ev.DatagramDropped),
 )
 """The events that get their keys only when a rule asks, because they are frequent and rarely looked up."""
 
@@ -94,12 +94,17 @@ class CausalIndex(IncrementalIndex):
         """Return the ID of the latest event of this type and key that precedes `before`, or -1."""
         if isinstance(kind, tuple):
             return max((self._find_previous(body_type, key, before) for body_type in kind), default=-1)
-        if postponed_ids := self._postponed_ids.get(kind):
-            for event in map(self.timeline.__getitem__, postponed_ids):
-                self._add_keys(event, event.body)
-            postponed_ids.clear()
         ids = self._event_ids.get((kind, key), ())
-        return ids[index - 1] if (index := bisect_left(ids, before.id)) else -1
+        found = ids[index - 1] if (index := bisect_left(ids, before.id)) else -1
+        # Rules usually ask for a recent event, so the events before the match stay postponed.
+        postponed_ids = self._postponed_ids.get(kind)
+        while postponed_ids and postponed_ids[-1] > found:
+            event = self.timeline[postponed_ids.pop()]
+            for own_key in _INDEX_KEYS[kind](event, event.body, self.timeline):
+                insort(self._event_ids.setdefault((kind, own_key), []), event.id)
+                if own_key == key and event.id < before.id:
+                    found = event.id
+        return found
 
     def _find_latest(self, kind: type | tuple[type, ...], keys: Iterable[object], before: Event, window_ns: int) -> int:
         """Return the ID of the latest event with one of the keys, at most `window_ns` before `before`, or -1."""

@@ -106,7 +106,8 @@ class CausalRules(CausalIndex):
 
     def _why_datagram_sent(self, event: Event, body: ev.DatagramSent) -> Cause | None:
         """Attribute a retransmitted message to the loss of the original."""
-        message = decode_mcast(body) if body.kind == "mcast" else None
+        is_original = event.cause >= 0 and isinstance(self.timeline[event.cause].body, totem.MessageOrdered)
+        message = decode_mcast(body) if body.kind == "mcast" and not is_original else None
         lost = self._find_lost_message(message.seq, event) if message is not None else -1
         first = decode_mcast(self.timeline[self.timeline[lost].body.sent].body) if lost >= 0 else None
         is_same = first is not None and message is not None and first.ring_id == message.ring_id
@@ -134,6 +135,8 @@ class CausalRules(CausalIndex):
 
     def _why_packet_delivered(self, event: Event, body: totem.PacketDelivered | corosync.CpgDelivered) -> Cause | None:
         """Attribute the delivery of a node's own message to its sending instead of the token."""
+        if (body.source if isinstance(body, totem.PacketDelivered) else body.nodeid) != event.node:
+            return None
         sent = self._find_previous(totem.MessageOrdered, (event.node, body.seq), event)
         return Cause(sent) if sent > event.cause else None
 

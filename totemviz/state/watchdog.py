@@ -222,7 +222,7 @@ def find_next_watchdog_change_ns(node: NodeSnapshot, now_ns: int) -> int | None:
     times_ns = [report.reset_ns - URGENT_NS + 1, report.reset_ns + LATE_RESET_NS + 1, node.stalled_until_ns]
     times_ns += [report.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS]
     times_ns += [wait.since_ns + STALL_NS + 1 for wait in node.waits.values()]
-    if _find_fence_cause(node, now_ns) in _LASTING_CAUSES:
+    if report.lrm_reset_ns != report.reset_ns and _find_fence_cause(node, now_ns) in _LASTING_CAUSES:
         times_ns += (
             report.lrm_reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
             report.lrm_reset_ns - URGENT_NS + 1,
