@@ -5,7 +5,7 @@ from itertools import groupby, takewhile
 
 import pytest
 
-from tests.diagnosis.incident.test_timeline_events import open_files
+from tests.diagnosis.incident.test_timeline_events import ROOT, open_files
 from tests.replay.captured_runs import Viewpoint, capture_run
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
@@ -18,6 +18,7 @@ from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey
 from totemviz.state.rings import find_rings
+from totemviz.totem.effects import StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -146,6 +147,15 @@ def test_failed_link_has_an_inferred_time_and_names_all_its_connections() -> Non
     timeline = open_files(TRACES / "k-two-links/pve2.pcap.gz", TRACES / "k-two-links/authkey").timeline
     assert draw_lanes(timeline).count("≈ 16:27:35") == 2
     assert "Other connections on link 0 are down too." in draw_cluster(timeline, 12)
+
+
+def test_ring_keeps_working_while_a_resumed_node_gathers_alone() -> None:
+    state, rings = ClusterState(), []
+    for event in open_files(ROOT / "lessons" / "recordings" / "corosync-paused").timeline:
+        state.apply(event)
+        if isinstance(event.body, StateEntered) and (event.node, event.body.state) == (3, "GATHER"):
+            rings.append([ring.nodeids for ring in find_rings(state, event.time_ns)])
+    assert [(1, 2), (3,)] in rings
 
 
 @needs_lab_recordings

@@ -141,6 +141,15 @@ def test_no_loss_of_quorum_is_forecast_for_a_paused_node_or_a_recording(cluster:
         assert forecast(each) == []
 
 
+def test_forming_ring_leaves_out_the_nodes_that_work_in_another_ring(cluster: Cluster) -> None:
+    cluster.install(A, B)
+    cluster.install(C)
+    cluster.wait(1)
+    cluster.add(C, StateEntered("GATHER", 0, "", RingId(C, 99), (A, B, C), ()))
+    groups = [(group.nodeids, group.status) for group in group_rings(cluster.log.state, cluster.now_ns)]
+    assert groups == [((A, B), RingStatus.OPERATIONAL), ((C,), RingStatus.FORMING)]
+
+
 def test_forming_ring_leaves_out_the_failed_nodes(cluster: Cluster) -> None:
     for state, ring_members in (("GATHER", ()), ("COMMIT", (A, B))):
         cluster.wait(1)

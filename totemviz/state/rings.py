@@ -79,8 +79,9 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
             continue
         members = set(node.proc) - set(node.failed) if node.state in FORMING_STATES else set(node.members)
         members = (members or set(node.members) or _find_possible_members(state, node)) & state.nodes.keys()
-        if node.state == "GATHER" and state.is_simulated:  # After a pause, the others don't hear the node at first.
-            members -= {peer for peer in node.members if has_removed(state.nodes[peer], nodeid)}
+        if node.state in FORMING_STATES and not state.is_from_logs:  # A proposal also names nodes that don't hear it.
+            members -= {peer for peer in members if has_removed(state.nodes[peer], nodeid)}
+        if node.state == "GATHER" and state.is_simulated:
             members |= _find_committed_peers(state, members)
         if not (nodeid in stalled and members - unassigned):
             nodeids = tuple(sorted(members & unassigned | {nodeid}))

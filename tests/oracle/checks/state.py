@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from tests.oracle.sample import Sample
+from totemviz.state.rings import RingStatus, group_rings
 from totemviz.state.watchdog import read_watchdog
 from totemviz.totem.states import COMMIT, OPERATIONAL, RECOVERY
 from totemviz.units import MS
@@ -37,6 +38,17 @@ def check_memberships(sample: Sample) -> Iterator[str]:
             members = ring.members if ring.state is OPERATIONAL else coming
             yield from compare(nodeid, "the Totem state", node.state, ring.state.value)
             yield from compare(nodeid, "ring_members", sorted(node.ring_members), sorted(members))
+
+
+def check_working_rings(sample: Sample) -> Iterator[str]:
+    """Check that a ring whose members are all operational is drawn as it is, whatever the other nodes propose."""
+    drawn = {nodeid: group for group in group_rings(sample.state, sample.now_ns) for nodeid in group.nodeids}
+    ring_ids = {nodeid: actual.ring.ring_id for nodeid, actual in sample.actual.items() if actual.is_operational}
+    for nodeid, ring_id in ring_ids.items():
+        members = tuple(sorted(sample.actual[nodeid].ring.members))
+        if all(ring_ids.get(member) == ring_id for member in members):
+            shown = drawn[nodeid].nodeids, drawn[nodeid].status
+            yield from compare(nodeid, "the ring", shown, (members, RingStatus.OPERATIONAL))
 
 
 def check_quorum(sample: Sample) -> Iterator[str]:
