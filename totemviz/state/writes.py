@@ -111,6 +111,12 @@ class WriteProgress(msgspec.Struct):
         return self.finished_ns >= 0 and (self.result is None or self.result < 0)
 
     @property
+    def is_discarded(self) -> bool:
+        """Whether the client has deleted its temporary file instead of renaming it, so that nothing has changed."""
+        temporary = [change for change in self.changes if change.path.startswith(f"{self.path}.tmp.")]
+        return any(last.operation == "delete" and last.result == 0 for last in temporary[-1:])
+
+    @property
     def operation(self) -> str:
         """`delete`, `rename`, or `mkdir` if that is all that the client does with the path, and otherwise `write`."""
         first = self.changes[0] if len(self.changes) == 1 and self.changes[0].path == self.path else None

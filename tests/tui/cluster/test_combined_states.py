@@ -112,6 +112,13 @@ def test_votes_follow_an_edit_of_corosync_conf() -> None:
     assert "B and C will lose quorum" in read_narration(session)
 
 
+def test_write_that_deleted_its_temporary_file_is_not_said_to_have_an_effect() -> None:
+    session = simulate(5, *(do.CreateGuest(at=at(2 + node), node=node, vmid=150) for node in (1, 2)))
+    assert "✕ It failed." in draw(session, 200, 50)
+    assert "EEXIST" in read_narration(session)
+    assert "already been sent" not in read_narration(session)
+
+
 def test_rejected_write_has_no_ticks() -> None:
     paths = ("nodes/pve1/qemu-server/100.conf", "nodes/pve2/qemu-server/100.conf")
     session = simulate(5, *(do.WriteFile(at=at(3 + index), node=1, path=path) for index, path in enumerate(paths)))

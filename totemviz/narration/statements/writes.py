@@ -227,6 +227,8 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
 
 def _find_surviving_seq(state: ClusterState, write: WriteProgress) -> int | None:
     """Return the value of `WriteFailed.surviving_seq` for a failed write."""
+    if write.is_discarded:
+        return None
     others = state.nodes.keys() - {write.node}
     marks = (mark_message(state, write, change, nodeid) for change in reversed(write.changes) for nodeid in others)
     writer = state.nodes[write.node]
