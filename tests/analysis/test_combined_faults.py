@@ -315,4 +315,4 @@ def test_the_token_cards_of_a_split_cluster_name_the_nodes_that_they_concern():
     cards = [" ".join(history.describe(step)) for step in history.steps if step.kind in ("token_lost", "token_timeout")]
     assert cards[:2] == ["token lost", "token timeout"]
     assert cards[2:]
-    assert all(re.fullmatch(r"token (lost for|timeout on) [AEF]( [AEF])*", card) for card in cards[2:])
+    assert all(re.fullmatch(r"token (lost for A E F|timeout on [AEF]( [AEF])*)", card) for card in cards[2:])

@@ -55,13 +55,13 @@ STORIES = {
         token timeout > C removed
         C removed > C no quorum
         C no quorum > C HA lock lost
-        network 50 µs delay
+        network delay ends
         network loss ends
         network loss ends > C rejoined
         C rejoined > C quorate
         C rejoined > C HA lock regained""",
-    5: """network links cut
-        network links cut > token lost
+    5: """C isolated
+        C isolated > token lost
         token lost > token timeout
         token timeout > C removed
         C removed > C no quorum
@@ -269,7 +269,7 @@ def test_a_node_that_boots_behind_a_cut_link_lacks_quorum_because_of_the_cut():
         do.CutLinks(at=seconds(4), nodes=(3,)),
         do.StartNode(at=seconds(11), node=3),
     )
-    assert "network links cut > C no quorum" in list_arrows(simulate(18, *faults))
+    assert "C isolated > C no quorum at start" in list_arrows(simulate(18, *faults))
 
 
 def test_every_intervention_has_a_card():

@@ -75,6 +75,26 @@ class CausalGraph(HaCausalRules):
         event = self.timeline[event_id]
         return [(event, ""), *islice(self.iter_best_causes(event), max_steps - 1)]
 
+    def find_own_reasons(self, event: Event, node: int) -> list[int]:
+        """Return the IDs of the events that explain why one node left or joined in a simulated membership.
+
+        `event` is a `MembershipInstalled` event. Unlike `find_causes`, the result omits what happened to other nodes.
+        It is empty if there is no distinct reason, such as during packet loss.
+        """
+        self._catch_up()
+        body = event.body
+        failed = set(body.unannounced) - set(body.members)
+        if node in failed:
+            pairs = [(member, node) for member in body.members]
+            reasons = self._find_failures(node, event) or [self._find_main_outage(pairs, event)]
+        elif node not in body.members:
+            reasons = [self._find_stop({node}, event)]
+        elif failed and node not in body.joined:  # The node is in a minority.
+            reasons = [self._find_main_outage([(node, peer) for peer in failed], event)]
+        else:
+            reasons = [self._find_reconnection(event, node)]
+        return [reason for reason in reasons if reason >= 0]
+
     def list_interventions(self, after: Event, before: Event) -> list[Event]:
         """Return the interventions between two events, in time order."""
         self._catch_up()

@@ -285,6 +285,17 @@ class CausalRules(CausalIndex):
         is_total = loss >= 0 and self.timeline[loss].body.loss_percent == 100
         return loss if is_total and not 0 <= cut < loss else cut
 
+    def _find_main_outage(self, pairs: Collection[tuple[int, int]], event: Event) -> int:
+        """Return the ID of the fault that has cut most of some links since the node's previous membership, or -1."""
+        since = self._find_previous(totem.MembershipInstalled, event.node, event)
+        faults: list[int] = []
+        for pair in pairs:
+            outage = self._find_outage(pair, event)
+            if outage < 0 and (repair := self._find_last_repair(pair, event)) > since:
+                outage = self._find_outage(pair, self.timeline[repair])
+            faults += [self.timeline[outage].cause] if outage >= 0 else []
+        return max(faults, key=lambda fault: (faults.count(fault), fault), default=-1)
+
     def _find_failures(self, peer: int, event: Event) -> list[int]:
         """Return the IDs of the faults that keep a simulated node from hearing a peer, oldest first.
 
@@ -392,6 +403,10 @@ class CausalRules(CausalIndex):
         """Attribute a lost packet to the change that cut its link or made it lossy, instead of the latest change."""
         if body.reason == ev.RANDOM_LOSS_REASON:
             return Cause(self._find_start_of("loss_percent", (body.source, body.target), event), "at random")
+        if body.reason == ev.KNET_LINK_DOWN_REASON and self._is_simulated:
+            installed = self._find_previous(totem.MembershipInstalled, "joined", event)
+            if installed > event.cause and {body.source, body.target} <= set(self.timeline[installed].body.members):
+                return Cause(installed, "knet hasn't brought all links of the new member up yet")
         is_cut = event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.LinkChanged)
         return Cause(self._find_outage((body.source, body.target), event)) if is_cut else None
 

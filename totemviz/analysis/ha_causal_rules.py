@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
+from itertools import islice
 from posixpath import basename
 
 from totemviz.analysis.causal_index import AVAILABILITY_KEY, AVAILABILITY_STATES, FENCED_NODE_KEY
@@ -14,6 +15,7 @@ from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.file_formats import CRM_COMMANDS_PATH
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
@@ -38,6 +40,11 @@ _HA_ROUTINE = (
 HA_DELAY_NS = 30 * SECOND
 """The longest time that the HA daemons need to notice a change. Each of them checks every 10 seconds."""
 
+MAX_LOCK_EXPIRY_NS = (LOCK_TIMEOUT_S + 15) * SECOND
+"""The maximum age that a failed node's HA lock can reach before a running HA master notices its expiry."""
+
+_MASTER_KEY = ("", "master")
+"""The index key of the events in which a simulated CRM becomes the HA master."""
 
 _OVERDUE_NS = 14 * SECOND
 """This long after its last update of the watchdog, an LRM has certainly missed a round."""
@@ -96,6 +103,8 @@ class HaCausalRules(CausalRules):
         verdict = self._find_previous(corosync.QuorumChanged, event.node, event)
         if verdict < 0 or not self.timeline[verdict].body.quorate:
             return None
+        if (blocked := self._find_ongoing_block("corosync", event.node, event)) >= 0:
+            return Cause(blocked, "the lock can't be renewed without corosync")
         if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > verdict:
             # A second failure makes the nodes start over. With only the first, they would have finished in time.
             peers = (peer for peer in self.timeline[verdict].body.members if peer != event.node)
@@ -209,8 +218,9 @@ class HaCausalRules(CausalRules):
         if warned >= 0 and renewed_ns < warning.time_ns - warning.body.silent_s * SECOND + _OVERDUE_NS:
             cause = self._why_watchdog_warned(warning, warning.body)
             return cause.event_id if cause is not None else warning.cause
-        killed = self._find_latest(ev.ProcessKilled, [("pve-ha-lrm", reset.node)], reset, reset.time_ns - renewed_ns)
-        return next(cause for cause in (self._find_lasting_obstacle(reset), killed, reset.id) if cause >= 0)
+        keys = [(process, reset.node) for process in ("pve-ha-lrm", *DAEMONS)]
+        ended = self._find_latest(_EXIT_EVENTS, keys, reset, reset.time_ns - renewed_ns)
+        return next(cause for cause in (self._find_lasting_obstacle(reset), ended, reset.id) if cause >= 0)
 
     def _find_lasting_obstacle(self, failure: Event) -> int:
         """Return the ID of a lock loss or a block that had stopped a node's renewals before it failed, or -1."""
@@ -220,7 +230,8 @@ class HaCausalRules(CausalRules):
             return lost
         # A power loss or a reset kills the daemons one after the other.
         before = self.timeline[max(0, self.timeline.position_at(failure.time_ns - 1))]
-        blocked = self._find_ongoing_block("pmxcfs", node, before)
+        blocks = (self._find_ongoing_block(daemon, node, before) for daemon in DAEMONS)
+        blocked = min((block for block in blocks if block >= 0), default=-1)
         return blocked if blocked >= 0 and failure.time_ns - self.timeline[blocked].time_ns > ROUND_S * SECOND else -1
 
     def _why_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
@@ -237,9 +248,43 @@ class HaCausalRules(CausalRules):
             return self._find_departure(event, self._node_ids.get(body.name))
         if body.subject == "node" and body.new in AVAILABILITY_STATES and self._is_simulated:
             return self._find_change_of_availability(event, body)
+        if (body.subject, body.new) == ("crm", "master") and self._is_simulated:
+            return Cause(self._find_end_of_master(event), "the manager lock can be taken")
         if (body.subject, body.new) == ("service", "freeze"):
             return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
         return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
+
+    def _find_end_of_master(self, event: Event) -> int:
+        """Return the ID of the event that made the previous HA master release its lock or stop renewing it, or -1."""
+        if (elected := self._find_previous(ev.HaStateChanged, _MASTER_KEY, event)) < 0:
+            return -1
+        node = self.timeline[elected].node
+        if (expired := self._find_previous(pmxcfs.LockExpired, "priv/lock/ha_manager_lock", event)) < elected:
+            keys = [("shutdown", node), ("restart_service", node), _NODE_COMMAND]
+            return self._find_latest(ev.Intervened, keys, event, event.time_ns - self.timeline[elected].time_ns)
+        expiry = self.timeline[expired]
+        if isinstance(self.timeline[expiry.cause].body, ev.ClockSet):
+            return expired
+        renewed_ns = max(0, expiry.time_ns - expiry.body.age_s * SECOND)
+        overdue = self.timeline[min(expired, self.timeline.position_at(renewed_ns + _OVERDUE_NS))]
+        processes, window_ns = ("pve-ha-crm", *DAEMONS), overdue.time_ns - renewed_ns + SECOND  # The age is rounded.
+        faults = (
+            *(self._find_ongoing_block(process, node, overdue) for process in processes),
+            *(self._find_latest(_EXIT_EVENTS, [(process, node)], overdue, window_ns) for process in processes),
+            self._find_latest(pmxcfs.DfsmModeChanged, [("dcdb", "ERROR", node)], overdue, window_ns),
+        )
+        if (first := min((fault for fault in faults if fault >= 0), default=-1)) >= 0:
+            return self._resolve_to_reset(first)
+        losses = self._event_ids.get((corosync.QuorumChanged, ("lost", node)), ())
+        timely = (lost for lost in losses if -SECOND < self.timeline[lost].time_ns - renewed_ns < HA_DELAY_NS)
+        # After a reboot, the node's requests for the lock can postpone its expiry.
+        kills = (kill for kill in self._event_ids.get((ev.ProcessKilled, ("pmxcfs", node)), ()) if kill > elected)
+        return self._resolve_to_reset(next(timely, next(kills, -1)))
+
+    def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
+        """Find the new HA master without which nobody had noticed that a simulated agent lock had expired."""
+        if self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS and self._get_lock_owner(body):
+            yield self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
 
     def _also_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Iterator[int]:
         """Find the reset that removed a simulated guest's node, and the quorum that the master needed to recover it."""
@@ -296,8 +341,8 @@ class HaCausalRules(CausalRules):
         actions = [("ha_manager", vmid), _NODE_COMMAND, *([("migrate_guest", vmid)] if body.new == "migrate" else [])]
         command = self._find_latest(ev.Intervened, actions, event, HA_DELAY_NS)
         if command <= previous and body.new in ("migrate", "relocate") and self._is_simulated:
-            if (stop := self._find_previous(_GUEST_FAILURES, body.name, event)) > previous:
-                return Cause(stop, "the guest can't start on its node")
+            if (failure := self._find_previous(ev.GuestStartFailed, body.name, event)) > previous:
+                return Cause(failure, "the guest can't start on its node")
             if (change := self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, HA_DELAY_NS)) >= 0:
                 return Cause(change, "so")
             command = self._find_latest(ev.Intervened, actions, event, event.time_ns)  # It waits for a working master.
@@ -354,9 +399,10 @@ class HaCausalRules(CausalRules):
             if stop > since and self.timeline[stop].body.reason == "crashed":
                 yield stop
             elif self._is_simulated and self.timeline[stop].node == event.node:  # It has waited for its node.
-                joined = self._find_membership(event, lambda change: not change.left and len(change.joined) > 0)
-                if stop < self._find_previous(ev.ProcessStarted, ("corosync", event.node), event) < joined:
-                    yield joined
+                started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
+                verdicts = self._event_ids.get((corosync.QuorumChanged, event.node), ()) if stop < started else ()
+                gains = (self.timeline[one] for one in verdicts if one > started and self.timeline[one].body.quorate)
+                yield from (self._why_sync_completed(gain, gain.body).event_id for gain in islice(gains, 1))
 
     def _why_guest_start_failed(self, event: Event, body: ev.GuestStartFailed) -> Cause:
         """Attribute a failed start to the HA master's decision, or to the stop that the guest's node detected."""

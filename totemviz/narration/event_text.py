@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from posixpath import basename
 from typing import Any, Literal, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
@@ -216,7 +217,8 @@ def _describe_file_change(change: FileChange) -> str:
 
 
 def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterState) -> str:
-    name = formatting.format_write_number(body.write)
+    write = state.writes.get(body.write)
+    name = f"the write to {basename(write.path)}" if write else "a write" if body.write > 0 else "a background write"
     if body.result is None:
         took = formatting.format_duration(body.took_ns)
         return f"{name} on {node} is aborted after {took}, because the host went down"

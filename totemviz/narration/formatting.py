@@ -208,11 +208,6 @@ def format_votes(status: NodeSnapshot | QuorumChanged) -> str:
     return f"{format_count(status.votes, 'vote')}, {needed} needed"
 
 
-def format_write_number(number: int) -> str:
-    """Return the label of a write: `write 3` for number 3, or `background write 3` for -3, which a service made."""
-    return f"write {number}" if number > 0 else f"background write {-number}"
-
-
 def format_errno(result: int) -> str:
     """Describe a system call result, such as `Permission denied (EACCES)` for -13, or `ok` for success."""
     if result >= 0:

@@ -28,7 +28,6 @@ In addition to Jinja2's built-in filters, templates can use these:
     time_left(now_ns)         forecasts                  40 to 47 s
     unless                    forecasts                  unless C regains quorum in time
     condition                 a forecast's condition     unless the membership changes
-    write_name                number of a write          write 3
     rule_names                names of rules             recovery and state transfer
     quantity("byte")          count or collection        12 bytes
     pluralize("has", "have")  count or collection        have
@@ -139,7 +138,6 @@ ENGINE = TemplateEngine(
         "seconds": formatting.format_seconds,
         "seconds_range": forecast_text.format_seconds_range,
         "time_left": forecast_text.format_time_left,
-        "write_name": formatting.format_write_number,
     },
     context_filters={
         "condition": _bind_cluster(forecast_text.format_condition),

@@ -207,13 +207,16 @@ def list_disk_repairs(sample: Sample, words: re.Match[str]) -> list[Report]:
 
 def list_link_repairs(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List the repairs of links while one was cut, or else while none was. A failed switch can count as a cut."""
-    is_cut, has_switch_failed, reports = {}, False, []
+    is_cut, switch_back_ns, reports = {}, 0, []
     for event in sample.list_events(ev.LinkChanged, ev.Intervened):
         if isinstance(body := event.body, ev.LinkChanged):
             is_cut[body.source, body.target] = body.cut
-        elif body.action == "heal" and (any(is_cut.values()) or has_switch_failed) == ("restored" in words[0]):
-            reports.append(Report(event.time_ns, ()))
-        has_switch_failed |= getattr(body, "action", "") == "fail_switch"
+        elif body.action == "fail_switch":
+            switch_back_ns = max(switch_back_ns, event.time_ns + body.arguments["duration"])
+        elif body.action == "heal":
+            if (any(is_cut.values()) or event.time_ns < switch_back_ns) == ("restored" in words[0]):
+                reports.append(Report(event.time_ns, ()))
+            switch_back_ns *= any(map(body.arguments.get, ("nodes", "source", "target")))
     return reports
 
 
@@ -238,6 +241,19 @@ def require_timeouts(reporter: Reporter) -> Reporter:
     return list_reports
 
 
+def require_whole_ring(reporter: Reporter) -> Reporter:
+    """Return a function that lists the same reports, provided that the named nodes are rings with a token timeout."""
+
+    def list_reports(sample: Sample, words: re.Match[str]) -> list[Report]:
+        timed_out = {report.owners[0] for report in list_token_timeouts(sample, words)}
+        named = parse_nodes(sample, words["others"]) or set()
+        rings = (set(event.body.members) for event in sample.list_events(totem.MembershipInstalled))
+        covered = {node for ring in rings if ring <= named and ring & timed_out for node in ring}
+        return reporter(sample, words) if covered == named else []
+
+    return list_reports
+
+
 def uses_link(body: ev.HostLinkChanged, words: re.Match[str]) -> bool:
     return body.change == "best" and body.link == int(words["link"])
 
@@ -247,6 +263,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES (?:(?P<process>pmxcfs|corosync) )?(?:resumes?|had resumed)": reported(
         ev.ProcessResumed, lambda body, words: words["process"] in (None, *body.processes)
     ),
+    r"NODES (?P<process>\S+) starts": reported(ev.ProcessStarted, lambda body, words: body.process == words["process"]),
     "NODES corosync exits": reported(DaemonExited),
     "NODES pmxcfs crashes": reported(pmxcfs.PmxcfsExited, lambda body, _: body.signal),
     "NODES pmxcfs fails": reported(pmxcfs.DfsmModeChanged, lambda body, _: body.mode == "ERROR"),
@@ -263,7 +280,7 @@ REPORTS: dict[str, Reporter] = {
     "knet marks a link down": reported(ev.HostLinkChanged, lambda body, _: body.change == "down"),
     "packets lost": reported(ev.DatagramDropped),
     "token lost": list_lost_tokens,
-    "token lost for OTHERS": require_timeouts(list_lost_tokens),
+    "token lost for OTHERS": require_whole_ring(list_lost_tokens),
     "token stuck at NODES": reported(ev.DatagramQueued, lambda body, _: body.kind == "orf_token"),
     "token resent": reported(totem.TokenReleased, lambda body, _: body.reason == RETRANSMIT_TIMEOUT),
     "messages resent": lambda sample, _: [
@@ -299,6 +316,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES HA lock lost": reported(ev.LrmStateChanged, lambda body, _: body.new == "lost_agent_lock"),
     "NODES watchdog warns": reported(ev.WatchdogWarned),
     "NODES watchdog expires": reported(ev.WatchdogExpired),
+    "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),
     "NODES fenced": reported(ev.NodeFenced),
     "NODES HA lock (?:expires|found expired)": list_lock_expiries,
     "GUESTS in recovery": reported(ev.HaStateChanged, lambda body, _: body.new == "recovery"),
@@ -340,7 +358,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "NODES clock .+": {"action": "skew_clock"},
     "new node added": {"action": "add_node"},
     "(?:NODES )?watchdog breaks": {"action": "break_watchdog"},
-    "network links cut": {"action": "partition"},
+    ".+ (?:isolated|split off)": {"action": "partition"},
     ".+ → .+ cut one way": {"action": "partition_one_way"},
     "switch fails": {"action": "fail_switch", "node": 0},
     "switch port of NODES fails": {"action": "fail_switch"},

@@ -11,7 +11,7 @@ from tests.tui.cluster.test_consistency import read_narration
 from tests.tui.cluster.test_wording import get_context
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.debugger.cursor import StepUnit
-from totemviz.narration.formatting import format_write_number
+from totemviz.narration.event_text import describe_event
 from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
@@ -452,10 +452,8 @@ def test_the_result_of_a_write_does_not_survive_a_reboot() -> None:
 
 def test_the_directories_of_an_added_node_are_not_attributed_to_ha() -> None:
     session = simulate(15, do.AddNode(at=at(3)))
-    write = next(
-        event.body for event in session.timeline if event.node == 4 and isinstance(event.body, ev.WriteStarted)
-    )
-    assert format_write_number(write.write).startswith("background write")
+    write = next(event for event in session.timeline if event.node == 4 and isinstance(event.body, ev.WriteStarted))
+    assert describe_event(write, session.cursor.state).startswith("a service on D")
 
 
 def test_unsent_write_is_not_mistaken_for_an_earlier_write_in_the_order_log() -> None:

@@ -113,7 +113,7 @@ def test_the_selected_card_its_neighbors_and_both_ends_are_open(number):
 def test_the_root_cause_is_open_even_if_it_is_not_the_first_card():
     harmless = do.SetLinkDelay(at=seconds(3), delay=seconds(0.001)), do.RepairDisk(at=seconds(4), node=1)
     history = simulate(18, *harmless, do.CutLinks(at=seconds(5), nodes=(3,)), ha=HA)
-    assert ("3", "network links cut") in list_cards(draw_timeline(show(history), 45, 20).canvas)
+    assert ("3", "node C isolated") in list_cards(draw_timeline(show(history), 45, 20).canvas)
 
 
 def test_a_cycle_of_removals_and_rejoins_has_one_card_for_each_kind():

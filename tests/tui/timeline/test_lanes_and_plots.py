@@ -174,9 +174,9 @@ def test_a_relocation_leads_back_to_the_crash():
     ]
 
 
-def test_a_removal_of_two_nodes_leads_back_to_both_failures():
+def test_the_removal_of_a_second_node_leads_back_to_its_own_failure():
     faults = do.CutPower(at=START, node=1), do.CutPower(at=seconds(9), node=2)
-    assert "B loses power > A B removed" in list_arrows(simulate(20, *faults, cluster=ClusterSpec(nodes=5)))
+    assert "B loses power > B removed" in list_arrows(simulate(20, *faults, cluster=ClusterSpec(nodes=5)))
 
 
 def test_a_problem_that_began_and_ended_in_the_last_column_is_not_labeled_as_the_current_state():

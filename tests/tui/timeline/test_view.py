@@ -155,14 +155,13 @@ async def test_why_shows_only_the_causes_of_the_event_and_keeps_them_while_stepp
     async with drive(TotemvizApp(session)) as user:
         user.simulator.playback.seek_to_event(regained.event_id)
         await user.press("y")
-        cards = "\n".join(user.lines[: user.find("token wait")[1]])
-        assert "pvecm expected" in cards
-        assert "links cut" not in cards
+        assert "pvecm expected" in "\n".join(user.lines[: user.find("token wait")[1]])
+        assert "isolated" not in "\n".join(user.lines[:10])
         await user.press("up", "up", "up")
         assert session.cursor.position == regained.causes[0].event_id
         assert "quorate" in user.lines[user.find("run on C")[1]]
         await user.press("escape")
-        assert "links cut" in user.text
+        assert "isolated" in "\n".join(user.lines[:10])
 
 
 @pytest.mark.parametrize(("name", "page"), [("one-write", Page.CLUSTER), ("power-loss", Page.TIMELINE)])

@@ -14,6 +14,7 @@ import msgspec
 
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.causal_rules import is_random_loss
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -53,6 +54,11 @@ _FAULTS_BY_RECOVERY = {
     "lock_regained": ("lock_lost", "watchdog_warned"),
 }
 """The kinds that a recovery ends. It can't be part of a step before such a fault, which would then seem to last."""
+
+_EFFECTS_OF_OUTAGES = frozenset(
+    {"token_lost", "token_timeout", "removed", "split", "reformed", "vote_withheld", "quorum_lost", "lock_lost"}
+)
+"""The kinds that are due to a flapping NIC or a failed switch, even if the return of its links triggers them."""
 
 _SYMPTOMS_OF_LOSS = frozenset(
     {"packets_lost", "link_down", "token_lost", "token_resent", "messages_resent", "token_timeout"}
@@ -271,6 +277,8 @@ class StepChain:
         if causes is None:
             is_repeat = kind in _COUNTED_KINDS and any(_is_near(step, nodes, time_ns) for step in candidates)
             causes = [] if is_repeat and not nodes else self.find_causes(event)
+        if kind in _EFFECTS_OF_OUTAGES:
+            causes = list(dict.fromkeys((one.kind == "links_restored" and one.ends) or one for one in causes))
         if kind in _RECURRING_KINDS:
             causes = [cause for cause in causes if cause.kind != kind]  # One retransmit doesn't cause the next.
         step = next((step for step in candidates if self._can_merge(step, nodes, time_ns, causes, ends)), None)
@@ -387,8 +395,36 @@ class StepChain:
         direct = [step for cause in causes[1:] if (step := self._get_cause(cause.event_id))]
         for earlier, _ in islice(self._graph.iter_best_causes(event, causes), max_steps):
             if found := self._get_cause(earlier.id) or (can_add and self._add_stalled_token(earlier)):
-                return list(dict.fromkeys((found, *direct)))
+                is_quorum_loss = isinstance(event.body, QuorumChanged) and not event.body.quorate
+                main = self._list_simultaneous_departures(found) if is_quorum_loss else [found]
+                return list(dict.fromkeys((*main, *direct)))
         return direct
+
+    def group_by_causes(
+        self, event: ev.Event, nodes: Iterable[int], causes: list[IncidentStep]
+    ) -> list[tuple[list[int], list[IncidentStep]]]:
+        """Divide the nodes that a membership removes or brings back into groups, each with the causes true for it.
+
+        One membership can reflect several unrelated faults. A node's causes are its own reasons, and those `causes` of
+        the membership that follow from them. If its own reasons are unknown, as in a recording, it gets all `causes`.
+        """
+        groups: dict[tuple[IncidentStep, ...], list[int]] = {}
+        for node in nodes:
+            reasons = () if self._is_recording else self._graph.find_own_reasons(event, node)
+            own = [step for reason in reasons for step in self._find_nearest_step(reason)]
+            kept = (cause for cause in causes if not own or not _collect_origins([cause]).isdisjoint(own))
+            groups.setdefault(tuple(dict.fromkeys((*kept, *own))), []).append(node)
+        return [(group, list(shared)) for shared, group in groups.items()]
+
+    def _find_nearest_step(self, event_id: int) -> list[IncidentStep]:
+        """Return a list with the step of an event or else of its main cause, or an empty list."""
+        step = self._get_cause(event_id)
+        return [step] if step else self.find_causes(self._graph.timeline[event_id], can_add=False)[:1]
+
+    def _list_simultaneous_departures(self, step: IncidentStep) -> list[IncidentStep]:
+        """Return a step, and if it is a simulated removal, the other departures in the same membership."""
+        same = (other for other in self.steps if other.event_id == step.event_id and other.kind in ("left", "removed"))
+        return [step, *same] if step.kind == "removed" and not self._is_recording else [step]
 
     def _get_cause(self, event_id: int) -> IncidentStep | None:
         step = self.by_event.get(event_id)

@@ -34,7 +34,7 @@ class PlotBuilder:
         self._queued: dict[int, int] = {}
         self._timed_out_ns: dict[int, int] = {}
         self._nodes_in_split: dict[IncidentStep, set[int]] = {}
-        """The nodes on which the token timed out, for each step of a timeout or lost token in a split cluster."""
+        """The nodes that each step of a timeout or lost token in a split cluster concerns."""
         self._stalled: set[int] = set()
         self._unheard: set[int] = set()
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
@@ -175,8 +175,10 @@ class PlotBuilder:
         nodes.add(event.node)
         timeout.detail = f"on {data.format_nodes(nodes)}"
         for cause in timeout.causes:
-            if cause.kind == "token_lost":
-                self._nodes_in_split.setdefault(cause, set()).update(nodes)
+            if cause.kind == "token_lost":  # The whole ring has lost it, even if only one node times out.
+                rings = (ring.nodeids for ring in find_rings(data.facts.state, event.time_ns))
+                ring = next((ring for ring in rings if event.node in ring), (event.node,))
+                self._nodes_in_split.setdefault(cause, set()).update(ring)
                 cause.detail = f"for {data.format_nodes(self._nodes_in_split[cause])}"
 
     def _is_further_timeout(self, event: ev.Event, body: totem.StateEntered) -> bool:

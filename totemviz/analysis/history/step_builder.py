@@ -12,6 +12,8 @@ from collections.abc import Collection
 
 import msgspec
 
+from totemviz.analysis.causal_rules import BECAUSE
+from totemviz.analysis.ha_causal_rules import MAX_LOCK_EXPIRY_NS
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
     RECURRENCE_WINDOW_NS,
@@ -29,9 +31,8 @@ from totemviz.narration.formatting import format_duration
 from totemviz.narration.templates import ENGINE
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
-from totemviz.state.fact_log import FactChange
+from totemviz.state.fact_log import BRIEF_NS, FactChange
 from totemviz.state.facts import (
     BLOCKED_STATUSES,
     CLEAN_EXIT_REASONS,
@@ -47,15 +48,15 @@ from totemviz.state.node import MIGRATING_STATES
 from totemviz.state.votes import count_votes
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import SECOND, US
 
 SLOW_WRITE_NS = 2 * SECOND
 """A write that takes this long is a step. The default detail of `write_slow` repeats this number."""
 
 MAX_CARD_TEXT_WIDTH = 28
 
-MAX_LOCK_EXPIRY_NS = (LOCK_TIMEOUT_S + 15) * SECOND
-"""The maximum age that a failed node's HA lock can reach before a running HA master notices its expiry."""
+NORMAL_DELAY_NS = 50 * US
+"""The delay of a simulated link that has no fault."""
 
 MAX_REBOOT_NS = 600 * SECOND
 _ABSENCE_KINDS = ("node_silent", "node_missed", "log_broke_off", f"finding:{PLANNED_STOP_FINDING}")
@@ -111,6 +112,10 @@ class StepBuilder:
         self._unchanged_ns: dict[int, int] = {}
         """When each node formed its current membership, if the members are the same as in the previous one."""
         self._cut_links: set[tuple[int, int]] = set()
+        self._switch_back_ns = 0
+        """When the failed switch works again. With a redundant link, its failure cuts no link."""
+        self._restarts: dict[tuple[str, int], IncidentStep] = {}
+        """The requests to restart a service that hasn't started yet, by (process, node ID)."""
         self._failovers: dict[int, IncidentStep] = {}
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
         """For each node, the latest event in which knet chose one of several links to or from it, and that link."""
@@ -119,7 +124,7 @@ class StepBuilder:
         self._supported_by_qdevice: set[int] = set()
         self._capturing_nodes: set[int] = set()
         self._master = ev.UNKNOWN
-        """The node that a log most recently showed as the HA master."""
+        """The node that most recently became the HA master."""
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each recorded node was first seen in a membership with others."""
         self.handlers: Handlers = {
@@ -160,9 +165,7 @@ class StepBuilder:
 
     def _find_recovery_causes(self, event: ev.Event) -> list[IncidentStep]:
         """Return the causes of a recovery. Its causal path can lead through the very fault that it ends."""
-        causes = self._chain.find_causes(event, can_add=False)
-        harmless = (StepRole.SUCCESS, StepRole.NEUTRAL)
-        return [one for one in causes if one.type.role in harmless or one.ends_fault or one.kind in _ADMINISTRATION]
+        return list(filter(_can_cause_recovery, self._chain.find_causes(event, can_add=False)))
 
     def _find_recurring_fault(self, kind: str, repairs: list[IncidentStep]) -> IncidentStep | None:
         """Return the fault that ended without a repair, so that its recovery is counted each time the fault recurs."""
@@ -191,7 +194,9 @@ class StepBuilder:
                 self._add_daemon_change(change, event)
             case Component.QUORUM if new is Status.NO_QUORUM:
                 self._add_quorum_loss(int(change.key.owner), event, had_quorum=old is Status.QUORATE)
-            case Component.QUORUM if (old, new) == (Status.NO_QUORUM, Status.QUORATE):
+            case Component.QUORUM if new is Status.QUORATE and (
+                old is Status.NO_QUORUM or self._restores_quorum(event)
+            ):
                 causes = self._find_recovery_causes(event)
                 loss = self._find_recurring_fault("quorum_lost", causes)
                 self._chain.add("quorum_regained", event, [int(change.key.owner)], causes=causes, ends=loss)
@@ -202,13 +207,22 @@ class StepBuilder:
                 if was_stopped or old in GUEST_OUTAGES:
                     _add_guest(self._add("guest_restarted", event), event, event.body.guest)
 
+    def _restores_quorum(self, event: ev.Event) -> bool:
+        """Return whether a simulated node that has just started gains quorum together with nodes that had lost it."""
+        if not self._data.is_simulation or not isinstance(event.body, QuorumChanged):
+            return False
+        statuses = (self._known_quorum.get(FactKey(node, Component.QUORUM)) for node in event.body.members)
+        recent = self._chain.find_recent(["quorum_regained"], event.time_ns - BRIEF_NS, event.body.members)
+        return bool(recent) or Status.NO_QUORUM in statuses
+
     def _add_quorum_loss(self, node: int, event: ev.Event, *, had_quorum: bool) -> None:
         """Add a step for a node without quorum. If a fault interrupts its startup, date it to the startup's end."""
         is_interrupted = any(
             step.type.role is StepRole.ACTION and step.event_id > event.id for step in self._chain.steps
         )
         time_ns = self._data.facts.state.nodes[node].startup_end_ns if is_interrupted else None
-        was_lost_before = any(step.kind == "quorum_lost" and node in step.nodes for step in self._chain.steps)
+        kinds = ("quorum_lost", "left", "removed") if self._data.is_simulation else ("quorum_lost",)
+        was_lost_before = any(step.kind in kinds and node in step.nodes for step in self._chain.steps)
         is_at_start = was_lost_before and not had_quorum
         causes: list[IncidentStep] | None = [] if is_at_start and self._data.source is TimelineSource.LOG else None
         step = self._chain.add("quorum_lost", event, [node], causes=causes, time_ns=time_ns)
@@ -244,7 +258,7 @@ class StepBuilder:
         if body.action in ROUTINE_ACTIONS:
             return
         style, facts = STEP_TYPES[body.action], self._data.facts
-        variables = {"cluster": facts.state, **body.arguments}
+        variables = {"cluster": facts.state, "ends_fault": _ends_fault(body), **body.arguments}
         # The event files of earlier versions lack the arguments that the templates need.
         is_described = bool(body.arguments) or "{{" not in style.process + style.detail
         lines = (ENGINE.render(template, variables) for template in (style.process, style.detail))
@@ -253,18 +267,22 @@ class StepBuilder:
             process, detail = "services", "start requested"  # They might all be running already.
         elif body.action == "repair_disk" and not facts.state.nodes[event.node].has_disk_fault(event.time_ns):
             detail = "needs no repair"
-        elif body.action == "heal" and not (self._cut_links or self._chain.get_latest("fail_switch")):
+        elif body.action == "partition" and is_described:
+            process = self._data.format_nodes([node if node != "qnetd" else 0 for node in body.arguments["nodes"]])
+        elif body.action == "heal" and not self._cut_links and event.time_ns >= self._switch_back_ns:
             process, detail = "network", "has no cut link"
         ends = (event.node, *body.arguments.get("nodes", ()), *map(body.arguments.get, ("source", "target")))
         nodes = [node for node in dict.fromkeys(ends) if node in facts.state.nodes]
         step = self._chain.add_action(body.action, event, nodes, process, detail)
         if not is_described:
             step.custom_type = msgspec.structs.replace(style, subject="{process}", verb="{detail}")
-        step.ends_fault = (
-            body.arguments.get("power") == "on"
-            or body.arguments.get("percent") == 0
-            or body.arguments.get("delay") == body.arguments.get("jitter") == 0
-        )
+        step.ends_fault = _ends_fault(body)
+        if body.action == "restart_service":
+            self._restarts[process, event.node] = step
+        elif body.action == "fail_switch":
+            self._switch_back_ns = max(self._switch_back_ns, event.time_ns + body.arguments.get("duration", 0))
+        elif body.action == "heal" and not nodes:
+            self._switch_back_ns = 0
 
     def _on_tool_answered(self, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
         action = self._chain.find_causing_action(event)
@@ -315,6 +333,11 @@ class StepBuilder:
             self._add("booted", event)
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+        if (body.process, event.node) in self._restarts:
+            causes = self._chain.find_causes(event, can_add=False)[:1]
+            if causes == [self._restarts.pop((body.process, event.node))]:  # A boot can start the service earlier.
+                self._chain.close("service_started")
+                self._add("service_started", event, causes).process = body.process
         if body.process == Component.COROSYNC and self._data.is_simulation:
             self._supported_by_qdevice.discard(event.node)  # A node that is still starting has no vote to lose.
         # A capture doesn't show an exit. If the node is back before it is removed, the new process is the only sign.
@@ -392,22 +415,21 @@ class StepBuilder:
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         chain, change = self._chain, self._data.facts.membership_change
         stops = self._find_stops(event, change.removed) if change.left else []
-        if change.left:
+        for nodes, causes in chain.group_by_causes(event, change.left, stops):
             # corosync sends a leave message even when it exits with an error.
-            has_failed = any(stop.kind == "corosync_exited" for stop in stops)
-            _set_detail(chain.add("left", event, change.left, causes=stops), event, "" if has_failed else "cleanly")
+            has_failed = any(stop.kind == "corosync_exited" for stop in causes)
+            _set_detail(chain.add("left", event, nodes, causes=causes), event, "" if has_failed else "cleanly")
         if removed := sorted({*change.removed, *self._confirm_removals(event, body)}):
-            self._add_removal(event, body, removed, self._find_removal_causes(event, removed, stops))
+            causes = self._find_removal_causes(event, removed, stops)
+            for group in [(removed, causes)] if change.is_split else chain.group_by_causes(event, removed, causes):
+                self._add_removal(event, body, *group)
         elif body.unannounced and (latest := self._find_removal(event)) and not self._has_failed_since(latest, body):
             chain.by_event[event.id] = latest
             # A capture of an isolated node shows its membership, but not what led to it.
             found = chain.find_causes(event, can_add=False) if not latest.causes else ()
             latest.causes += [cause for cause in found if cause.order < latest.order]
         if rejoined := change.rejoined or self._find_unseen_rejoin(event, body):
-            causes = self._find_recovery_causes(event)
-            removal = self._find_recurring_fault("removed", causes)
-            step = chain.add("rejoined", event, rejoined, causes=causes, ends=removal)
-            self._rejoin = body.ring_id, step
+            self._add_rejoin(event, body, rejoined)
         elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
             chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
         if change.joined:
@@ -418,6 +440,18 @@ class StepBuilder:
             self._note_captured_members(event, body)
         elif self._data.source is TimelineSource.LOG and body.members[1:]:
             self._member_since_ns.setdefault(event.node, event.time_ns)
+
+    def _add_rejoin(self, event: ev.Event, body: totem.MembershipInstalled, nodes: tuple[int, ...]) -> None:
+        """Add the steps for nodes that rejoin. If they form a majority only together, they share their causes."""
+        state, others = self._data.facts.state, set(body.members).difference(nodes)
+        groups = [(list(nodes), self._find_recovery_causes(event))]
+        if nodes[1:] and 2 * count_votes(state, others) > count_votes(state, state.nodes):
+            report = msgspec.structs.replace(event, node=min(others))  # The first report can be from any member.
+            groups = self._chain.group_by_causes(report, *groups[0])
+        for group, found in groups:
+            causes = list(filter(_can_cause_recovery, found))
+            removal = self._find_recurring_fault("removed", causes)
+            self._rejoin = body.ring_id, self._chain.add("rejoined", event, group, causes=causes, ends=removal)
 
     def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
         """Return the capturing node if all of its peers come from another membership, which implies its removal."""
@@ -632,7 +666,7 @@ class StepBuilder:
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if (body.subject, body.new) == ("service", "recovery"):
             _add_guest(self._chain.add("guest_recovered", event), event, body.name)
-        elif (body.subject, body.new) == ("crm", "master") and self._data.source is TimelineSource.LOG:
+        elif (body.subject, body.new) == ("crm", "master") and self._data.source is not TimelineSource.CAPTURE:
             self._add_master_change(event)
         elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
             _add_guest(self._chain.add("guest_given_up", event), event, body.name)
@@ -645,7 +679,11 @@ class StepBuilder:
         """Add a step for a new HA master after a failure, because no guest is recovered until it has taken over."""
         previous, self._master = self._master, event.node
         since_ns = event.time_ns - 2 * MAX_LOCK_EXPIRY_NS
-        if previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
+        if self._data.is_simulation:
+            if previous not in (ev.UNKNOWN, event.node):
+                is_explained = self._data.graph.find_causes(event)[0].relation != BECAUSE
+                self._add("master_changed", event, None if is_explained else [])
+        elif previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
             self._add("master_changed", event, self._chain.find_recent(("removed", "fenced"), since_ns, [previous]))
 
     def _is_stopped(self, guest: str) -> bool:
@@ -678,6 +716,17 @@ def split_description(text: str) -> tuple[str, str]:
     width = min(MAX_CARD_TEXT_WIDTH, len(text) // 2 + 6)
     first, second, *_ = *textwrap.wrap(text, width, max_lines=2, placeholder="…"), "", ""
     return first, second
+
+
+def _ends_fault(body: ev.Intervened) -> bool:
+    """Return whether an intervention sets a value back to normal."""
+    fields = body.arguments
+    is_normal_delay = fields.get("jitter") == 0 and fields["delay"] <= NORMAL_DELAY_NS
+    return is_normal_delay or fields.get("power") == "on" or fields.get("percent") == 0
+
+
+def _can_cause_recovery(step: IncidentStep) -> bool:
+    return step.type.role in (StepRole.SUCCESS, StepRole.NEUTRAL) or step.ends_fault or step.kind in _ADMINISTRATION
 
 
 def _set_detail(step: IncidentStep, event: ev.Event, detail: str) -> None:

@@ -1,0 +1,79 @@
+"""Tests that a card names the right nodes, and that each arrow into it is true for all of them."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.analysis.histories import list_arrows, simulate
+from tests.sim.runs import seconds
+from totemviz.analysis.causal_chain import explain_event
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.units import MS, US, Duration
+
+START, LATER = seconds(3), seconds(4)
+FIVE_NODES = ClusterSpec(nodes=5)
+
+
+def test_nodes_that_one_membership_removes_for_different_reasons_have_their_own_cards():
+    faults = do.CutPower(at=START, node=2), do.CutPower(at=LATER, node=3)
+    arrows = list_arrows(simulate(11, *faults, cluster=ClusterSpec(nodes=4)))
+    assert {"token timeout > B removed", "C loses power > C removed"} == {
+        one for one in arrows if one.endswith("removed")
+    }
+    assert {"B removed > A D no quorum", "C removed > A D no quorum"} <= set(arrows)
+
+
+def test_nodes_that_rejoin_together_for_different_reasons_have_their_own_cards():
+    faults = do.CutPower(at=START, node=2), do.CutLinks(at=START, nodes=(3,))
+    repairs = do.StartNode(at=seconds(11), node=2), do.RestoreLinks(at=seconds(11.5))
+    arrows = list_arrows(simulate(17, *faults, *repairs, cluster=FIVE_NODES))
+    assert [one for one in sorted(arrows) if one.endswith("rejoined")] == [
+        "B started > B rejoined",
+        "cut links restored > C rejoined",
+    ]
+
+
+def test_all_members_become_quorate_together():
+    faults = do.CutPower(at=START, node=2), do.CutPower(at=START, node=3), do.StartNode(at=seconds(11), node=2)
+    assert "B rejoined > A B quorate" in list_arrows(simulate(17, *faults))
+
+
+def test_a_whole_partition_loses_its_token():
+    faults = do.CutLinks(at=START, nodes=(2,)), do.CutPower(at=seconds(12), node=3)
+    assert "C loses power > token lost for A C D E" in list_arrows(simulate(16, *faults, cluster=FIVE_NODES))
+
+
+@pytest.mark.parametrize(
+    ("actions", "card"),
+    [
+        ([do.CutLinks(at=START, nodes=(2,))], "B isolated"),
+        ([do.CutLinks(at=START, nodes=(1, 3))], "A C split off"),
+        ([do.SetLinkDelay(at=START, delay=Duration(50 * US))], "network delay ends"),
+        ([do.FailSwitch(at=seconds(2.9), duration=Duration(MS)), do.RestoreLinks(at=START)], "network has no cut link"),
+        ([do.RestartService(at=seconds(2.4), node=2, process="corosync")], "B corosync starts"),
+    ],
+)
+def test_a_card_says_what_an_action_has_changed(actions, card):
+    history = simulate(3.001, *actions)
+    assert card in [" ".join(history.describe(step)) for step in history.steps]
+
+
+def test_an_explanation_names_a_write_by_its_file():
+    history = simulate(11, do.CutLinks(at=START, nodes=(3,)), do.WriteFile(at=seconds(10.5), node=3))
+    failure = history.data.chain.get_latest("write_failed")
+    assert "the write to 100.conf on C fails" in explain_event(history.timeline, failure.event_id)[-1]
+
+
+def test_a_lock_is_lost_because_of_the_pause_of_the_nodes_own_corosync():
+    pause = do.PauseProcess(at=seconds(10), node=2, process="corosync", duration=seconds(47))
+    history = simulate(31, pause, do.StopClusterServices(at=seconds(25), node=2), ha=HaSpec((2,)))
+    assert [cause.kind for cause in history.data.chain.get_latest("lock_lost").causes] == ["pause"]
+
+
+@pytest.mark.slow
+def test_a_new_master_has_a_card_that_explains_a_late_recovery():
+    history = simulate(200, do.CutPower(at=seconds(12), node=1), ha=HaSpec((1,)))
+    election = history.data.chain.get_latest("master_changed")
+    assert [cause.kind for cause in election.causes] == ["power_loss"]
+    assert election in history.data.chain.get_latest("lock_expired").causes
