@@ -11,6 +11,7 @@ from totemviz.analysis.history import History
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.headline import render_headline
 from totemviz.sim import interventions as do
+from totemviz.sim.scenario import ClusterSpec
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 
@@ -109,3 +110,9 @@ def read_headline(history: History, at_s: float) -> str:
     cursor = Cursor(history.timeline)
     cursor.move_to(history.timeline.position_at(seconds(at_s)))
     return render_headline(cursor.state, seconds(at_s))
+
+
+@pytest.mark.slow
+def test_a_card_names_many_nodes_as_a_range():
+    history = simulate(20, do.CutLinks(at=START, nodes=(1, 2, 3)), cluster=ClusterSpec(nodes=6))
+    assert "cluster splits > A–F no quorum" in list_arrows(history)

@@ -125,6 +125,10 @@ class HistoryData:
         choices = self._abbreviate(nodes) if set(nodes) < set(self.names) else ()
         return next((choice for choice in choices if len(choice) <= max_width), f"{len(nodes)} nodes")
 
+    def format_range(self, nodes: Collection[int]) -> str:
+        """Format the IDs of known nodes with ranges of three or more letters, as in `A–D F`."""
+        return self._abbreviate(nodes)[0]
+
     def _join(self, names: list[str]) -> str:
         if self.is_simulation:
             return " ".join(names)

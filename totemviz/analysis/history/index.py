@@ -30,6 +30,9 @@ INCIDENT_GAP_NS = 180 * SECOND
 
 MAX_INCIDENT_STEPS = 60
 
+MAX_SPELLED_NODES = 4
+"""A card with more nodes than this uses ranges such as `A–F`, which leaves room for more cards."""
+
 _Handler: TypeAlias = Callable[[Event, Any], object]
 
 
@@ -202,6 +205,8 @@ class History(IncrementalIndex):
         """Return the subject and the verb that describe a step of an incident, such as `C disk`, `hangs`."""
         style, guests = step.type, step.guests
         nodes = self.data.format_nodes(step.nodes, 14 if style.subject == "{nodes}" else 10)
+        if self.data.is_simulation and len(step.nodes) > MAX_SPELLED_NODES and self.data.names.keys() >= {*step.nodes}:
+            nodes = min(self.data.format_range(step.nodes), nodes, key=len)
         names = nodes.replace(",", "").split()
         if "{nodes}" in style.verb and names == [self.data.names.get(node) for node in sorted(step.nodes)]:
             nodes = join_with_and(names)
