@@ -83,6 +83,7 @@ class CausalGraph(HaCausalRules):
         """
         self._catch_up()
         body = event.body
+        assert isinstance(body, totem.MembershipInstalled)
         failed = set(body.unannounced) - set(body.members)
         if node in failed:
             pairs = [(member, node) for member in body.members]
