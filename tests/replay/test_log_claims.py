@@ -27,6 +27,12 @@ REMOVAL = (
     "00:36 pve1 corosync[5]: [TOTEM ] A new membership (10.0.0.1:240) was formed. Members left: 3",
     "00:36 pve1 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 3",
 )
+ISOLATION = (
+    "00:00 pve1 corosync[5]: [QUORUM] Sync members[1]: 1",
+    "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.10) was formed. Members left: 2 3",
+    "00:00 pve1 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 2 3",
+    "00:00 pve1 corosync[5]: [QUORUM] This node is within the non-primary component and will NOT provide any services.",
+)
 EXPIRY = "00:54 pve1 watchdog-mux[3]: client watchdog expired - disable watchdog updates"
 
 
@@ -111,3 +117,78 @@ def test_retransmit_list_shows_only_requests() -> None:
         *(f"00:{second} pve1 corosync[5]: [TOTEM ] Retransmit List: {second}" for second in (10, 50))
     )
     assert ("messages", "requested again") in map(history.describe, history.data.chain.steps)
+
+
+def list_causes(subject: str, verb: str, *lines: str) -> list[str]:
+    """Return the causes of the last card with this text."""
+    history = read_history(*lines)
+    *_, step = (step for step in history.data.chain.steps if history.describe(step) == (subject, verb))
+    return [" ".join(history.describe(cause)) for cause in step.causes]
+
+
+def log_takeover(time: str) -> tuple[str, ...]:
+    return (
+        f"{time} pve2 pve-ha-crm[7]: node 'pve1': state changed from 'unknown' => 'fence'",
+        f"{time} pve2 pve-ha-crm[7]: fencing: acknowledged - got agent lock for node 'pve1'",
+    )
+
+
+def test_lock_expires_because_of_what_stopped_its_renewals() -> None:
+    assert list_causes("pve1 HA lock", "taken over", *ISOLATION, EXPIRY, *log_takeover("02:00")) == ["pve1 no quorum"]
+    assert list_causes("pve1 HA lock", "taken over", EXPIRY, *log_takeover("02:00")) == ["pve1 HA lock not renewed"]
+
+
+def test_silence_that_is_younger_than_the_lock_timeout_does_not_explain_a_takeover() -> None:
+    removal = [line.replace("pve1", "pve2").replace(": 3", ": 1") for line in REMOVAL]
+    names = "00:00 pve2 pve-ha-crm[7]: node 'pve1': state changed from 'unknown' => 'online'"
+    assert list_causes("pve1 HA lock", "taken over", names, *removal, *log_takeover("02:36"))
+    assert not list_causes("pve1 HA lock", "taken over", names, *removal, *log_takeover("01:46"))
+
+
+def test_reset_of_an_isolated_node_explains_neither_its_wait_nor_its_rejoin() -> None:
+    lines = (
+        *ISOLATION,
+        EXPIRY,
+        "01:50 pve1 kernel: Linux version 6.8.12-4-pve",
+        "02:00 pve1 corosync[6]: [MAIN  ] Corosync Cluster Engine  starting up",
+        "02:00 pve1 corosync[6]: [TOTEM ] A new membership (1.14) was formed. Members joined: 1",
+        "03:10 pve1 corosync[6]: [TOTEM ] A new membership (1.18) was formed. Members joined: 2 3",
+        "03:10 pve1 corosync[6]: [QUORUM] This node is within the primary component and will provide service.",
+    )
+    assert not list_causes("pve1", "waits for quorum", *lines)
+    assert not list_causes("pve1", "rejoined", *lines)
+
+
+def test_second_start_is_a_crash_only_if_the_logs_would_show_a_move() -> None:
+    restart = (ERROR_CLEARED[0], *ERROR_CLEARED[-2:])
+    master = "00:00 pve2 pve-ha-crm[7]: status change slave => master"
+    assert "found stopped" not in draw_lanes(replay(*restart))
+    assert "found stopped" in draw_lanes(replay(master, *restart))
+
+
+def test_guests_of_an_idle_lrm_might_have_moved() -> None:
+    idle = "01:00 pve1 pve-ha-lrm[8]: status change active => maintenance"
+    assert not fold(replay(ERROR_CLEARED[0], idle)).guests["vm:105"].runs_on
+
+
+def test_error_state_is_not_the_last_card_of_a_running_guest() -> None:
+    history = read_history(*ERROR_CLEARED[1:])
+    assert history.describe(history.data.chain.steps[-1]) == ("VM 105", "started on pve1")
+
+
+def test_stop_that_only_pmxcfs_implies_is_inferred() -> None:
+    gone = "00:05 pve1 pmxcfs[4]: [quorum] crit: quorum_dispatch failed: CS_ERR_LIBRARY"
+    assert "≈ 10:00:05" in draw_lanes(replay(gone, "01:50 pve1 kernel: Linux version 6.8.12-4-pve"))
+
+
+def test_label_of_a_past_problem_does_not_describe_an_unknown_period() -> None:
+    shutdown = "00:01 pve1 systemd-logind[9]: System is rebooting."
+    lanes = draw_lanes(replay(*ISOLATION, shutdown, "00:50 pve1 kernel: Linux version 6.8.12-4-pve"))
+    assert "◂ earlier: no quorum" in lanes
+
+
+def test_exit_of_an_ha_daemon_is_no_expiry() -> None:
+    history = read_history("00:05 pve1 watchdog-mux[3]: client did not stop watchdog - disable watchdog updates")
+    assert ("pve1 watchdog", "updates stop") in map(history.describe, history.data.chain.steps)
+    states = history.data.lanes[FactKey(1, Component.WATCHDOG)].states
+    assert not any("expired" in state.labels for state in states)

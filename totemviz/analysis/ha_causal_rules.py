@@ -177,26 +177,24 @@ class HaCausalRules(CausalRules):
     def _why_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Cause | None:
         """Attribute an expired HA agent lock to whatever stopped its renewals.
 
-        Another node's request for the lock is only the trigger.
+        Another node's request for the lock is only the trigger. In a log, the diagnosis has already found the cause.
         """
-        if not (nodeid := self._get_lock_owner(body)) or (
+        if not (self._is_simulated and (nodeid := self._get_lock_owner(body))) or (
             event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ClockSet)
         ):
             return None
         if (reset := self._find_reset_of_owner(event)) >= 0:  # Failures after the reboot don't matter.
             renewed_ns = event.time_ns - body.age_s * SECOND
             return Cause(self._find_end_of_renewals(self.timeline[reset], renewed_ns), "the lock is no longer renewed")
-        exits = _EXIT_EVENTS if self._is_simulated else ev.ProcessKilled
-        killed = self._find_previous(exits, ("corosync", nodeid), event)
-        if self._is_simulated:  # Only the first failure since the last renewal matters.
-            renewed_id = self.timeline.position_at(event.time_ns - body.age_s * SECOND)
-            kills = self._event_ids.get((ev.ProcessKilled, ("corosync", nodeid)), ())
-            killed = next((kill for kill in kills if renewed_id < kill < killed), killed)
-            if killed >= 0 and (obstacle := self._find_lasting_obstacle(self.timeline[killed])) >= 0:
-                killed = obstacle
+        killed = self._find_previous(_EXIT_EVENTS, ("corosync", nodeid), event)
+        renewed_id = self.timeline.position_at(event.time_ns - body.age_s * SECOND)
+        kills = self._event_ids.get((ev.ProcessKilled, ("corosync", nodeid)), ())
+        killed = next((kill for kill in kills if renewed_id < kill < killed), killed)  # Only the first failure matters.
+        if killed >= 0 and (obstacle := self._find_lasting_obstacle(self.timeline[killed])) >= 0:
+            killed = obstacle
         killed = self._resolve_to_reset(killed)
         silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
-        blocked = self._find_ongoing_block("pmxcfs", nodeid, event) if self._is_simulated else -1
+        blocked = self._find_ongoing_block("pmxcfs", nodeid, event)
         return Cause(max(killed, silent, blocked), "the lock is no longer renewed")
 
     def _get_lock_owner(self, body: pmxcfs.LockExpired) -> int:

@@ -350,12 +350,11 @@ def _describe_watchdog_warned(body: ev.WatchdogWarned, node: str, state: Cluster
 
 
 def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: ClusterState) -> str:
-    reason = (
-        _describe_silence(body.silent_s, node, state)
+    expired = (
+        f"{node}'s watchdog has expired ({_describe_silence(body.silent_s, node, state)})"
         if body.silent_s
-        else "an HA daemon has exited without disarming it"
+        else f"{node}'s watchdog gets no more updates (an HA daemon has exited without disarming it)"
     )
-    expired = f"{node}'s watchdog has expired ({reason})"
     if (current := _get_current_node(body, state)) is None:
         return expired
     if current.is_watchdog_broken:

@@ -323,6 +323,7 @@ def on_lrm_state_changed(state: ClusterData, event: ev.Event, body: ev.LrmStateC
     node.lrm_state = body.new
     if not state.is_simulated:
         node.ha_lock = _LOCK_BY_LRM_STATE.get(body.new, "")
+        outdated_facts.apply_lrm_state(state, event, body)
     if body.new == "active":
         _infer_watchdog(state, event, "armed")
     elif body.new == "lost_agent_lock" and not state.is_simulated and node.watchdog and node.watchdog.reset_ns < 0:

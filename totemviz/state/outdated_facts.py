@@ -129,6 +129,14 @@ def apply_guest_request(state: ClusterData, body: ev.HaStateChanged) -> None:
         state.guests[body.name] = replace(guest, stop_reason="", down_since_ns=-1)
 
 
+def apply_lrm_state(state: ClusterData, event: ev.Event, body: ev.LrmStateChanged) -> None:
+    """Forget the guests of a node whose LRM becomes idle, unless the master's log shows whether they have moved."""
+    is_idle = body.old == "active" and body.new in ("maintenance", "wait_for_agent_lock")
+    if is_idle and not any(node.crm_state == "master" for node in state.nodes.values()):
+        for guest in [guest for guest in state.guests.values() if event.node in guest.runs_on]:
+            state.guests[guest.name] = replace(guest, runs_on=(), stop_reason="")
+
+
 def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstalled) -> None:
     """Update all nodes and links from a membership that the event's node has just installed."""
     node = state.get_or_add_node(event)

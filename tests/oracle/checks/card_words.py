@@ -317,6 +317,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES watchdog warns": reported(ev.WatchdogWarned),
     "NODES watchdog expires": reported(ev.WatchdogExpired),
     "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),
+    "NODES watchdog updates stop": reported(ev.WatchdogExpired, lambda body, _: not body.silent_s),
     "NODES fenced": reported(ev.NodeFenced),
     "NODES HA lock (?:expires|found expired)": list_lock_expiries,
     "GUESTS in recovery": reported(ev.HaStateChanged, lambda body, _: body.new == "recovery"),

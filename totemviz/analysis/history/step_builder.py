@@ -79,7 +79,6 @@ _PEERS_LOST = msgspec.structs.replace(STEP_TYPES["removed"], verb="loses its pee
 
 _KINDS_BY_EVENT: dict[type, str] = {
     ev.BootStalled: "boot_stalled",
-    ev.WatchdogExpired: "watchdog_expired",
     ev.HaCommandIgnored: "command_ignored",
 }
 """The events that are always a step on their own node."""
@@ -152,6 +151,7 @@ class StepBuilder:
             pmxcfs.ChangeCommitted: self._on_change_committed,
             ev.LrmStateChanged: self._on_lrm_state_changed,
             ev.WatchdogWarned: self._on_watchdog_warned,
+            ev.WatchdogExpired: self._on_watchdog_expired,
             pmxcfs.LockExpired: self._on_lock_expired,
             ev.HaStateChanged: self._on_ha_state_changed,
             ev.GuestStarted: self._on_guest_started,
@@ -204,7 +204,7 @@ class StepBuilder:
                 _add_guest(self._chain.add("guest_duplicated", event), event, str(change.key.owner))
             case Component.GUEST if isinstance(event.body, ev.GuestStarted):
                 was_stopped = old is Status.STOPPED and self._data.is_simulation and not event.body.source
-                if was_stopped or old in GUEST_OUTAGES:
+                if was_stopped or old in GUEST_OUTAGES or self._ends_logged_outage(event, event.body.guest, old):
                     _add_guest(self._add("guest_restarted", event), event, event.body.guest)
 
     def _restores_quorum(self, event: ev.Event) -> bool:
@@ -214,6 +214,15 @@ class StepBuilder:
         statuses = (self._known_quorum.get(FactKey(node, Component.QUORUM)) for node in event.body.members)
         recent = self._chain.find_recent(["quorum_regained"], event.time_ns - BRIEF_NS, event.body.members)
         return bool(recent) or Status.NO_QUORUM in statuses
+
+    def _ends_logged_outage(self, start: ev.Event, guest: str, old: Status) -> bool:
+        """Return whether a guest in a log starts after its error state, or after it was stopped for a reboot."""
+        if self._data.source is not TimelineSource.LOG:
+            return False
+        if old is Status.STOPPED and self._chain.find_recent(_EXIT_KINDS, start.time_ns - MAX_REBOOT_NS, [start.node]):
+            return True
+        latest = next((step for step in reversed(self._chain.steps) if guest in step.guests), None)
+        return latest is not None and latest.kind == "finding:guest_failed"
 
     def _add_quorum_loss(self, node: int, event: ev.Event, *, had_quorum: bool) -> None:
         """Add a step for a node without quorum. If a fault interrupts its startup, date it to the startup's end."""
@@ -649,6 +658,9 @@ class StepBuilder:
         # A fault during the countdown doesn't bring the warning forward.
         self._add("watchdog_warned", event, causes[:1] if self._data.is_simulation else causes)
 
+    def _on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
+        _set_detail(self._add("watchdog_expired", event), event, "" if body.silent_s else "updates stop")
+
     def _on_lock_expired(self, event: ev.Event, body: pmxcfs.LockExpired) -> None:
         if match := re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path):
             state = self._data.facts.state
@@ -684,7 +696,7 @@ class StepBuilder:
                 is_explained = self._data.graph.find_causes(event)[0].relation != BECAUSE
                 self._add("master_changed", event, None if is_explained else [])
         elif previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
-            self._add("master_changed", event, self._chain.find_recent(("removed", "fenced"), since_ns, [previous]))
+            self._add("master_changed", event, self._chain.find_recent(["removed"], since_ns, [previous]))
 
     def _is_stopped(self, guest: str) -> bool:
         """Return whether a guest of a simulation isn't running on any node."""

@@ -137,6 +137,8 @@ class EpisodeBuilder:
     def _find_cause(self, finding: Finding, effect: DraftEvent) -> DraftEvent | None:
         """Return the event that shows the nearest cause of a finding, preferring the last one before `effect`."""
         for cause in reversed(self.diagnosis.graph.trace_causes(finding)[:-1]):
+            if (cause.kind, finding.kind, cause.writer) == ("fenced_by_watchdog", "quorum_awaited", finding.writer):
+                return None  # A node's own reset doesn't keep it from finding its peers.
             drafts = [draft for draft in self.by_finding.get(cause, []) if not getattr(draft.body, "joined", ())]
             is_lock_after_quorum = cause.kind == "quorum_lost" and isinstance(effect.body, ev.LrmStateChanged)
             until = cause.values.get("until") if is_lock_after_quorum else None

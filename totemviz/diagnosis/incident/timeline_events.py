@@ -65,6 +65,10 @@ _ISOLATION_SYMPTOMS = (
     *catalog.NEW_RING,
     *catalog.NOT_QUORATE,
 )
+_COUNTDOWN_STAGES = (ev.LrmStateChanged, ev.WatchdogWarned, ev.WatchdogExpired, ev.NodeFenced)
+_RENEWALS_STOPPED = ev.ProblemReported(
+    "renewals_stopped", "{node} HA lock", "not renewed", "watchdog", description="{node} stops renewing its HA lock"
+)
 _HA_DAEMON_DIED = ev.ProblemReported(
     "ha_daemon_died", "{node} HA daemon", "exits", "watchdog", description="an HA daemon on {node} exited unexpectedly"
 )
@@ -124,6 +128,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
     episodes.events.add_remaining_exits()
     episodes.link_causes()
     _check_causes_of_countdowns(episodes)
+    _check_causes_of_lock_takeovers(episodes)
     add_recoveries(episodes)
     add_guest_events(episodes)
     return episodes
@@ -170,6 +175,7 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     node, stops = episodes.events.node_ids[host.name], sorted(finding.evidence, key=episodes.events.locate)
     card = episodes.note_onset(episodes.create_cards(replace(finding, nodes=(host.name,)), stops[0])[0])
     assert isinstance(card.body, ev.ProblemReported)
+    card.inferred |= stops[0].process == PMXCFS  # Its line doesn't say that the stop was requested.
     is_host = finding.case in HOST_SHUTDOWN_CASES and "command" not in finding.values
     text = "{node} is shutting down cleanly" if is_host else "corosync on {node} is being stopped cleanly"
     words = {"subject": "{node}", "summary": "shuts down"} if is_host else {}
@@ -478,6 +484,25 @@ def _check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
             draft.cause = None
 
 
+def _check_causes_of_lock_takeovers(episodes: EpisodeBuilder) -> None:
+    """Attribute each expired HA lock to the nearest of its causes that can have stopped the renewals, or to none.
+
+    If the renewals must have stopped before an unexplained reset, add their end as the cause of its countdown too.
+    """
+    for expiry in (draft for draft in episodes.by_kind["node_fenced"] if isinstance(draft.body, LockExpired)):
+        latest_ns = expiry.time_ns - (HA_LOCK_S - HA_ROUND_S - REACTION_S) * SECOND
+        cause = expiry.cause
+        if cause is not None and isinstance(cause.body, ev.NodeSilent) and cause.body.silence_kind == "missed":
+            continue  # The master asks for the lock because it has missed the node.
+        began_earlier = cause is not None and cause.time_ns > latest_ns
+        while cause is not None and (cause.time_ns > latest_ns or isinstance(cause.body, _COUNTDOWN_STAGES)):
+            if began_earlier and cause.cause is None and isinstance(cause.body, ev.WatchdogWarned | ev.WatchdogExpired):
+                missed_ns = cause.time_ns - round((cause.body.silent_s - HA_ROUND_S) * SECOND)
+                cause.cause = episodes.events.add_at(missed_ns, cause.position, cause.node, _RENEWALS_STOPPED)
+            cause = cause.cause if cause.cause is not None and cause.cause.order < cause.order else None
+        expiry.cause = cause
+
+
 def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add the expiry of a failed node's HA lock, and the failure if nothing else shows it."""
     name = finding.nodes[0]
@@ -502,7 +527,7 @@ def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
 
 def _continues_countdown(host: HostLog, episode: list[DraftEvent], step: DraftEvent) -> bool:
     """Return whether a watchdog event is a later stage of the countdown in an episode."""
-    stages = [ev.ProcessBlocked, ev.LrmStateChanged, ev.WatchdogWarned, ev.WatchdogExpired, ev.NodeFenced]
+    stages = [ev.ProcessBlocked, *_COUNTDOWN_STAGES]
     is_later_stage = stages.index(type(step.body)) >= stages.index(type(episode[-1].body))
     is_daemon_death = isinstance(step.body, ev.WatchdogExpired) and not step.body.silent_s
     since = host.select(*catalog.HA_STATUS).find_within(step.time_ns, (step.time_ns - episode[-1].time_ns) / SECOND, 0)

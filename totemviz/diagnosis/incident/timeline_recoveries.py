@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.time_windows import BOOT_S, INCIDENT_S, REACTION_S, RESTART_S, SETTLING_S
 from totemviz.diagnosis.incident.timeline_episodes import BY_ORDER, EpisodeBuilder
 from totemviz.logcatalog.matcher import COROSYNC, catalog
@@ -28,6 +29,14 @@ def add_recoveries(episodes: EpisodeBuilder) -> None:
     tracker = _RecoveryTracker(episodes)
     for draft in sorted(episodes.events.drafts, key=BY_ORDER):
         tracker.read(draft)
+
+
+def _follows_quorum_loss(draft: DraftEvent) -> bool:
+    while draft.cause is not None and draft.cause.order < draft.order:
+        draft = draft.cause
+        if isinstance(draft.body, QuorumChanged | ev.LrmStateChanged):
+            return True
+    return False
 
 
 class _RecoveryTracker:
@@ -86,7 +95,8 @@ class _RecoveryTracker:
             boot.cause = reset
         self._absences.pop(boot.node, None)
         self._hung_nics.pop(boot.node, None)
-        self._recoveries[boot.node] = boot, boot.time_ns + BOOT_S * SECOND
+        if reset is None or not _follows_quorum_loss(reset):  # Otherwise, the rejoin also needs a repair.
+            self._recoveries[boot.node] = boot, boot.time_ns + BOOT_S * SECOND
 
     def _note_nic_change(self, draft: DraftEvent, body: ev.NicChanged) -> None:
         self._hung_nics[draft.node].discard(body.interface)

@@ -214,6 +214,7 @@ class _GuestOutageTracker:
                 self._begin_outage(entry.node, down, OutageCause.NODE)
             elif (
                 NO_TIME < self._last_running_ns < entry.time_ns
+                and self._would_show_move(entry.node)
                 and not self._is_start_expected(entry)
                 and find_node_down_time(self._history, entry.node, self._last_started_ns, entry.time_ns) is None
             ):
@@ -234,6 +235,15 @@ class _GuestOutageTracker:
         locks = host.select(*catalog.HA_LOCK_TAKEN) if host is not None else ()
         times_ns = [lock.time_ns for lock in locks if lock.process == start.process and lock.time_ns <= start.time_ns]
         return not times_ns or start.time_ns - max(times_ns) < LRM_INTERVAL_NS
+
+    def _would_show_move(self, node: str) -> bool:
+        """Return whether the logs would show that the guest has left a node. Only the master and the tasks log that."""
+        return any(
+            host.select(*catalog.GUEST_STATE, *catalog.HA_NODE_STATE)
+            or (host.name == node and host.select(*catalog.TASK_ENDED))
+            or any(line.values[1] == "master" for line in host.iter_entries(*catalog.HA_STATUS))
+            for host in self._history.hosts
+        )
 
     def _is_start_expected(self, start: LogEntry) -> bool:
         """Return whether the guest wasn't running on this node before a start, because it had failed or migrated.

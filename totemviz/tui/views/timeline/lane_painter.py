@@ -192,7 +192,9 @@ class LanePainter:
         reserved = min(map(cell_len, following.state.labels), default=0) + 7
         # The long label of a membership change would seem to describe the healthy period that it covers.
         choices = bar.choices[-1:] if bar.span.state.mark is SpecialLaneState.FORMING else bar.choices[-2:]
-        text = choose_label((f"◂ {choice} " for choice in choices), len(room) - reserved)
+        # An unknown state has no label of its own, so the label would seem to be the latest state.
+        arrow = "◂ earlier:" if following.state.severity is LaneSeverity.UNKNOWN else "◂"
+        text = choose_label((f"{arrow} {choice} " for choice in choices), len(room) - reserved)
         if not text or room.start > following.start + 1:
             return following
         self._surface.put(room.start, bar.y, text, bar.color)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cached_property
+from heapq import merge
 from typing import NamedTuple
 
 from totemviz.analysis.history import History
@@ -164,12 +165,18 @@ class TimelineScene:
     def _comparison_numbers(self) -> dict[IncidentStep, int]:
         """The step numbers for two runs. Matching steps share a number, unless that would put a row out of order."""
         merged, twins, start = list(self.runs[0].history.steps), dict(self.shared_steps), 0
+        times_ns = {step: step.time_ns - self.runs[0].origin_ns for step in merged}
+        times_ns |= {step: step.time_ns - self.runs[1].origin_ns for step in self._incidents[1]}
         pending: list[IncidentStep] = []
         for step in self._incidents[1]:
             if self.matches.get(step) in merged[start:]:
                 twins[step] = self.matches[step]
                 index = merged.index(twins[step])
-                merged[index:index], start, pending = pending, index + len(pending) + 1, []
+                if self.runs[0].history.data.is_simulation:
+                    merged[index:index] = pending
+                else:  # A recording can begin with an inferred step that follows the model's fault.
+                    merged[start:index] = merge(merged[start:index], pending, key=times_ns.__getitem__)
+                start, pending = index + len(pending) + 1, []
             elif step.event_id >= 0 and step not in twins:
                 pending.append(step)
         numbers = {step: number for number, step in enumerate((*merged, *pending), 1)}
