@@ -8,6 +8,7 @@ from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.analysis.history import History
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
+from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace.timeline import Timeline
@@ -192,3 +193,32 @@ def test_exit_of_an_ha_daemon_is_no_expiry() -> None:
     assert ("pve1 watchdog", "updates stop") in map(history.describe, history.data.chain.steps)
     states = history.data.lanes[FactKey(1, Component.WATCHDOG)].states
     assert not any("expired" in state.labels for state in states)
+
+
+def test_links_to_one_dead_node_are_no_widespread_failure() -> None:
+    lines = [
+        f"00:00 pve{node} corosync[5]: [KNET  ] {text}"
+        for node in (1, 2)
+        for text in ("link: host: 3 link: 0 is down", "host: host: 3 has no active links")
+    ]
+    assert render_headline(fold(replay(*lines))).endswith("has no active link to node 3.")
+
+
+def explain_last(kind: str, *lines: str) -> str:
+    timeline = replay(*lines)
+    return "\n".join(explain_event(timeline, find_last_event(timeline, kind) or 0))
+
+
+def test_possible_recovery_does_not_claim_that_the_node_is_silent() -> None:
+    later = "03:00 pve1 pve-ha-lrm[9]: status change startup => wait_for_agent_lock"
+    assert "HA might have recovered VM 105" in explain_last("guest_stopped", ERROR_CLEARED[0], EXPIRY, later)
+
+
+def test_node_that_the_master_misses_has_not_just_stopped_responding() -> None:
+    missed = "00:10 pve2 pve-ha-crm[7]: node 'pve1': state changed from 'online' => 'unknown'"
+    assert "the HA master can't see pve1" in explain_last("node_silent", missed, *log_takeover("02:00"))
+
+
+def test_finding_is_not_its_own_cause() -> None:
+    line = "00:00 pve1 corosync[5]: [MAIN  ] Could not open /etc/corosync/authkey: No such file or directory"
+    assert explain_last("problem_reported", line).count("failed to start") == 1

@@ -348,7 +348,11 @@ def read_guest_fact(state: ClusterState, guest: GuestSnapshot) -> Fact:
         return Fact(Status.FROZEN_WITH_NODE if is_frozen else Status.RUNS_ON_NODE, guest.runs_on)
     if guest.state == "fence" and not state.is_simulated and guest.down_since_ns < 0:
         return UNKNOWN_FACT  # The HA master can give up on a node before the watchdog resets it.
-    if guest.stop_reason == "unreachable" and guest.down_since_ns >= 0 and not guest.is_being_recovered:
+    if (
+        guest.stop_reason in ("unreachable", "recoverable")
+        and guest.down_since_ns >= 0
+        and not guest.is_being_recovered
+    ):
         return Fact(Status.MAYBE_DOWN)
     if is_fenced:
         return Fact(Status.RECOVERING if guest.is_being_recovered else Status.AWAITING_FENCING)

@@ -145,7 +145,7 @@ class GuestStopped(Observation, frozen=True, gc=False, tag="guest_stopped"):
 
     `guest` is the HA service ID, such as `vm:100`. `reason` is `stopped`, `moved`, `crashed`, or `host` (the node went
     down). In a recording, `unreachable` means that the node stopped responding, and might run the guest until it is
-    fenced.
+    fenced, and `recoverable` means that HA might have started the guest on a node whose log is missing.
     """
 
     guest: str

@@ -391,6 +391,7 @@ class EpisodeBuilder:
                 subject, summary = spec.origins[finding.case]
                 body = replace(card.body, finding=finding.case, subject=subject, summary=summary, is_harmless=False)
                 origin = self.events.add_at(card.time_ns, card.position - 0.25, card.node, body, inferred=card.inferred)
+                card.body = replace(card.body, description="")  # The first event already has this text.
             self.add_episode(finding, [origin, card])
 
 

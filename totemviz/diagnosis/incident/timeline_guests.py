@@ -102,7 +102,7 @@ def _add_possible_recoveries(events: LogEvents) -> None:
                 del running[guest]
                 is_followed = any(each.guest == guest and each.evidence[-1].time_ns > draft.time_ns for each in outages)
                 if not is_followed and time_ns < drafts[-1].time_ns:
-                    events.add_at(time_ns, draft.position, draft.node, ev.GuestStopped(guest, "unreachable"))
+                    events.add_at(time_ns, draft.position, draft.node, ev.GuestStopped(guest, "recoverable"))
 
 
 def _link_failed_starts(events: LogEvents) -> None:

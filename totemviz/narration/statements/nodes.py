@@ -629,7 +629,11 @@ def report_link_down(state: ClusterState) -> Iterator[Statement]:
         # If knet has reported a best link, that link takes priority.
         fallbacks = {(nodeid, host): link for nodeid, host, link in usable}
         nodeid, host, link = min(failures, key=lambda key: key[:2] in fallbacks)
-        is_widespread = any(other == link and {*pair} != {nodeid, host} for *pair, other in failures)
+        # If the host is offline, all nodes lose their links to it, which says nothing about the network.
+        pairs = [
+            {*pair} for *pair, other in failures if other == link and (host not in pair or (nodeid, host) in fallbacks)
+        ]
+        is_widespread = any(pair != {nodeid, host} for pair in pairs)
         cut = {key[:2] for key in failures} - fallbacks.keys() - {(nodeid, host)}
         others = tuple(peer for source, peer in sorted(cut) if source == nodeid and state.is_simulated)
         yield KnetLinkDown(nodeid, host, link, fallbacks.get((nodeid, host), -1), is_widespread, others)
