@@ -224,6 +224,8 @@ CARDS: dict[str, Check] = {
     "left": _all("leaves"),
     "joined": _all("joins"),
     "rejoined": _all("joins"),
+    "formed_again": lambda judge, step: judge.any("installs"),
+    "capture_gap": lambda judge, step: judge.any(f"{UNREACHABLE}, {PAUSED}", 1),
     "quorum_lost": _all("quorum no_quorum"),
     "quorum_regained": _all("quorum quorate"),
     "qdevice_lost": _is_vote_missing,

@@ -96,6 +96,10 @@ def test_lower_expected_votes_restore_quorum(tmp_path: Path) -> None:
     assert list_steps(capture("expected votes", 4, tmp_path))[-1] == "quorum_regained 4 5"
 
 
+def test_a_membership_that_forms_again_has_a_step(tmp_path: Path) -> None:
+    assert list_steps(capture("short pause", 1, tmp_path))[-1] == "token_timeout > formed_again"
+
+
 def test_quorum_is_not_guessed_if_two_node_could_be_set(tmp_path: Path) -> None:
     assert list_steps(capture("two nodes", 1, tmp_path))[-1] == "token_timeout > removed 2"
 

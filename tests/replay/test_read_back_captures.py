@@ -71,6 +71,7 @@ RUNS = {
         "fail_switch duration=9s at=7s",
         "restart node=1 at=9s",
     ),
+    "leave before a gap": (2, [(1,)], "shutdown node=1 at=4s", "restart node=1 at=14s"),
     "packet loss": (3, [EXPORT], "loss nodes=3 percent=10 at=4s", "write node=1 at=5s", "write node=2 at=5s"),
 }
 """The number of nodes, the capturing nodes of each viewpoint, and the faults."""

@@ -131,7 +131,7 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
 
 
 def _is_absent(node: NodeSnapshot) -> bool:
-    return node.state_text == REMOVED or node.state == "SILENT"
+    return node.state_text == REMOVED or node.state == "SILENT" or (not node.state and node.silence is not None)
 
 
 class _Network:

@@ -66,6 +66,9 @@ _EXIT_KINDS = (*_ABSENCE_KINDS[2:], "corosync_exited", "process_crashed", "fence
 """The steps that already tell the user that a node's corosync is gone."""
 
 _SILENCE_KINDS = ("node_silent", "node_missed", "node_isolated", "node_stalled")
+_REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
+"""The steps that already explain a new membership with the same members."""
+
 _TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
 _REPAIRS = ("heal", "repair_disk", "restart")
 _ADMINISTRATION = (
@@ -142,6 +145,7 @@ class StepBuilder:
             pmxcfs.PmxcfsExited: self._on_pmxcfs_exited,
             ev.NicChanged: self._on_nic_changed,
             ev.HostLinkChanged: self._on_knet_link_changed,
+            ev.CaptureGap: self._on_capture_gap,
             ev.NodeSilent: self._on_node_silent,
             totem.MembershipInstalled: self._on_membership_installed,
             QuorumChanged: self._on_quorum_changed,
@@ -406,6 +410,11 @@ class StepBuilder:
             causes = self._find_recovery_causes(choice)
             self._chain.add("link_up", choice, [node], causes=causes, ends=failover).process = failover.process
 
+    def _on_capture_gap(self, event: ev.Event, body: ev.CaptureGap) -> None:
+        if body.lasted_ns != ev.UNKNOWN:
+            self._chain.close("capture_gap")
+            self._add("capture_gap", event, []).detail = format_duration(body.lasted_ns)
+
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
         kind, chain = _KINDS_BY_SILENCE.get(body.silence_kind, "node_silent"), self._chain
         if body.until_ns == ev.UNKNOWN and kind in ("token_late", "token_held"):
@@ -571,6 +580,10 @@ class StepBuilder:
 
     def _note_captured_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         self._capturing_nodes.add(event.node)
+        is_unchanged = not (body.left or body.joined or self._data.facts.state.nodes[event.node].is_ring_inherited)
+        if is_unchanged and not self._chain.find_recent(_REFORMING_KINDS, event.time_ns - RECURRENCE_WINDOW_NS):
+            causes = self._chain.find_causes(event, can_add=False)
+            self._chain.add("formed_again", event, causes=[cause for cause in causes if cause.kind == "token_timeout"])
         for node in set(body.left) - set(body.members):
             self._member_since_ns.pop(node, None)
         for node in body.members if body.members[1:] else ():

@@ -59,16 +59,16 @@ def _add_lost_token(episodes: EpisodeBuilder, entry: LogEntry) -> DraftEvent:
 
 
 def add_link_failure(episodes: EpisodeBuilder, finding: Finding) -> None:
-    """Add the failure of a redundant link. knet notices it late, so use the time of a token loss just before it."""
+    """Add the failure of a redundant link. knet notices it late, so use the time of a late token just before it."""
     delays = episodes.history.iter_entries(TOKEN_DELAYED)
     recent = [entry for entry in delays if 0 <= finding.time_ns - entry.time_ns <= REACTION_S * SECOND]
-    if len(recent) != 1 or recent[0].values[0] != "lost":
+    if len(recent) != 1 or recent[0].values[0] not in ("lost", "one of them"):
         episodes.add_card(finding)
         return
-    lost = _add_lost_token(episodes, recent[0])
+    lost = [_add_lost_token(episodes, recent[0])] if recent[0].values[0] == "lost" else []
     for card in episodes.create_cards(finding, recent[0]):
         card.time_ns -= 1
-        episodes.add_episode(finding, [card, lost])
+        episodes.add_episode(finding, [card, *lost])
 
 
 def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:

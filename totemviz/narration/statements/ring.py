@@ -424,6 +424,8 @@ def report_token_position(state: ClusterState, *, is_basic: bool = False) -> Ite
         members = state.nodes[position.node].members if position.node in state.nodes else ()
         is_idle = all(node.queue <= 0 for nodeid, node in state.nodes.items() if nodeid in members)
         yield TokenLocated(position, is_idle=is_idle, is_basic=is_basic)
+    elif last is not None and isinstance(last.body, ev.CaptureGap) and last.body.lasted_ns != ev.UNKNOWN:
+        yield EventOccurred(last)
     elif not state.is_simulated or state.visit is None:
         yield TokenLocated(position)
 

@@ -436,8 +436,7 @@ class EventBuilder:
         after its time has been written, and is then added at the earliest possible time.
         """
         node = anomaly.body.nodes[0] if isinstance(anomaly.body, NodeSilent) and len(anomaly.body.nodes) == 1 else WORLD
-        # A gap begins after the events of the last packet, which would otherwise seem to last throughout the gap.
-        time_ns = max(anomaly.time_ns + (not isinstance(anomaly.body, NodeSilent)), self._complete_until_ns)
+        time_ns = max(anomaly.time_ns, self._complete_until_ns)
         event = self.pending.add(time_ns, node, anomaly.body, facts.last_token_passed, inferred=True)
         if isinstance(anomaly.body, NodeSilent):
             # A new delay counts only after the previous delay has ended.
@@ -456,16 +455,18 @@ class EventBuilder:
                 observer.handle_gap()
 
     def _plan_loss_of_sight(self, silence: NodeSilent, since_ns: int) -> None:
-        """If all capturing nodes are silent until the ring breaks, make the state of the other nodes unknown.
+        """If all capturing members are silent until the ring breaks, make the state of the uncaptured nodes unknown.
 
         An isolated node receives nothing, and knet sends nothing but pings to a host that doesn't answer.
         """
         broken_ns, is_isolated = since_ns + self._token_ms * MS + SECOND, silence.silence_kind == "cut off"
-        is_blind = silence.is_attributed and self._quorum.captured_nodes <= set(silence.nodes)
+        captured = self._quorum.captured_nodes
+        witnesses = {node for node in captured if self._observers[node].has_ring} or captured
+        is_blind = silence.is_attributed and witnesses <= set(silence.nodes)
         is_blind &= is_isolated or any(self._last_knet_seqs.values())
         if is_blind and silence.is_ongoing_at(broken_ns - self.pending.epoch_ns):
             unseen_ns = since_ns + MAX_UNSEEN_NS if is_isolated else broken_ns
-            unseen = [(unseen_ns, node) for node in self._observers if node not in silence.nodes]
+            unseen = [(unseen_ns, node) for node in self._observers if node not in {*silence.nodes, *captured}]
             self._capture_ends = sorted(self._capture_ends + unseen)
 
     def _flush(self, now_ns: int) -> None:

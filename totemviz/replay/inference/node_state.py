@@ -366,8 +366,14 @@ class NodeObserver:
         if isinstance(message, wire.Token) and ring == self._ring and seq_lte(message.token_seq, self._token_in):
             return False  # A duplicate has no effect, whether or not it arrives.
         if not facts.is_live:
-            return facts.find_last_token_ns(ring, self.nodeid) >= time_ns
+            is_last = isinstance(message, wire.Token) and facts.is_last_token(message)
+            return not is_last and facts.find_last_token_ns(ring, self.nodeid) >= time_ns
         return facts.has_token_on_wire(ring) and self.nodeid in (facts.get_members(ring) or (self.nodeid,))
+
+    @property
+    def has_ring(self) -> bool:
+        """Whether the capture has shown the node's current corosync process in a ring."""
+        return self._ring is not None
 
     @property
     def is_forming(self) -> bool:
@@ -537,7 +543,8 @@ class NodeObserver:
         """
         is_previous_ring = self._ring is not None and self._ring.seq + RING_SEQ_STEP == ring.seq
         is_silent = time_ns - self._facts.find_last_join_ns(self.nodeid, ring.seq - RING_SEQ_STEP) > SECOND
-        if self.is_captured and is_previous_ring and is_silent and not self._announced_leaves:
+        has_seen_leave = any(time_ns - self._leaves_ns.get(node, 0) < 3 * self._token_ns for node in self._members)
+        if self.is_captured and is_previous_ring and is_silent and not (self._announced_leaves or has_seen_leave):
             self._switch_ring(ring)
             self._install_membership(ISOLATION_REASON, time_ns, self._facts.token_delay)
 
@@ -607,7 +614,7 @@ class NodeObserver:
     def _has_missed_change(self) -> bool:
         """Return whether the capture missed the end of the node's gather state, so that departure times are unknown."""
         if self._last_join is None:
-            return False
+            return self._has_gap
         seq = self._last_join[0]
         is_later_ring = self._installed is not None and seq > self._installed.seq
         is_unknown_ring = is_later_ring and (self._has_gap or self._facts.find_ring(self.nodeid, seq) is None)

@@ -176,6 +176,10 @@ class RingFacts:
         times_ns = self._rings[ring_id].last_token_ns.items() if ring_id in self._rings else ()
         return max((ns for address, ns in times_ns if nodeid in (None, self.node_at(address, ns))), default=0)
 
+    def is_last_token(self, token: wire.Token) -> bool:
+        """Return whether the capture has no later hop of a ring's token."""
+        return token.token_seq == max(self._rings[token.ring_id].last_token_seqs.values(), default=-1)
+
     def find_forwarding_ns(self, commit: wire.CommitToken) -> int:
         """Return the Unix time at which the receiver of a commit token passed it on, or 0 if it didn't."""
         return self._rings[commit.ring_id].commit_times_ns.get(commit.token_seq + 1, 0)

@@ -390,7 +390,8 @@ class TokenDelayDetector:
         holds = _find_holds(possible_holds)
         anomalies = {key: anomaly for key, anomaly in anomalies.items() if key not in holds}
         for begun_ns, ended_ns in dict.fromkeys(self._gaps):
-            anomalies[begun_ns] = CaptureAnomaly(begun_ns, ended_ns, CaptureGap(ended_ns - begun_ns))
+            # A gap begins after the last packet, whose effects would otherwise seem to last throughout the gap.
+            anomalies[begun_ns] = CaptureAnomaly(begun_ns + 1, ended_ns, CaptureGap(ended_ns - begun_ns))
         found = [*anomalies.values()]
         if until_ns == FOREVER_NS:  # In a live capture, a late token might still explain them.
             self._add_other_silences(found, facts, nodes, epoch_ns)

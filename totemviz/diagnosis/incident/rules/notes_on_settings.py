@@ -50,9 +50,11 @@ def detect_bare_majority(history: LogHistory) -> Iterator[Finding]:
     """Detect that nodes have left the membership, and that the remaining nodes are just enough for quorum.
 
     The rule assumes one vote for each node. It yields at most one finding, which is a note about the whole cluster.
+    It yields none if the node that reported the last membership has stopped since then.
     """
     latest, count = history.latest_ring, len(history.ids)
-    size = latest.size if latest is not None else None
+    stops_ns = (stop.time_ns for host in history.hosts if latest in host.rings for stop in host.stops)
+    size = latest.size if latest is not None and max(stops_ns, default=0) <= latest.time_ns else None
     is_planned = any(host.stops for host in history.hosts) or any(
         ring.gone for host in history.hosts for ring in host.rings
     )

@@ -170,8 +170,8 @@ class RowBuilder:
                 self._add_packet(event, body)
             elif type(body) in _LABELS and (predicate is None or predicate(event)):
                 self._add_event(event, _LABELS[type(body)](body))
-            elif type(body) in _FAULT_TYPES and (predicate is None or predicate(event)):
-                self._add_event(event, _label_fault(self._state, event))
+            elif type(body) in _STATEFUL_TYPES and (predicate is None or predicate(event)):
+                self._add_event(event, _label_with_state(self._state, event))
 
     def _add_row(self, kind: RowKind, event: Event, tone: Tone, *labels: tuple[str, Emphasis]) -> Row:
         self.rows.append(Row(kind, event, tone, labels, self._read_lifelines()))
@@ -367,9 +367,19 @@ def _label_finished_write(body: ev.WriteFinished) -> Span | None:
     return f"✓ OK after {format_duration(body.took_ns)}", Tone.SUCCESS
 
 
-def _label_fault(state: ClusterState, event: ev.Event) -> Span | None:
-    """Label a fault of a host or a link, or its end. `event` must have one of the `_FAULT_TYPES`."""
+def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
+    """Label a membership, a change of quorum, or a fault. `event` must have one of the `_STATEFUL_TYPES`."""
     match event.body:
+        case totem.MembershipInstalled(ring_id=ring_id) if not ring_id.seq:  # A log can merely list the members.
+            return "membership", Tone.HEAD
+        case totem.MembershipInstalled(ring_id=ring_id) if state.nodes[event.node].is_ring_inherited:
+            return f"already in membership {ring_id}", Tone.HEAD
+        case totem.MembershipInstalled(ring_id=ring_id, members=members):
+            text, tone = f"new membership {ring_id}", Tone.HEAD
+            if members[1:]:  # Only the packets of a shared ring show when it forms.
+                return text, tone
+        case corosync.QuorumChanged(quorate=quorate):
+            text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)
         case ev.NodeFenced():
             text, tone = "fenced", Tone.PROBLEM
         case ev.NodePoweredOff():
@@ -388,7 +398,8 @@ def _label_fault(state: ClusterState, event: ev.Event) -> Span | None:
 
 
 _OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
-_FAULT_TYPES = frozenset({ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.NicChanged, ev.HostLinkChanged})
+_FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.NicChanged, ev.HostLinkChanged
+_STATEFUL_TYPES = frozenset({totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES})
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.Intervened: lambda body: None if body.action.startswith("write") else (f"▲ {body.text}", Tone.HEAD),
     ev.ProcessStarted: lambda body: (f"{body.process} starts", Tone.TEXT),
@@ -414,11 +425,6 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ),
     ev.WriteFinished: _label_finished_write,
     totem.StateEntered: lambda body: None if body.state == "OPERATIONAL" else (body.state.lower(), Tone.MEMBERSHIP),
-    totem.MembershipInstalled: lambda body: (
-        f"new membership {body.ring_id}" if body.ring_id.seq else "membership",  # A log can merely list the members.
-        Tone.HEAD,
-    ),
-    corosync.QuorumChanged: lambda body: ("quorate", Tone.SUCCESS) if body.quorate else ("no quorum", Tone.PROBLEM),
     corosync.DaemonExited: lambda body: ("corosync exits", Tone.PROBLEM),
     pmxcfs.DfsmModeChanged: lambda body: (
         (f"pmxcfs {body.mode.lower()}", Tone.DIM)

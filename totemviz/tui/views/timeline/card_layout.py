@@ -15,6 +15,7 @@ from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
+from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace.events import NodeSilent, ProblemReported, might_be_older
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.timeline.panels import Panel
@@ -346,7 +347,8 @@ def is_time_inferred(surface: RunCanvas, step: IncidentStep) -> bool:
         return False
     # A fault begins before a packet goes unanswered. Other steps in a capture get their time from a packet.
     is_fault = step.kind in _INFERABLE_KINDS or isinstance(event.body, NodeSilent | ProblemReported)
-    return is_fault or surface.data.source is TimelineSource.LOG
+    is_alone = isinstance(event.body, MembershipInstalled) and not event.body.members[1:]  # Such a ring is silent.
+    return is_fault or is_alone or surface.data.source is TimelineSource.LOG
 
 
 def _link_cards(

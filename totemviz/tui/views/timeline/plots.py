@@ -281,11 +281,13 @@ class TokenPlot:
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
         room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
         duration = format_duration(round(peak_ns, -8) or peak_ns)
-        text, start = choose_label((f" longest wait {duration} ", f" {duration} "), room), column + 1
+        # A node without its own capture might have waited longer.
+        label = f" longest wait {'seen ' * (surface.data.source is TimelineSource.CAPTURE)}{duration} "
+        text, start = choose_label((label, f" {duration} "), room), column + 1
         if not text:  # A peak at the right edge has room only on its left.
             is_free = [surface.canvas.get_cell(surface.left + x, y)[0] == " " for x in range(column)]
             free = find_longest_true_streak(is_free)
-            text = choose_label((f" longest wait {duration} ",), len(free) if column - free.stop < 8 else 0)
+            text = choose_label((label,), len(free) if column - free.stop < 8 else 0)
             start = free.stop - len(text)
         if verdicts[column] is _Wait.NORMAL:
             return range(0)
@@ -310,7 +312,7 @@ class TokenPlot:
         whole = [severity in (LaneSeverity.HEALTHY, LaneSeverity.UNKNOWN) for severity in severities]
         whole[peak.start : peak.stop] = [False] * len(peak)  # The two texts would be read as one.
         labels = ["the token keeps circulating", "circulating"]
-        if set(verdicts) == {_Wait.NORMAL}:
+        if set(verdicts) == {_Wait.NORMAL} and surface.data.is_simulation:
             labels.insert(0, f"{labels[0]}: no node waits longer than {format_duration(max(self._waits_ns))}")
         _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
         reduced = [severity is LaneSeverity.WARNING for severity in severities]

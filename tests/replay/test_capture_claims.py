@@ -1,0 +1,61 @@
+"""Tests that the capture of a single node neither claims more than its packets show, nor hides what it lacks."""
+
+from functools import cache
+
+import pytest
+
+from tests.diagnosis.incident.test_timeline_events import ROOT, list_arrows, open_files
+from tests.replay.recordings import DATA, KNET, TRACES, needs_lab_recordings
+from tests.replay.test_read_back import fold
+from tests.replay.test_shown_facts import draw_lanes
+from totemviz.narration.headline import render_headline
+from totemviz.session.input_loading import Inputs
+from totemviz.state.cluster import ClusterState
+from totemviz.tui.views.sequence.rows import RowBuilder
+from totemviz.units import SECOND
+
+needs_full_captures = pytest.mark.skipif(
+    not (ALL_CAPTURES := TRACES.parent / "recordings" / "all-captures").is_dir(), reason="needs the lab recordings"
+)
+
+
+@cache
+def open_isolated_node() -> Inputs:
+    directory = ROOT / "lessons" / "recordings" / "partition"
+    return open_files(
+        DATA / "other-nodes" / "partition-pve3.pcap.gz", directory / "authkey", directory / "corosync.conf"
+    )
+
+
+def test_sequence_view_dates_only_the_memberships_that_form_on_the_wire() -> None:
+    builder = RowBuilder(ClusterState())
+    builder.add_events(open_isolated_node().timeline)
+    assert [row.text for row in builder.rows if "membership" in row.text or "quor" in row.text][:4] == [
+        "already in membership 1.d",
+        "≈ new membership 3.11",
+        "≈ no quorum",
+        "new membership 1.15",
+    ]
+
+
+def test_timeline_marks_an_estimated_isolation_and_a_wait_of_one_node() -> None:
+    picture = draw_lanes(open_isolated_node().timeline)
+    assert picture.count("≈ 18:53:26") >= 2
+    assert "longest wait seen 6.9 s" in picture
+
+
+def test_bare_majority_is_not_reported_after_the_capturing_node_has_stopped() -> None:
+    assert "few_left" not in [finding.kind for finding in open_files(KNET).diagnosis.findings]
+
+
+@needs_full_captures
+def test_gap_has_a_card_and_stays_in_the_headline() -> None:
+    inputs = open_files(*(ALL_CAPTURES / "power-loss" / name for name in ("pve3.pcap.gz", "authkey", "corosync.conf")))
+    assert list_arrows(inputs) == ["capture_gap", "corosync_restarted pve3"]
+    assert "has a gap of 20.5 s" in render_headline(fold(inputs.timeline, 15 * SECOND), 15 * SECOND)
+
+
+@needs_lab_recordings
+def test_failed_link_comes_before_the_token_that_it_delays() -> None:
+    inputs = open_files(TRACES / "k-two-links" / "pve3.pcap.gz", TRACES / "k-two-links" / "authkey")
+    assert list_arrows(inputs) == ["link_down node 2", "token_late"]
