@@ -53,6 +53,11 @@ def test_a_split_is_a_fault_only_if_no_node_has_quorum():
     assert describe(replace(split, lacks_quorum=True)).severity is LaneSeverity.FAULT
 
 
+def test_short_labels_do_not_suggest_another_state():
+    assert describe(Fact(Status.SPLIT, (2,), memberships=((1,), (2,)))).labels == ("split: A │ B", "split")
+    assert not {*describe(Fact(Status.LINKS_CUT, (2,))).labels} & {*describe(Fact(Status.ISOLATED)).labels}
+
+
 def test_only_the_host_lane_counts_an_offline_node_as_a_problem():
     assert describe(Fact(Status.FENCED)).is_problem
     assert not describe(Fact(Status.FENCED), Component.DISK).is_problem

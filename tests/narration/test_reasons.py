@@ -32,7 +32,7 @@ def read(cursor: Cursor, at_s: int) -> str:
 
 def test_master_waits_for_a_lock_only_after_it_has_begun_to_fence() -> None:
     cursor = simulate(100, do.CutPower(at=seconds(10), node=3))
-    assert "HA waits about a minute for C, and then until C's HA lock is 2 minutes old." in read(cursor, 40)
+    assert "HA gives C a minute to return (13 s so far) and waits for its HA lock to expire." in read(cursor, 40)
     assert "waits until C's HA lock is more than 2 minutes old." in read(cursor, 100)
     assert any("hasn't marked C as missing yet." in read(cursor, at_s) for at_s in range(16, 30))
 
@@ -64,7 +64,7 @@ def test_durable_creation_is_not_reported_as_the_whole_write() -> None:
 
 def test_slow_links_are_named() -> None:
     cursor = simulate(30, do.SetLinkDelay(at=seconds(10), nodes=(3,), delay=Duration(900 * MS)))
-    assert "The links of C have a delay of 900 ms." in read(cursor, 30)
+    assert "The links to and from C have a delay of 900 ms." in read(cursor, 30)
 
 
 def test_loss_of_all_nodes_matters_more_than_the_last_guest() -> None:
@@ -76,7 +76,9 @@ def test_loss_of_all_nodes_matters_more_than_the_last_guest() -> None:
 
 
 def test_late_fence_delay_is_attributed_to_the_new_master() -> None:
-    assert "The new HA master waits about a minute" in read(simulate(160, do.CutPower(at=seconds(10), node=1)), 160)
+    assert "The new HA master gives A a minute to return (" in read(
+        simulate(160, do.CutPower(at=seconds(10), node=1)), 160
+    )
 
 
 def test_idle_watchdog_has_no_last_update() -> None:
@@ -100,10 +102,30 @@ def test_predicted_exclusions_come_true() -> None:
     assert checked
 
 
-def test_pause_that_ends_in_time_is_said_to() -> None:
-    for duration_s, is_in_time in (40, True), (70, False):
-        pause = do.PauseProcess(at=seconds(20), node=1, duration=seconds(duration_s), process="pmxcfs")
-        assert ("The pause ends before the watchdog expires." in read(simulate(46, pause), 45)) == is_in_time
+@pytest.mark.parametrize(
+    ("duration_s", "other_faults", "expected"),
+    [
+        (30, (), "The watchdog on A is counting down, but the pause ends before the deadline."),
+        (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A recovers in time."),
+        (54, (), "unless A recovers in time."),
+        (70, (), "unless the pause ends early."),
+    ],
+)
+def test_scheduled_end_of_a_fault_is_not_presented_as_doubtful(
+    duration_s: int, other_faults: tuple[do.Intervention, ...], expected: str
+) -> None:
+    pause = do.PauseProcess(at=seconds(5), node=1, duration=seconds(duration_s), process="pmxcfs")
+    assert expected in read(simulate(30, pause, *other_faults), 30)
+
+
+def test_rejected_write_is_not_said_to_have_had_an_effect() -> None:
+    headline = read(simulate(7, do.CreateGuest(at=seconds(6), node=3, vmid=120)), 7)
+    assert "(EEXIST). The name is already in use." in headline and "already been sent" not in headline
+
+
+def test_disk_that_made_pmxcfs_fail_is_named_next() -> None:
+    headline = read(simulate(11, do.InjectDiskFault(at=seconds(4), node=3, fault="full")), 11)
+    assert "until it is restarted. The disk on C is full" in headline
 
 
 def test_advice_tells_offline_nodes_from_stopped_services() -> None:

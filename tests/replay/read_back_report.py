@@ -163,7 +163,7 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         return has_joined and int(recovery[1] or 2) <= len(run.nodes)
     if guests := re.findall(r"vm:\d+", clause):
         return _is_true_of_guests(run, clause, guests)
-    if clause.startswith("It was up again at"):
+    if clause.startswith("It came back up at"):
         (time_s,) = _parse_times_s(run, clause)
         pairs = permutations(run.nodes, 2)
         ends_s = (end_s for pair in pairs for _, end_s in run.periods.get((pair, "link is down: True"), ()))

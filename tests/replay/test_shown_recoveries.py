@@ -66,7 +66,7 @@ def test_quorum_that_returns_within_the_same_second_was_lost_briefly() -> None:
 
 def test_summary_says_when_a_link_was_up_again() -> None:
     lines = "00:07 pve1 [KNET  ] link: host: 2 link: 1 is down", "00:19 pve1 [KNET  ] rx: host: 2 link: 1 is up"
-    assert "was down. It was up again at 10:00:19." in render(diagnose_lines(*lines))
+    assert "was down. It came back up at 10:00:19." in render(diagnose_lines(*lines))
 
 
 def test_summary_gives_the_period_of_an_unstable_membership() -> None:

@@ -200,7 +200,7 @@ def test_node_is_not_isolated_by_a_one_way_cut() -> None:
 @pytest.mark.parametrize(
     ("fault", "expected"),
     [
-        ("loss nodes=2 percent=100 at=5s", "The links of B have 100% packet loss."),
+        ("loss nodes=2 percent=100 at=5s", "The links to and from B have 100% packet loss."),
         ("loss percent=5 at=5s", "All links have 5% packet loss."),
     ],
 )

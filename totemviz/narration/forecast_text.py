@@ -54,8 +54,12 @@ def format_unless(state: ClusterState, forecasts: Sequence[Forecast]) -> str:
     if not conditions:
         return ""
     condition = conditions[0] if len(conditions) == 1 else _COMMON_CONDITIONS[forecasts[0].outcome]
+    nodeids = [forecast.node for forecast in forecasts]
+    # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
+    if any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts) and not conditions[1:]:
+        return f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} in time"
     when = "early" if all(forecast.is_repair_late for forecast in forecasts) else ""
-    return format_condition(state, condition, [forecast.node for forecast in forecasts], when)
+    return format_condition(state, condition, nodeids, when)
 
 
 def format_time_left(forecasts: Sequence[Forecast], now_ns: int) -> str:

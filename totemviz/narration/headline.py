@@ -286,7 +286,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *inquorate,
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state),
-        *(() if warnings else nodes.report_unavailable_pmxcfs(state)),
+        *(() if warnings else _report_pmxcfs_outages(state, now_ns)),
         *nodes.report_lost_writes(state, now_ns),
         *guests.report_ha_failures(state, now_ns),
         *(() if down else recovered),
@@ -306,6 +306,14 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]
+
+
+def _report_pmxcfs_outages(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield each outage of pmxcfs, followed by any fault of the disk that keeps pmxcfs on that node from working."""
+    for outage in nodes.report_unavailable_pmxcfs(state):
+        yield outage
+        disks = nodes.report_latent_disk_problem(state, now_ns)
+        yield from (disk for disk in disks if outage.node in disk.nodes and disk.problem in ("full", "io_error"))
 
 
 def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics, *, is_brief: bool) -> list[Statement]:

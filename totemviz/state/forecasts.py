@@ -10,7 +10,8 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import NamedTuple
 
-from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S
+from totemviz.ha.daemon_base import ROUND_S
+from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S, RESET_AFTER_EXPIRY_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
@@ -96,6 +97,7 @@ class Forecast(NamedTuple):
         is_inferred: Whether the deadline was calculated from a log message.
         repair_ns: The virtual time at which the condition is scheduled to occur, such as the end of a pause, or -1.
         is_repair_late: Whether that is too late to prevent the outcome.
+        is_repair_early: Whether that leaves HA enough time to prevent the outcome, and no other fault is in the way.
     """
 
     outcome: Outcome
@@ -106,6 +108,7 @@ class Forecast(NamedTuple):
     is_inferred: bool = False
     repair_ns: int = -1
     is_repair_late: bool = False
+    is_repair_early: bool = False
 
 
 _CONDITION_BY_CAUSE = {
@@ -153,6 +156,8 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
         if any(causes) and (cause := explain_late_update(state.nodes[nodeid], now_ns))
         if cause in causes and dog.reset_ns >= 0
     ]
+    if len(forecasts) == 1 and _is_repair_early(state, forecasts[0], now_ns):
+        return [forecasts[0]._replace(is_repair_early=True)]
     return sorted(forecasts, key=lambda forecast: forecast.due_ns)
 
 
@@ -169,6 +174,34 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     is_mux_paused = cause in (FenceCause.FROZEN, FenceCause.MUX_PAUSED)
     is_late = repair_ns >= watchdog.reset_ns - (0 if is_mux_paused else DEVICE_TIMEOUT_S * SECOND) and repair_ns >= 0
     return Forecast(Outcome.FENCED, nodeid, watchdog.reset_ns, condition, "", watchdog.is_inferred, repair_ns, is_late)
+
+
+def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int) -> bool:
+    """Return whether the cluster's only fault is scheduled to end at least a round of HA before a watchdog expires."""
+    node = state.nodes[forecast.node]
+    needed_ns = (RESET_AFTER_EXPIRY_S + ROUND_S) * SECOND
+    if node.state != "OPERATIONAL" or "corosync" in node.waits:  # The node must rejoin the membership first.
+        needed_ns += sum(state.get_timeout_ms(forecast.node, key) for key in ("token", "consensus")) * MS
+    if not now_ns <= forecast.repair_ns < forecast.due_ns - needed_ns:
+        return False
+    has_bad_link = any(link.cut for link in state.links.values()) or has_degraded_link(state, {*state.nodes})
+    faults = [(nodeid, fault) for nodeid, each in state.nodes.items() for fault in _list_repairs(each, now_ns)]
+    is_quorate = node.quorate or node.state == "DOWN"
+    return bool(is_quorate) and not has_bad_link and faults == [(forecast.node, forecast.unless)]
+
+
+def _list_repairs(node: NodeSnapshot, now_ns: int) -> list[Condition]:
+    """Return everything that must happen before HA can work normally on a node."""
+    is_needed = {
+        Condition.PAUSE_ENDS: any(not wait.is_for_disk for wait in node.waits.values()),
+        Condition.DISK_RESPONDS: node.is_disk_hung(now_ns),
+        Condition.DISK_CATCHES_UP: node.loaded_until_ns > now_ns,
+        Condition.NODE_IS_REPAIRED: node.disk_fault or node.is_shutting_down,
+        Condition.COROSYNC_STARTS: node.state == "DOWN",
+        Condition.PMXCFS_RESTARTS: not node.pmxcfs_alive or node.dcdb_mode == "ERROR",
+        Condition.UPDATE_IS_IN_TIME: node.clock_ahead_ns,
+    }
+    return [condition for condition, applies in is_needed.items() if applies]
 
 
 def _get_condition(state: ClusterState, nodeid: int, cause: FenceCause) -> Condition | None:

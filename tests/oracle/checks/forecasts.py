@@ -116,6 +116,9 @@ def check_forecasts_come_true(sample: Sample) -> Iterator[str]:
         if forecast.is_repair_late:  # The scheduled end of the fault doesn't count.
             events = (each for each in events if each.time_ns < forecast.repair_ns or is_outcome(each, forecast))
         is_kept = any(is_outcome(event, forecast) or is_condition(event, forecast) for event in events)
+        if forecast.is_repair_early:  # The headline implies that the node is spared.
+            resets = (each for each in sample.list_events(ev.NodeFenced) if each.time_ns >= promise.time_ns)
+            is_kept = not any(is_outcome(event, forecast) for event in resets)
         if not is_kept and not has_new_fault(sample, promise.time_ns):
             yield (
                 f"{forecast.outcome} unless {forecast.unless} is false for {forecast.guest or forecast.node}: it was "

@@ -37,6 +37,8 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
+_FENCE_DELAY = r"(?:HA|The new HA master) gives <nodes> a minute to return(?: \(<seconds> so far\))?"
+
 
 class Claim(NamedTuple):
     """One of the nodes and one of the guests that a sentence is about, and the sentence's number of seconds, if any."""
@@ -148,7 +150,7 @@ def is_in_fence_delay(claim: Claim) -> bool:
     name = claim.node.host.info.name
     masters = [node.get_ha_daemon(CRM) for node in claim.quorate if node.is_ha_master]
     seen_s = [(crm, crm.manager.nodes._last_online_s.get(name) if crm.manager else None) for crm in masters]
-    return any(time_s is None or crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
+    return any(time_s is None or claim.seconds - 1 <= crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
 
 
 def is_listed_as_member(claim: Claim) -> bool:
@@ -365,7 +367,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "<nodes> won't be fenced, because (?:its watchdog isn't|their watchdogs aren't) armed": lambda claim: (
         "idle" in claim.node.watchdog_states
     ),
-    "The pause ends before the watchdog expires": ends_pause_before_expiry,
+    "The watchdog on <nodes> is counting down, but the pause ends before the deadline": ends_pause_before_expiry,
+    "The watchdog on <nodes> is counting down, but the (?:stall|restart) ends before the deadline": is_update_late,
     "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))
@@ -439,8 +442,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     ),
     "HA is waiting for a node to take over as master|To start <guests>, HA needs a new master": is_master_missing,
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
-    "(?:HA|The new HA master) waits about a minute for <nodes> to return": is_in_fence_delay,
-    "(?:HA|The new HA master) waits about a minute(?: for [A-Z])?, and then until <locks> <is> 2 minutes old": (
+    _FENCE_DELAY: is_in_fence_delay,
+    _FENCE_DELAY + " and waits for (?:its HA lock|their HA locks) to expire": (
         lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh
     ),
     "The HA master hasn't marked <nodes> as missing yet": is_listed_as_member,

@@ -392,7 +392,8 @@ def check_visible_headline(sample: Sample) -> Iterator[str]:
         return
     is_token_overdue = any(isinstance(statement, ring.TokenTimeoutPending) for statement in sample.statements)
     warnings = " ".join(
-        re.findall(r"will (?:fence|reset) (.*?) in ", visible) + re.findall(r"(\w) will be fenced", visible)
+        re.findall(r"will (?:fence|reset) (.*?) in ", visible)
+        + re.findall(r"(\w) (?:will be fenced|is counting down)", visible)
     )
     for nodeid, node in sample.actual.items():
         has_countdown = sample.scene.nodes[nodeid].watchdog.kind == "watchdog_fences" and not is_token_overdue

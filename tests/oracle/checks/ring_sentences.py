@@ -418,8 +418,8 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "corosync on @ has no active link to @": lambda _, named, peers: (
         not any(list_active_links(named[0], peer.nodeid) for peer in peers)
     ),
-    r"(?:The links of @|(All|Some) links) have (up to )?([\d.]+)% packet loss": has_packet_loss,
-    "(?:The links of @|(All|Some) links) have a delay of (up to )?#": has_delay,
+    r"(?:The links to and from @|(All|Some) links) have (up to )?([\d.]+)% packet loss": has_packet_loss,
+    "(?:The links to and from @|(All|Some) links) have a delay of (up to )?#": has_delay,
     r"Link (\d) from @ to @ is down, and corosync uses link (\d)": lambda _, failed, named, peers, used: (
         uses_other_link(named[0], peers[0].nodeid, failed, used)
     ),
@@ -512,6 +512,7 @@ CHECKED_ELSEWHERE = (
     "The token (?:carries a retransmit request for|hasn't confirmed yet that) .*",
     "The client on @ (?:gets its OK after #|can't change .* until pmxcfs responds)|.* on @ failed: .*",
     "The last disk, on @, stored it after #|The change to .* waits in the send queue on @|.* lost on every node",
+    "The name is already in use",
     r"The change is still in the send queue, so .*|Message \d+ had already been sent, and the failure doesn't undo it",
     "pmxcfs replies once it has applied the change. It doesn't wait for @",
     "@ receives the token(?:, so only @ can send| and sees that it is missing a message)|The token's seq is .*",

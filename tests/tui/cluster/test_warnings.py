@@ -33,9 +33,9 @@ def restart(process: str, downtime_s: int) -> do.RestartService:
     ("fault", "expected"),
     [
         (pause("pmxcfs", 70), "unless the pause ends early. pmxcfs on C is paused for another 46 s"),
-        (pause("pmxcfs", 40), "unless the pause ends in time."),
+        (pause("pmxcfs", 40), "but the pause ends before the deadline."),
         (do.StallDisk(at=at(6), node=3, duration=at(90)), "unless the disk responds early."),
-        (restart("corosync", 30), "unless corosync starts in time. corosync on C is stopped for another 6 s"),
+        (restart("corosync", 30), "the restart ends before the deadline. corosync on C is stopped for another 6 s"),
         (restart("pmxcfs", 90), "unless pmxcfs is restarted early. pmxcfs on C is stopped for another 66 s"),
     ],
 )

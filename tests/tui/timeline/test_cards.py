@@ -139,7 +139,7 @@ def test_a_healthy_stretch_has_only_its_own_label():
     assert {*re.findall(r"(?:network|quorum|membership) .*─ ([^─▏]+) ─*│$", text, re.MULTILINE)} == {
         "working",
         "quorate",
-        "all 3 nodes",
+        "3/3",
     }
 
 

@@ -125,7 +125,7 @@ def test_the_card_of_a_restart_names_the_daemon(process):
 
 def test_a_failed_port_is_not_a_failed_switch():
     history = simulate(6, do.FailSwitch(at=START, node=2, duration=seconds(5)))
-    assert list_arrows(history)[0] == "switch port of B fails"
+    assert list_arrows(history)[0] == "switch port for B fails"
 
 
 def test_a_shared_row_says_that_only_some_watchdogs_are_armed():
@@ -307,7 +307,7 @@ def test_a_membership_that_keeps_forming_has_a_card():
 
 def test_a_delay_names_the_node_whose_links_it_affects():
     assert list_arrows(simulate(6, do.SetLinkDelay(at=START, nodes=(3,), delay=seconds(0.002)))) == [
-        "links of C 2.0 ms delay"
+        "C's links 2.0 ms delay"
     ]
 
 

@@ -36,6 +36,13 @@ def get_lane(history: History, node: int, component: Component) -> Lane:
     return history.data.lanes[FactKey(node, component)]
 
 
+def test_a_wait_above_the_timeout_without_a_timeout_is_explained():
+    history = simulate(
+        26, do.SetPacketLoss(at=seconds(3), source=2, target=3, percent=100), cluster=ClusterSpec(nodes=4)
+    )
+    assert re.search("token wait .*█no token while a membership forms█", draw(history, 200))
+
+
 @cache
 def fail_the_only_switch() -> History:
     fault = do.FailSwitch(at=START, duration=seconds(40))

@@ -137,11 +137,12 @@ class History(IncrementalIndex):
         """Return a predicted step of an incident for the next watchdog reset, or None if none is pending.
 
         Its `time_ns` is the virtual time of the earliest reset, and its `detail` says what can still prevent it, such
-        as `unless the pause ends in time`. If a reset is certain, nodes that can be saved are left out. The result
-        is always None for a recording, whose future is already known.
+        as `unless C regains quorum in time`. If a reset is certain, nodes that can be saved are left out. The result
+        is None if the fault is scheduled to end early enough, and for a recording, whose future is already known.
         """
         state = self.data.facts.state
-        if not state.is_simulated or not (forecasts := forecast_fencing(state, self.end_ns)):
+        forecasts = forecast_fencing(state, self.end_ns) if state.is_simulated else []
+        if not forecasts or forecasts[0].is_repair_early:
             return None
         forecasts = [forecast for forecast in forecasts if forecast.unless is None] or forecasts
         nodes, unless = [forecast.node for forecast in forecasts], format_unless(state, forecasts)

@@ -318,7 +318,7 @@ class StepBuilder:
             action.repeats_ns.append(event.time_ns)
         elif is_restored:
             step = self._chain.add("links_restored", event, action.nodes, causes=[], ends=action)
-            step.process = "NIC on" if action.kind == "flap_link" else "switch port of" if action.nodes else "switch"
+            step.process = "NIC on" if action.kind == "flap_link" else "switch port for" if action.nodes else "switch"
             if step.time_ns == event.time_ns:  # Each link has an event, and the fault ends only with the last one.
                 step.event_id = event.id
 

@@ -194,7 +194,7 @@ class PmxcfsUnavailable(Statement, frozen=True):
     is_disconnected: bool = False
 
 
-def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[Statement]:
+def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[PmxcfsUnavailable]:
     """Yield a statement about each simulated member on which pmxcfs has exited, has failed, or is disconnected."""
     for nodeid, node in state.nodes.items():
         # Without quorum, pmxcfs leaves its group as expected, so that isn't a separate problem.
@@ -597,7 +597,7 @@ class NicsFailed(Statement, frozen=True):
     nodes: tuple[int, ...]
 
 
-def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[LatentDiskProblem]:
     """Yield a statement about the first operational node whose disk hangs, is faulty, or is busy, if there is one.
 
     The statement includes all other nodes with the same problem. Nodes that already have a blocked process are skipped.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_with_node_as_member
@@ -26,9 +25,6 @@ _NEAR_EXPIRY_NS = 25 * SECOND
 
 HA needs up to 10 s to react, and the watchdog expires 11 s before the reset.
 """
-
-_EXPIRY_AND_ROUND_NS = (RESET_AFTER_EXPIRY_S + ROUND_S) * SECOND
-"""A repair that comes at least this long before the reset leaves HA a full round to update the watchdog."""
 
 
 class GuestsRunningTwice(Statement, frozen=True):
@@ -80,13 +76,6 @@ class FencingPredicted(Statement, frozen=True):
         first = self.forecasts[0]
         is_mux_running = self.causes[0][0] not in (FenceCause.FROZEN, FenceCause.MUX_PAUSED)
         return first.unless is not None and is_mux_running and first.due_ns - self.now_ns < _NEAR_EXPIRY_NS
-
-    @property
-    def does_pause_end_before_expiry(self) -> bool:
-        """Whether there is one node, and its pause is scheduled to end while its watchdog still accepts updates."""
-        first, *others = self.forecasts
-        is_paused = not others and self.causes[0][0] in (FenceCause.PAUSED, FenceCause.CRM_PAUSED)
-        return is_paused and self.now_ns < first.repair_ns < first.due_ns - _EXPIRY_AND_ROUND_NS
 
     def is_urgent(self, state: ClusterState) -> bool:
         """Return whether the warning precedes a problem of the ring.
@@ -167,7 +156,7 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
             is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
             is_unexplained = has_ring_problem and state.is_simulated and is_vague
             is_brief = is_unexplained or (is_certain and group != tuple(forecasts))
-            costs_quorum = does_quorum_depend_on(state, [forecast.node for forecast in group])
+            costs_quorum = does_quorum_depend_on(state, [each.node for each in group if not each.is_repair_early])
             yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, is_brief=is_brief)
     managed = [guest for guest in state.guests.values() if guest.state != "ignored"]
     ha_nodes = {nodeid for guest in managed for nodeid in (guest.home, *guest.runs_on)}

@@ -154,9 +154,20 @@ class _Wait(StrEnum):
     NORMAL = "normal"
     LATE = "late"
     TIMED_OUT = "timed out"
+    FORMING = "forming"
 
 
-_WAIT_COLORS = {_Wait.NORMAL: (Tone.SUCCESS, 0.3), _Wait.LATE: (Tone.TOKEN, 0.75), _Wait.TIMED_OUT: (Tone.PROBLEM, 0.7)}
+_WAIT_COLORS = {
+    _Wait.NORMAL: (Tone.SUCCESS, 0.3),
+    _Wait.LATE: (Tone.TOKEN, 0.75),
+    _Wait.TIMED_OUT: (Tone.PROBLEM, 0.7),
+    _Wait.FORMING: (Tone.MEMBERSHIP, 0.7),
+}
+
+
+def _has_problem(lane: Lane, start_ns: int, end_ns: int) -> bool:
+    """Return whether a lane shows a problem at the start of a period, or one that begins during it."""
+    return lane.get_state(start_ns).is_problem or lane.states[lane.find_worst_index(start_ns, end_ns)].is_problem
 
 
 class TokenPlot:
@@ -241,6 +252,19 @@ class TokenPlot:
         for timeout_ns, columns in self._list_timeout_periods() if self._height > 1 else ():
             self._label_timeout(timeout_ns, columns)
         self._describe_calm_periods(self._verdicts, peak)
+        self._label_forming_periods()
+
+    def _label_forming_periods(self) -> None:
+        """Write on each bar that exceeds the timeout without causing one why the nodes have no token."""
+        surface, y = self._surface, self._top + self._height - 1
+        for verdict, same in groupby(range(len(self._verdicts)), self._verdicts.__getitem__):
+            if verdict is not _Wait.FORMING:
+                continue
+            columns = list(same)
+            room = find_longest_true_streak(surface.canvas.get_cell(surface.left + x, y)[0] == "█" for x in columns)
+            text = choose_label(("no token while a membership forms", "membership forms", "forming"), len(room))
+            start = columns[0] + room.start + (len(room) - len(text)) // 2
+            surface.put(start, y, text, Tone.HEAD, surface.shade(Tone.MEMBERSHIP, 0.4, start))
 
     def _label_timeout(self, timeout_ns: int, columns: range) -> None:
         surface = self._surface
@@ -257,6 +281,8 @@ class TokenPlot:
 
     def _judge_waits(self) -> list[_Wait]:
         data, verdicts, late_since_ns = self._surface.data, [], math.inf
+        membership = data.lanes.get(MEMBERSHIP_KEY) or Lane()
+        can_time_out = data.is_simulation and "token_timeout" not in data.facts.state.missing_rules
         # Go backward, so that a wait that turns out to be late is marked from its beginning.
         for wait_ns, (start_ns, end_ns) in zip(self._waits_ns[::-1], self._columns[::-1], strict=True):
             # A wait can begin before a reload and end after it.
@@ -266,6 +292,8 @@ class TokenPlot:
             timeout_ns = min(map(self._get_timeout_ns, times_ns))
             if wait_ns >= timeout_ns and data.token_timeouts.get_count(start_ns - wait_ns, end_ns):
                 verdicts.append(_Wait.TIMED_OUT)
+            elif can_time_out and wait_ns >= timeout_ns and _has_problem(membership, start_ns, end_ns):
+                verdicts.append(_Wait.FORMING)  # A node in the gather state has no token and no token timer.
             else:
                 verdicts.append(_Wait.LATE if wait_ns and end_ns > late_since_ns else _Wait.NORMAL)
         return verdicts[::-1]
