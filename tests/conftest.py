@@ -16,6 +16,12 @@ settings.load_profile("patient")
 gc.set_threshold(200_000, 20, 100)
 
 
+def pytest_collection_finish():
+    """Exempt the modules and the collected tests from garbage collection, which long searches run explicitly."""
+    gc.collect()
+    gc.freeze()
+
+
 @pytest.fixture(scope="session", autouse=True)
 def cache_stylesheets():
     """Cache parsed stylesheets, because Textual would parse the same CSS for hundreds of apps."""
