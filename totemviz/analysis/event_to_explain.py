@@ -96,7 +96,9 @@ def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | 
 
 
 def _is_side_effect(step: IncidentStep) -> bool:
-    """Return whether a step is a retransmit that the user didn't cause directly by dropping packets."""
+    """Return whether a step is an unexplained change of the HA master, or a retransmit that no action forced."""
+    if step.kind == "master_changed":
+        return not step.causes
     return step.kind == "messages_resent" and not any(
         cause.kind in ("drop_message", "drop_packet", "partition_one_way") for cause in step.causes
     )

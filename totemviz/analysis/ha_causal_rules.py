@@ -259,7 +259,9 @@ class HaCausalRules(CausalRules):
         node = self.timeline[elected].node
         if (expired := self._find_previous(pmxcfs.LockExpired, "priv/lock/ha_manager_lock", event)) < elected:
             keys = [("shutdown", node), ("restart_service", node), _NODE_COMMAND]
-            return self._find_latest(ev.Intervened, keys, event, event.time_ns - self.timeline[elected].time_ns)
+            has_stopped = self._find_previous(ev.HaStateChanged, ("", "stopped"), event) > elected
+            since_ns = 0 if has_stopped else self.timeline[elected].time_ns  # A shutdown can predate the election.
+            return self._find_latest(ev.Intervened, keys, event, event.time_ns - since_ns)
         expiry = self.timeline[expired]
         if isinstance(self.timeline[expiry.cause].body, ev.ClockSet):
             return expired
@@ -280,7 +282,7 @@ class HaCausalRules(CausalRules):
         return self._resolve_to_reset(next(timely, next(kills, -1)))
 
     def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
-        """Find the new HA master without which nobody had noticed that a simulated agent lock had expired."""
+        """Find the election of the HA master, if a simulated agent lock had expired long before a master noticed."""
         if self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS and self._get_lock_owner(body):
             yield self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
 

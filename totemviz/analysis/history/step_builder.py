@@ -48,15 +48,13 @@ from totemviz.state.node import MIGRATING_STATES
 from totemviz.state.votes import count_votes
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.units import SECOND, US
+from totemviz.units import SECOND
 
 SLOW_WRITE_NS = 2 * SECOND
 """A write that takes this long is a step. The default detail of `write_slow` repeats this number."""
 
 MAX_CARD_TEXT_WIDTH = 28
 
-NORMAL_DELAY_NS = 50 * US
-"""The delay of a simulated link that has no fault."""
 
 MAX_REBOOT_NS = 600 * SECOND
 _ABSENCE_KINDS = ("node_silent", "node_missed", "log_broke_off", f"finding:{PLANNED_STOP_FINDING}")
@@ -746,7 +744,7 @@ def split_description(text: str) -> tuple[str, str]:
 def _ends_fault(body: ev.Intervened) -> bool:
     """Return whether an intervention sets a value back to normal."""
     fields = body.arguments
-    is_normal_delay = fields.get("jitter") == 0 and fields["delay"] <= NORMAL_DELAY_NS
+    is_normal_delay = fields.get("jitter") == 0 and fields["delay"] <= ev.NORMAL_DELAY_NS
     return is_normal_delay or fields.get("power") == "on" or fields.get("percent") == 0
 
 

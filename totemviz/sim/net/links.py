@@ -13,7 +13,7 @@ from random import Random
 
 import msgspec
 
-from totemviz.trace.events import KNET_LINK_DOWN_REASON, RANDOM_LOSS_REASON, EventId
+from totemviz.trace.events import KNET_LINK_DOWN_REASON, NORMAL_DELAY_NS, RANDOM_LOSS_REASON, EventId
 from totemviz.units import US, Duration
 
 LOOPBACK_NS = 5 * US
@@ -28,7 +28,7 @@ class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_
     false, knet sends no pings and never marks a link as down. Use this to study Totem on its own.
     """
 
-    delay: Duration = Duration(50 * US)
+    delay: Duration = Duration(NORMAL_DELAY_NS)
     jitter: Duration = Duration(0)
     loss_percent: float = 0.0
     link_monitoring: bool = True
