@@ -160,13 +160,6 @@ def measure_lock_age_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
     return now_ns + LOCK_EXPIRY_NS - free_ns
 
 
-def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
-    """Return how long the current HA master has waited for a missing node, or -1 if that exceeds the fence delay."""
-    master = _find_master(_find_quorate_partition(state, now_ns))
-    waited_ns = now_ns - max(state.nodes[nodeid].ha_offline_since_ns, master.crm_since_ns) if master else -1
-    return waited_ns if waited_ns < FENCE_DELAY_S * SECOND else -1
-
-
 def _find_lasting_obstacle(
     state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]
 ) -> RecoveryObstacle | None:

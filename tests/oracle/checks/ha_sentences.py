@@ -37,7 +37,7 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
-_FENCE_DELAY = r"(?:HA|The new HA master) gives <nodes> a minute to return(?: \(<seconds> so far\))?"
+_FENCE_DELAY = "(?:HA|The new HA master) gives <nodes> a minute to return"
 
 
 class Claim(NamedTuple):
@@ -150,7 +150,7 @@ def is_in_fence_delay(claim: Claim) -> bool:
     name = claim.node.host.info.name
     masters = [node.get_ha_daemon(CRM) for node in claim.quorate if node.is_ha_master]
     seen_s = [(crm, crm.manager.nodes._last_online_s.get(name) if crm.manager else None) for crm in masters]
-    return any(time_s is None or claim.seconds - 1 <= crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
+    return any(time_s is None or crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
 
 
 def is_listed_as_member(claim: Claim) -> bool:

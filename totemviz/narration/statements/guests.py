@@ -13,7 +13,6 @@ from totemviz.state.guest_recovery import (
     RecoveryObstacle,
     classify_guest,
     find_guest_wait,
-    measure_fence_delay_ns,
     measure_lock_age_ns,
 )
 from totemviz.trace import events as ev
@@ -66,8 +65,7 @@ class GuestsWaiting(Statement, frozen=True):
         are_all: Whether no other guest is down, so the guests don't have to be named again.
         lock_ages_ns: The ages of the HA locks that the master waits for, if the downtime doesn't imply them.
         are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
-        waited_ns: How much of `FENCE_DELAY` has passed, or -1 if there is no single such time.
-        unless: What could delay the start.
+        unless: What could delay that.
     """
 
     guests: tuple[str, ...]
@@ -77,7 +75,6 @@ class GuestsWaiting(Statement, frozen=True):
     are_all: bool
     lock_ages_ns: tuple[int, ...] = ()
     are_locks_valid: bool = False
-    waited_ns: int = -1
     unless: Condition = Condition.MEMBERSHIP_CHANGES
 
 
@@ -160,12 +157,11 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         nodeids, due_ns = sorted({waits[name].node for name in names}), [waits[name].due_ns for name in names]
         within_ns = -((now_ns - max(due_ns)) // OUTLOOK_STEP_NS) * OUTLOOK_STEP_NS if min(due_ns) >= 0 else -1
         ages_ns = _list_unexpected_lock_ages(state, names, now_ns) if obstacle is RecoveryObstacle.NODE_LOCK else ()
-        missing = nodeids if obstacle is RecoveryObstacle.FENCE_DELAY else []
-        are_valid = bool(missing) and all(measure_lock_age_ns(state, each, now_ns) < LOCK_EXPIRY_NS for each in missing)
-        delays_ns = {measure_fence_delay_ns(state, nodeid, now_ns) // SECOND * SECOND for nodeid in missing}
-        waited_ns = delays_ns.pop() if len(delays_ns) == 1 and min(delays_ns) > 0 else -1
+        are_valid = obstacle is RecoveryObstacle.FENCE_DELAY and all(
+            measure_lock_age_ns(state, nodeid, now_ns) < LOCK_EXPIRY_NS for nodeid in nodeids
+        )
         are_all = len(names) == len(waits)
-        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid, waited_ns)
+        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid)
 
 
 def _list_unexpected_lock_ages(state: ClusterState, names: list[str], now_ns: int) -> tuple[int, ...]:
