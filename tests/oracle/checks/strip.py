@@ -9,7 +9,7 @@ from itertools import pairwise
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.causal_rules import DAEMONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
-from totemviz.totem.effects import TokenReceived
+from totemviz.totem.effects import StateEntered, TokenReceived
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.timeline import scene_renderer
@@ -73,6 +73,14 @@ def is_longest_wait(sample: Sample, wait_ns: float) -> bool:
     return max(list_waits_ns(sample, range(sample.now_ns), sample.actual)) >= 0.99 * wait_ns - 50 * MS
 
 
+def is_forming(sample: Sample, period: range) -> bool:
+    """Return whether a node is forming a membership at some time in a period."""
+    events = [event for event in sample.list_events(StateEntered) if event.time_ns <= period.stop]
+    before = {event.node: event for event in events if event.time_ns <= period.start}
+    during = (event for event in events if event.time_ns > period.start)
+    return any(event.body.state != "OPERATIONAL" for event in (*before.values(), *during))
+
+
 NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     f"the token keeps circulating: no node waits longer than {_DURATION}": lambda sample, words, period: (
         has_token(sample, period) and is_upper_bound(sample, period, read_duration_ns(words))
@@ -86,6 +94,7 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     f"(?:token timeout|timeout|limit) {_DURATION}": lambda sample, words, _: is_configured(
         sample, read_duration_ns(words)
     ),
+    "no token while a membership forms|membership forms|forming": lambda sample, _, period: is_forming(sample, period),
     "timeout": lambda *_: True,  # This only names the line of the threshold.
     f"longest wait {_DURATION}": lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
     _DURATION: lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),

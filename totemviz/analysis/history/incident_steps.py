@@ -406,13 +406,18 @@ class StepChain:
         """Divide the nodes that a membership removes or brings back into groups, each with the causes true for it.
 
         One membership can reflect several unrelated faults. A node's causes are its own reasons, and those `causes` of
-        the membership that follow from them. If its own reasons are unknown, as in a recording, it gets all `causes`.
+        the membership that follow from them or from an earlier fault of this node. If its own reasons are unknown, as
+        in a recording, it gets all `causes`.
         """
         groups: dict[tuple[IncidentStep, ...], list[int]] = {}
         for node in nodes:
             reasons = () if self._is_recording else self._graph.find_own_reasons(event, node)
             own = [step for reason in reasons for step in self._find_nearest_step(reason)]
-            kept = (cause for cause in causes if not own or not _collect_origins([cause]).isdisjoint(own))
+            kept = (
+                cause
+                for cause in causes
+                if not own or any(origin in own or origin.nodes == [node] for origin in _collect_origins([cause]))
+            )
             groups.setdefault(tuple(dict.fromkeys((*kept, *own))), []).append(node)
         return [(group, list(shared)) for shared, group in groups.items()]
 

@@ -225,6 +225,8 @@ class _TablePainter:
         for profile, area in self._start_row("if idle"):
             if (result := comparison.results.get(DiskTrial(profile.name, host_model, backup=False))) is not None:
                 self._draw_duration(area, result)
+            else:  # Beside an empty row, the label would seem to belong to the row above.
+                self._canvas.put_right(area.right, area.y, "…", Tone.FAINT)
 
     def _draw_chart(self, height: int) -> None:
         """Draw a bar for each run that shows how long /etc/pve was blocked, and a line at the watchdog's timeout."""

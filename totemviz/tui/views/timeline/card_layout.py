@@ -225,10 +225,13 @@ def _fold(cards: list[StepCard], opened: set[StepCard], *, merges: bool) -> list
 
 
 def _measure_named_causes(card: StepCard, height: int) -> int:
-    """Return the columns in front of a card for `due to 2 ▶`, which has two rows if the card is tall enough."""
+    """Return the columns in front of a card for `due to 2 ▶`.
+
+    The text has two rows if the card is tall enough. In one row, a bar separates it from the previous card.
+    """
     if not card.named_causes:
         return 0
-    return len(f" due to {card.named_badges} ▶") if height == 1 else max(len(" due to "), len(card.named_badges) + 4)
+    return len(f" │ due to {card.named_badges} ▶") if height == 1 else max(len(" due to "), len(card.named_badges) + 4)
 
 
 def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:

@@ -117,7 +117,7 @@ def _draw_card(surface: RunCanvas, top: int, height: int, card: StepCard) -> Non
 def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard) -> None:
     canvas, color = surface.canvas, _get_arrow_color(card)
     if card.named_causes and height == 1:
-        canvas.put_right(card.x, top, f"due to {card.named_badges} ▶", color)
+        canvas.put_right(card.x, top, f"│ due to {card.named_badges} ▶", color)
     elif card.named_causes:
         canvas.put_right(card.x - 1, top, "due to", color)
         canvas.put_right(card.x - 1, top + 1, f"{card.named_badges} ▶", color)
