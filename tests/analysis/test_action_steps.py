@@ -116,3 +116,9 @@ def read_headline(history: History, at_s: float) -> str:
 def test_a_card_names_many_nodes_as_a_range():
     history = simulate(20, do.CutLinks(at=START, nodes=(1, 2, 3)), cluster=ClusterSpec(nodes=6))
     assert "cluster splits > A–F no quorum" in list_arrows(history)
+
+
+@pytest.mark.slow
+def test_nodes_that_gain_quorum_through_a_new_node_share_a_card():
+    history = simulate(25, do.CutPower(at=seconds(5), node=1), do.AddNode(at=seconds(15)))
+    assert "D joined > B C D quorate" in list_arrows(history)

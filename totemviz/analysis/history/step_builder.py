@@ -107,6 +107,7 @@ class StepBuilder:
         self._data, self._chain = data, data.chain
         self._lost_writes = LostWriteFinder(data.graph.timeline)
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
+        """The ring ID and the step of the latest membership that gained a node."""
         self._minorities: dict[int, IncidentStep] = {}
         """The step in which each simulated node formed its own membership, if the node hasn't been removed yet."""
         self._unchanged_ns: dict[int, int] = {}
@@ -449,7 +450,9 @@ class StepBuilder:
         elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
             chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
         if change.joined:
-            chain.add("joined", event, change.joined, causes=None if self._data.is_simulation else [])
+            step = chain.add("joined", event, change.joined, causes=None if self._data.is_simulation else [])
+            if self._data.is_simulation and not rejoined:
+                self._rejoin = body.ring_id, step
         if self._data.is_simulation:
             self._add_repeated_membership(event, body)
         elif self._data.source is TimelineSource.CAPTURE:
