@@ -28,6 +28,9 @@ from tests.replay.exported_runs import (
 from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.report import build_incident_report, explain_single_message
 from totemviz.diagnosis.incident.time_windows import REACTION_S
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import NO_TIME
+from totemviz.replay.logs.guest_outages import find_guest_outages
 
 _DAY_S = 86_400
 _NODE_LIST = r"(?:pve|[Nn]odes? )\d+(?:(?:, | and )(?:pve|nodes? )?\d+(?: more)?)*"
@@ -125,6 +128,7 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
         if times_s := _parse_times_s(run, match[1] or ""):
             period_s = (times_s[0], times_s[-1])
         clauses = re.split(r", and (?=pve|node|corosync|vm:|HA re)", match[5])
+        clauses = [_sharpen_downtime(diagnosis, clause) for clause in clauses]
         early_s = 0 if times_s else REACTION_S  # Events that are this close share one time.
         if not _ABOUT_THE_INPUT.fullmatch(sentence.removesuffix(".")):
             verdicts = [_is_true(run, each, period_s[0] - early_s, period_s[1] + REACTION_S) for each in clauses]
@@ -135,6 +139,14 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
             for stuck in re.finditer(condition.replace("N", f"({_NODE_LIST})"), advice):
                 if any(_shows_recovery(run, node, *recovery) for node in _parse_nodes(stuck[1])):
                     yield f"advice after a recovery: {stuck[0]}"
+
+
+def _sharpen_downtime(diagnosis: Diagnosis, clause: str) -> str:
+    """Remove "about" from a downtime that ends at a logged start, so that it is checked with the narrow tolerance."""
+    outages = (outage for outage in find_guest_outages(diagnosis.history) if outage.guest in clause)
+    ends = (outage.evidence[-1] for outage in outages if outage.until_ns != NO_TIME)
+    is_logged = all(line.template in catalog.GUEST_STARTED for line in ends)
+    return clause.replace("down for about", "down for") if is_logged else clause
 
 
 def _shows_recovery(run: ExportedRun, node: int, end: str, problem: str) -> bool:

@@ -326,6 +326,9 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
     # A node that shuts down stops its guests some time before it leaves, and they can't have kept running.
     is_guess = not first.is_start_certain and was_shutdown_planned(history, first.original_node, first.until_ns)
     is_unbounded = is_fenced and (is_guess or not (_is_start_logged(first) and _is_start_bounded(history, first)))
+    are_starts_logged = all(map(_is_start_logged, group))
+    is_upper_bound = are_starts_logged and not (first.is_start_certain or is_guess)
+    is_exact = are_starts_logged and all(map(_is_stop_logged, group))
     return make_finding(
         [],
         list(chain(*(outage.evidence for outage in group))),
@@ -338,8 +341,8 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         is_scattered=len({outage.node for outage in group if outage.node}) > 1 or None,
         shortest=lengths[0] if lengths[-1] - lengths[0] >= 1000 * SAME_MOMENT_S else None,
         longest=lengths[-1],
-        is_upper_bound=(not (first.is_start_certain or is_guess) and _is_start_logged(first)) or None,
-        is_approximate=not _is_start_logged(first) or None,
+        is_upper_bound=is_upper_bound or None,
+        is_approximate=not (is_exact or is_upper_bound) or None,
         detection_time=fence_delay_ms if is_fenced and fence_delay_ms > 1000 * SAME_MOMENT_S else None,
         new_master=first.new_master or None,
         lock_wait=lock_ms if is_fenced and lock_ms > 1000 * SAME_MOMENT_S else None,
@@ -373,6 +376,11 @@ def _is_start_bounded(history: LogHistory, outage: GuestOutage) -> bool:
 def _is_start_logged(outage: GuestOutage) -> bool:
     """Return whether the logs show the guest's start, rather than only its assignment by the master."""
     return _has_evidence(outage, *catalog.GUEST_STARTED)
+
+
+def _is_stop_logged(outage: GuestOutage) -> bool:
+    """Return whether an outage begins with the guest's own stop line, rather than at a time derived from others."""
+    return any(line.template in catalog.GUEST_STOPPED and line.time_ns == outage.since_ns for line in outage.evidence)
 
 
 def _has_evidence(outage: GuestOutage, *templates: str) -> bool:
