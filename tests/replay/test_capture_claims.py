@@ -8,7 +8,9 @@ from tests.diagnosis.incident.test_timeline_events import ROOT, list_arrows, ope
 from tests.replay.recordings import DATA, KNET, TRACES, needs_lab_recordings
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_lanes
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.headline import render_headline
+from totemviz.narration.statements.nodes import NodesWithoutQuorum, report_nodes_without_quorum
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.tui.views.sequence.rows import RowBuilder
@@ -59,3 +61,10 @@ def test_gap_has_a_card_and_stays_in_the_headline() -> None:
 def test_failed_link_comes_before_the_token_that_it_delays() -> None:
     inputs = open_files(TRACES / "k-two-links" / "pve3.pcap.gz", TRACES / "k-two-links" / "authkey")
     assert list_arrows(inputs) == ["link_down node 2", "token_late"]
+
+
+def test_headline_hedges_a_quorum_loss_that_the_capture_only_implies() -> None:
+    timeline = open_isolated_node().timeline
+    loss = next(event for event in timeline if isinstance(event.body, QuorumChanged) and not event.body.quorate)
+    now_ns = loss.time_ns + 5 * SECOND
+    assert NodesWithoutQuorum((3,), is_inferred=True) in report_nodes_without_quorum(fold(timeline, now_ns), now_ns)

@@ -96,7 +96,7 @@ def test_line_without_a_timestamp_has_an_inferred_time(tmp_path: Path) -> None:
 def test_node_that_starts_alone_has_no_quorum(tmp_path: Path) -> None:
     outage = (act.CutPower(at=seconds(10), node=node) for node in (1, 2))
     world = simulate(2, 50, *outage, act.StartNode(at=seconds(20), node=1), act.StartNode(at=seconds(40), node=2))
-    assert "pve1 has no quorum" in draw_cluster(open_logs(world, tmp_path).timeline, 35)
+    assert "pve1 probably has no quorum" in draw_cluster(open_logs(world, tmp_path).timeline, 35)
 
 
 def test_departures_that_a_later_synchronization_repeats_are_not_new(tmp_path: Path) -> None:

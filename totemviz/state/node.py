@@ -217,6 +217,8 @@ class NodeSnapshot(msgspec.Struct):
     quorum_ring_id: totem.RingId | None = None
     """The ring for which the node last calculated quorum."""
     quorate: bool | None = None
+    is_quorum_inferred: bool = False
+    """Whether a recording only implies the node's latest change of quorum."""
     reported_quorate: bool | None = None
     """In a recording, the node's own latest report, which applies again if it logs a membership but no other report."""
     votes: int = ev.UNKNOWN
@@ -524,7 +526,7 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_quorum_changed(self, event: ev.Event, body: corosync.QuorumChanged) -> None:
         """Record the node's quorum status and vote counts, as reported by votequorum."""
-        self.quorate = body.quorate
+        self.quorate, self.is_quorum_inferred = body.quorate, event.inferred
         self.quorum_ring_id = body.ring_id
         self.votes = body.votes
         self.expected_votes = body.expected_votes

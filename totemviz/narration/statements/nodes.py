@@ -349,12 +349,14 @@ class NodesWithoutQuorum(Statement, frozen=True):
         is_vote_pending: Whether the QDevice is about to decide on their vote.
         are_starting: Whether corosync has just started on all of them.
         is_pmxcfs_running: Whether all of them have /etc/pve.
+        is_inferred: Whether a recording only implies that at least one of them has no quorum.
     """
 
     nodes: tuple[int, ...]
     is_vote_pending: bool = False
     are_starting: bool = False
     is_pmxcfs_running: bool = True
+    is_inferred: bool = False
 
 
 class HalfOfNodesRemain(Statement, frozen=True):
@@ -473,7 +475,8 @@ def report_nodes_without_quorum(state: ClusterState, now_ns: int) -> Iterator[St
         without_quorum = [state.nodes[nodeid] for nodeid in inquorate]
         are_starting = all(node.is_starting(now_ns) and len(node.members) <= 1 for node in without_quorum)
         is_pmxcfs_running = not state.is_simulated or all(node.pmxcfs_alive for node in without_quorum)
-        yield NodesWithoutQuorum(inquorate, is_vote_pending, are_starting, is_pmxcfs_running)
+        is_inferred = any(node.is_quorum_inferred for node in without_quorum)
+        yield NodesWithoutQuorum(inquorate, is_vote_pending, are_starting, is_pmxcfs_running, is_inferred)
         if not is_vote_pending and not any(node.quorate for _, node in nodes):
             yield from suggest_nodes_to_start(state, inquorate, now_ns)
 
