@@ -15,7 +15,7 @@ from rich.cells import cell_len
 from tests.analysis.histories import DEMOS, run_demo, simulate, start_demo
 from tests.sim.runs import seconds
 from tests.tui.cluster.test_pictures import TextSnapshot
-from tests.tui.timeline.situations import CASES, SITUATIONS, get_scene, read_files, show
+from tests.tui.timeline.situations import CASES, SITUATIONS, get_scene, read_capture, read_files, show
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.sim import interventions as do
@@ -256,3 +256,14 @@ def test_the_title_counts_the_incidents_and_an_assumed_timeout_is_marked():
     assert "incident 1 of 2" in first
     assert "incident 2 of 2" in last
     assert "assumed timeout 3 s" in last
+
+
+@pytest.mark.parametrize(("recording", "is_steady"), [("one-write", True), ("catch-up", False), ("power-loss", False)])
+def test_only_an_uninterrupted_capture_says_that_the_token_keeps_circulating(recording, is_steady):
+    text = get_text(draw_timeline(show(read_capture(recording), at_s=0), 200, 50).canvas)
+    assert ("circulating" in text) is is_steady
+
+
+def test_a_card_at_the_time_of_its_cause_is_marked_as_inferred():
+    history = read_files([CASES / "log-sbd-resets-survivor" / "journal.txt"])
+    assert get_text(draw_timeline(show(history, at_s=0), 120, 35).canvas).count("≈ 14:59:20") == 1

@@ -76,6 +76,8 @@ class HistoryData:
         self.messages_sent, self.messages_resent = CountSeries(), CountSeries()
         self.gap_ends_ns: list[int] = []
         """The virtual times at which a capture continues after a gap."""
+        self.is_capture_interrupted = False
+        """Whether a capture has a gap, a restart, or a membership change, so `token_waits` might lack some waits."""
         self.log_event_ids: list[int] = []
         self.logged_nodes: set[int] = set()
         self.timeout_changes = [(0, self.start.timeouts_ms)]

@@ -199,6 +199,8 @@ class PlotBuilder:
         if self._data.source is TimelineSource.LOG:
             waits.stop(event.node, event.time_ns)
         elif self._data.source is TimelineSource.CAPTURE:
+            is_new_ring = any(ring_id != body.ring_id for ring_id in self._highest_seqs)
+            self._data.is_capture_interrupted |= is_new_ring or bool(body.joined or body.left)
             for node in set(body.left) - set(body.unannounced):
                 waits.open_waits.pop(node, None)
             if len(body.members) == 1:  # The token of a single-node ring never appears on the wire.
@@ -207,7 +209,7 @@ class PlotBuilder:
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         # A capture doesn't show when the previous process exited and stopped waiting.
         if body.process == Component.COROSYNC and self._data.source is TimelineSource.CAPTURE:
-            self._data.token_waits.open_waits.pop(event.node, None)
+            self._data.is_capture_interrupted |= self._data.token_waits.open_waits.pop(event.node, None) is not None
 
     def _on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed) -> None:
         data = self._data
@@ -216,6 +218,7 @@ class PlotBuilder:
 
     def _on_capture_gap(self, event: ev.Event, body: ev.CaptureGap) -> None:
         self._data.token_waits.open_waits.clear()
+        self._data.is_capture_interrupted = True
         self._highest_seqs.clear()
         if body.lasted_ns != ev.UNKNOWN:
             self._data.gap_ends_ns.append(event.time_ns + body.lasted_ns)

@@ -392,6 +392,8 @@ class EpisodeBuilder:
                 body = replace(card.body, finding=finding.case, subject=subject, summary=summary, is_harmless=False)
                 origin = self.events.add_at(card.time_ns, card.position - 0.25, card.node, body, inferred=card.inferred)
                 card.body = replace(card.body, description="")  # The first event already has this text.
+                # The card has the time of its cause's line, although its own line can be later.
+                card.inferred |= any(line.time_ns - finding.time_ns >= SECOND for line in finding.evidence)
             self.add_episode(finding, [origin, card])
 
 

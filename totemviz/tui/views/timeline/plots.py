@@ -342,7 +342,8 @@ class TokenPlot:
         labels = ["the token keeps circulating", "circulating"]
         if set(verdicts) == {_Wait.NORMAL} and surface.data.is_simulation:
             labels.insert(0, f"{labels[0]}: no node waits longer than {format_duration(max(self._waits_ns))}")
-        _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
+        if not surface.data.is_capture_interrupted:
+            _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
         reduced = [severity is LaneSeverity.WARNING for severity in severities]
         _annotate(surface, y, reduced, ["the new membership has its own token", "a new token circulates"], Tone.DIM)
         split = [severity is LaneSeverity.FAULT for severity in severities]
