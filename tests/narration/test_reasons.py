@@ -9,6 +9,7 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.headline import render_headline, select_statements
 from totemviz.narration.statements.ring import NodeGathering
+from totemviz.narration.statements.watchdog import report_clocks_set_back
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -167,3 +168,17 @@ def test_pmxcfs_that_is_starting_is_not_described_as_faulty() -> None:
     simulation = Simulation(*build_scenario(ClusterOptions(nodes=4, fault=faults)))
     simulation.advance(101 * SECOND)
     assert "corosync on D has just started, and pmxcfs" in read(Cursor(simulation.timeline), 100)
+
+
+@pytest.mark.parametrize(("node", "effect"), [(1, "stop HA in the whole cluster"), (2, "delay HA and the watchdog")])
+def test_only_the_clock_of_the_ha_master_affects_the_whole_cluster(node: int, effect: str) -> None:
+    skew = do.SkewClock(at=seconds(20), node=node, offset=Duration(-600 * SECOND))
+    assert effect in read(simulate(22, skew), 22)
+
+
+def test_master_that_took_over_after_its_clock_was_set_back_does_not_stop_ha() -> None:
+    skews = (do.SkewClock(at=seconds(20), node=node, offset=Duration(-600 * SECOND)) for node in (2, 3))
+    cursor = simulate(190, *skews, do.CutPower(at=seconds(30), node=1))
+    cursor.seek_time(190 * SECOND)
+    assert any(cursor.state.nodes[node].crm_state == "master" for node in (2, 3))
+    assert [each.master for each in report_clocks_set_back(cursor.state, 190 * SECOND)] == [None]

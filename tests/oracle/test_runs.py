@@ -123,7 +123,7 @@ MUTATIONS = {
         "guest_started unless membership_changes is false",
     ),
     "a guest waits for the wrong thing": (
-        lambda patch: patch.setattr(guest_recovery, "_find_master", lambda _: None),
+        lambda patch: patch.setattr(guest_recovery, "find_master", lambda _: None),
         make_run(20, (5, "Cut the power to {node}", 3)),
         ha_sentences.check_ha_sentences_are_true,
         "take over as master” is false",

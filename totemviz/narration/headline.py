@@ -281,7 +281,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *split_causes,
         *repairs,
         *(each for each in broken if each.lack_locks),
-        *(replace(each, is_brief=True) for each in clocks if is_fence_delayed),
+        *(replace(each, is_brief=True, master=None) for each in clocks if is_fence_delayed),
         *partitions,
         *inquorate,
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),

@@ -168,7 +168,7 @@ def _find_lasting_obstacle(
         return RecoveryObstacle.NO_QUORUM
     home = state.nodes[guest.home]
     is_lrm_back = home in members and home.lrm_state not in ("", "stopped") and not home.is_shutting_down
-    if guest.state == "freeze" and is_lrm_back and _find_master(members) is None:
+    if guest.state == "freeze" and is_lrm_back and find_master(members) is None:
         return RecoveryObstacle.NO_MASTER  # Only a master can end the freeze.
     is_stopping_guests = home.is_shutting_down and home.lrm_state != "maintenance"
     return _OBSTACLE_BY_HA_STATE.get(guest.state, RecoveryObstacle.SHUTDOWN if is_stopping_guests else None)
@@ -193,7 +193,7 @@ def _find_quorate_partition(state: ClusterState, now_ns: int) -> list[NodeSnapsh
     return [node for node in quorate if node.info.nodeid in nodeids and node.pmxcfs_alive]
 
 
-def _find_master(members: list[NodeSnapshot]) -> NodeSnapshot | None:
+def find_master(members: list[NodeSnapshot]) -> NodeSnapshot | None:
     """Return the node that became the HA master last, or None. An earlier master might not have noticed that yet."""
     masters = (node for node in members if node.crm_state == "master")
     return max(masters, key=lambda node: node.crm_since_ns, default=None)
@@ -215,7 +215,7 @@ def _find_own_start_wait(
         due_ns = -1 if can_be_fenced else free_ns + LOCK_RETRY_NS + START_NS
         return GuestWait(RecoveryObstacle.OWN_LOCK, guest.home, due_ns)
     # The LRM checks a guest again only after the master has read the last result (`LRM.pm: queue_resource_command`).
-    if (master := _find_master(members)) is None:
+    if (master := find_master(members)) is None:
         return GuestWait(RecoveryObstacle.NO_MASTER, guest.home)
     obstacle = RecoveryObstacle.MIGRATING if guest.state in MIGRATING_STATES else RecoveryObstacle.LRM_ROUND
     return _find_impairment(master, "pve-ha-crm", now_ns) or GuestWait(obstacle, guest.home)
@@ -225,7 +225,7 @@ def _find_failover_wait(
     guest: GuestSnapshot, home: NodeSnapshot, members: list[NodeSnapshot], now_ns: int
 ) -> GuestWait:
     """Return what keeps the HA master from moving a guest away from a failed node."""
-    master, free_ns = _find_master(members), _find_lock_expiry_ns(members, home.ha_lock_name)
+    master, free_ns = find_master(members), _find_lock_expiry_ns(members, home.ha_lock_name)
     if master and (impairment := _find_impairment(master, "pve-ha-crm", now_ns)):
         return impairment
     if master is None:

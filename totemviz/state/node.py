@@ -201,6 +201,8 @@ class NodeSnapshot(msgspec.Struct):
     clock_ahead_ns: int = 0
     clock_jumped_ns: int = -1
     """When the clock was last set forward, or -1 if it never was."""
+    clock_set_back_ns: int = -1
+    """When the clock was last set back, or -1 if it never was."""
     clock_catches_up_ns: int = -1
     """When a clock that was set back shows the earlier time again. Until then, the HA daemons might sleep."""
     loaded_until_ns: int = -1
@@ -460,6 +462,7 @@ class NodeSnapshot(msgspec.Struct):
         step_ns = body.ahead_ns - self.clock_ahead_ns
         self.clock_catches_up_ns = max(self.clock_catches_up_ns, event.time_ns) - step_ns
         self.clock_jumped_ns = event.time_ns if step_ns > 0 else self.clock_jumped_ns
+        self.clock_set_back_ns = event.time_ns if step_ns < 0 else self.clock_set_back_ns
         self.clock_ahead_ns = body.ahead_ns
 
     def has_clock_jumped(self, now_ns: int) -> bool:

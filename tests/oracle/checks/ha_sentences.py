@@ -363,6 +363,11 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         and (not claim.node.holds_ha_lock or claim.node.is_lock_taken_away)
     ),
     "The clocks? on <nodes> (?:was|were) set back, which can delay HA and the watchdog there": was_clock_set_back,
+    "The clocks? on <nodes> (?:was|were) set back, which can stop HA in the whole cluster, because [A-Z] is the HA "
+    "master": lambda claim: (
+        was_clock_set_back(claim)
+        and any(node.is_ha_master and was_clock_set_back(claim._replace(node=node)) for node in claim.quorate)
+    ),
     "The watchdog's last update now appears more recent than it is": was_clock_set_back_after_update,
     "<nodes> won't be fenced, because (?:its watchdog isn't|their watchdogs aren't) armed": lambda claim: (
         "idle" in claim.node.watchdog_states

@@ -9,6 +9,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, forecast_fencing
+from totemviz.state.guest_recovery import find_master
 from totemviz.state.votes import does_quorum_depend_on
 from totemviz.state.watchdog import (
     CAUSES_WITH_RENEWED_LOCK,
@@ -124,9 +125,13 @@ class WatchdogsBroken(Statement, frozen=True):
 
 
 class ClocksSetBack(Statement, frozen=True):
-    """A statement that the nodes with the IDs `nodes` use HA, and that their clocks were set back."""
+    """A statement that the nodes with the IDs `nodes` use HA, and that their clocks were set back.
+
+    `master` is the ID of the HA master if its CRM might sleep for that reason, which stops HA on all nodes.
+    """
 
     nodes: tuple[int, ...]
+    master: int | None = None
 
 
 class NodesFenced(Statement, frozen=True):
@@ -205,7 +210,12 @@ def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[ClocksS
     """Yield a statement about the nodes whose HA daemons might sleep until the clock catches up, if any."""
     nodes = state.nodes.items()
     if nodeids := tuple(nodeid for nodeid, node in nodes if node.lrm_state and now_ns < node.clock_catches_up_ns):
-        yield ClocksSetBack(nodeids)
+        master = find_master([node for _, node in nodes if node.quorate])
+        # A node that became the master after the change times its rounds by the new clock.
+        if master and master.info.nodeid in nodeids and master.crm_since_ns <= master.clock_set_back_ns:
+            yield ClocksSetBack(nodeids, master.info.nodeid)
+        else:
+            yield ClocksSetBack(nodeids)
 
 
 def report_broken_watchdogs(state: ClusterState) -> Iterator[WatchdogsBroken]:
