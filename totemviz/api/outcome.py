@@ -226,7 +226,7 @@ def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tu
     stopped = {
         change.key.owner
         for change in quorum_changes
-        if change.old_fact.status in (Status.QUORATE, Status.NO_QUORUM)
+        if change.old_fact.status in (Status.QUORATE, Status.NO_QUORUM, Status.QUORUM_OUTDATED)
         and change.fact.status in (Status.UNUSED, *OFFLINE_STATUSES)
     }
     nodes = sorted(session.cursor.state.nodes.items())

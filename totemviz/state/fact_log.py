@@ -28,7 +28,7 @@ from totemviz.state.facts import (
 )
 from totemviz.state.membership_changes import MembershipChange, MembershipChanges
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
-from totemviz.state.rings import FORMING_STATES, RING_STATES
+from totemviz.state.rings import FORMING_STATES, RING_STATES, find_removed_stalled_nodes
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.state.votes import find_unreachable_peers
 from totemviz.state.watchdog import PASSING_CAUSES, find_next_watchdog_change_ns, read_watchdog
@@ -159,6 +159,8 @@ class FactLog:
         self._frozen_nodes: set[int] = set()
         self._delayed_nodes: set[int] = set()
         """The nodes whose countdown makes `read_watchdog_fact` report the late updates of other nodes."""
+        self._outdated_nodes: set[int] = set()
+        """The nodes that were removed while corosync hung, and haven't counted their votes since."""
 
     @property
     def departed(self) -> set[int]:
@@ -180,6 +182,8 @@ class FactLog:
         if isinstance(body, totem.MembershipInstalled):
             self.membership_change = self._memberships.add(state, event, body) if body.members else MembershipChange()
         is_node_affected = self._can_change_node_facts(event)
+        if isinstance(body, corosync.QuorumChanged):
+            self._outdated_nodes.discard(event.node)
         state.apply(event)
         if isinstance(body, _FSYNC_EVENTS):  # These only say what the next block waits for.
             return
@@ -210,7 +214,14 @@ class FactLog:
                 del self._readers[reader]
                 for key, fact in reader(self.state, time_ns).items():
                     self._observe(key, fact, time_ns)
+                if reader is read_membership_facts and self.state.is_simulated:
+                    self._mark_outdated_quorum(time_ns)
             self._update_due_time()
+
+    def _mark_outdated_quorum(self, now_ns: int) -> None:
+        for nodeid in sorted(find_removed_stalled_nodes(self.state, now_ns) - self._outdated_nodes):
+            self._outdated_nodes.add(nodeid)
+            self._read_node(self.state.nodes[nodeid], now_ns, None)
 
     def _can_change_node_facts(self, event: ev.Event) -> bool:
         """Return whether a simulated event that isn't applied yet can change a result of `read_node_facts`."""
@@ -258,6 +269,8 @@ class FactLog:
 
     def _read_node(self, node: NodeSnapshot, now_ns: int, event: ev.Event | None) -> None:
         nodeid, facts = node.info.nodeid, read_node_facts(self.state, node, now_ns)
+        if nodeid in self._outdated_nodes and facts[Component.QUORUM].status is Status.QUORATE:
+            facts[Component.QUORUM] = Fact(Status.QUORUM_OUTDATED)
         self._wake_ups_ns[nodeid] = wake_up_ns = _find_wake_up_ns(node, now_ns)
         self.due_ns = min(self.due_ns, wake_up_ns)
         previous, self._node_facts[nodeid] = self._node_facts.get(nodeid, {}), facts

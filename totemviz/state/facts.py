@@ -98,6 +98,7 @@ class Status(StrEnum):
     # Quorum
     QUORATE = auto()
     NO_QUORUM = auto()
+    QUORUM_OUTDATED = auto()
     # Watchdogs
     ARMED = auto()
     CLOCK_SET_BACK = auto()

@@ -109,6 +109,17 @@ def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
     return peer.state == "OPERATIONAL" and nodeid not in peer.members
 
 
+def find_removed_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
+    """Return the IDs of the nodes that were removed from their membership, but can't notice because corosync hangs."""
+    nodeids = {
+        nodeid
+        for nodeid, node in state.nodes.items()
+        if find_process_stall(node, "corosync", now_ns)
+        and any(has_removed(state.nodes[peer], nodeid) for peer in node.members if peer in state.nodes)
+    }
+    return nodeids and nodeids.difference(*(group.nodeids for group in find_rings(state, now_ns)))
+
+
 def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether a node is alone in its membership, although corosync might be working on another node.
 

@@ -9,13 +9,13 @@ from tests.oracle.actual import Actual
 from tests.oracle.checks.labels import is_not_updated, was_clock_set_back
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
-from totemviz.corosync.effects import QdeviceVoteRequested, SyncCompleted
+from totemviz.corosync.effects import QdeviceVoteRequested, QuorumChanged, SyncCompleted
 from totemviz.narration.formatting import format_guest
 from totemviz.state.facts import NODE_COMPONENTS, OFFLINE_STATUSES, Component, Fact, FactKey, Status
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.node import MAX_STARTUP_NS, STARTUP_NS
 from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace.events import HostLinkChanged, Intervened
+from totemviz.trace.events import HostLinkChanged, Intervened, ProcessBlocked
 from totemviz.tui.views.timeline import scene_renderer
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.tui.views.timeline.time_axis import fit_axis_to_whole_run
@@ -69,6 +69,26 @@ def list_quorum_statuses(node: Actual) -> set[Status]:
     return statuses | {Status.UNUSED, Status.UNKNOWN} if is_new or Status.NO_QUORUM in statuses else statuses
 
 
+def was_removed_since_last_count(sample: Sample, node: Actual) -> bool:
+    """Return whether corosync has hung since the node last counted its votes, and a peer has removed the node."""
+    counts = [event for event in sample.list_events(QuorumChanged) if event.node == node.nodeid]
+    if not counts or not counts[-1].body.quorate:
+        return False
+    count = counts[-1]
+    blocks = (event for event in sample.list_events(ProcessBlocked) if event.node == node.nodeid)
+    installs = (event for event in sample.list_events(MembershipInstalled) if node.nodeid not in event.body.members)
+    return any(event.time_ns >= count.time_ns and "corosync" in event.body.processes for event in blocks) and any(
+        event.body.members and event.node in count.body.members and event.body.ring_id.seq > count.body.ring_id.seq
+        for event in installs
+    )
+
+
+def is_quorum_fact_true(sample: Sample, node: Actual, fact: Fact) -> bool:
+    if fact.status is Status.QUORUM_OUTDATED:
+        return was_removed_since_last_count(sample, node)
+    return fact.status in list_quorum_statuses(node)
+
+
 def list_watchdog_statuses(node: Actual) -> set[Status]:
     names = {"idle": Status.UNUSED, "counting": Status.COUNTING_DOWN}
     statuses = {names.get(state) or Status(state) for state in node.watchdog_states}
@@ -113,7 +133,6 @@ STATUSES: dict[Component, Callable[[Actual], set[Status]]] = {
     Component.DISK: list_disk_statuses,
     Component.PMXCFS: lambda node: list_daemon_statuses(node, "pmxcfs"),
     Component.COROSYNC: lambda node: list_daemon_statuses(node, "corosync"),
-    Component.QUORUM: list_quorum_statuses,
     Component.WATCHDOG: list_watchdog_statuses,
 }
 """For each lane of a node that has power, a function that returns the statuses that describe it."""
@@ -129,6 +148,8 @@ def check_node_lanes(sample: Sample) -> Iterator[str]:
                 is_true = fact.status is (Status.SHUTTING_DOWN if sample.is_shutting_down(nodeid) else Status.ONLINE)
             elif component is Component.NETWORK:
                 is_true = is_network_fact_true(sample, node, fact)
+            elif component is Component.QUORUM:
+                is_true = is_quorum_fact_true(sample, node, fact)
             else:
                 is_true = fact.status in STATUSES[component](node)
             if not is_true:

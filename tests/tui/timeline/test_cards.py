@@ -284,3 +284,11 @@ def test_blocks_in_quick_succession_are_counted() -> None:
     world = World(scenario, build_cluster_conf(scenario))
     world.run_until(seconds(65))
     assert "blocked ×" in get_text(draw_timeline(show(index_world(world)), 120, 34).canvas)
+
+
+def test_the_quorum_lane_of_a_paused_node_is_outdated_from_its_removal_until_it_counts_votes_again():
+    history = simulate(20, do.PauseProcess(at=seconds(3), node=3, process="corosync", duration=seconds(10)))
+    lane = history.data.lanes[FactKey(3, Component.QUORUM)]
+    labels = [lane.get_state(seconds(time_s)).labels[-1] for time_s in (5, 12, 13.001, 20)]
+    assert labels == ["quorate", "outdated", "outdated", "quorate"]
+    assert not any("quor" in arrow for arrow in list_arrows(history))
