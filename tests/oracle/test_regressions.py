@@ -352,6 +352,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     ),
     "the last node is alone too": (make_busy_run(177001)._replace(duration_s=11), check_card_words),
     "a node becomes the HA master during its shutdown": (make_random_run(181102), check_explain_why),
+    "a node loses quorum at the end of its shutdown": (
+        make_random_run(183010)._replace(duration_s=105),
+        check_forecasts_come_true,
+    ),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

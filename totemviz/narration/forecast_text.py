@@ -12,6 +12,7 @@ from totemviz.units import SECOND
 _CONDITIONS = {
     Condition.DISK_RESPONDS: ("the disk responds {when}", "the disks respond {when}"),
     Condition.DISK_CATCHES_UP: ("the disk catches up in time", "the disks catch up in time"),
+    Condition.WATCHDOG_IS_DISARMED: ("its shutdown disarms the watchdog", "their shutdowns disarm the watchdogs"),
     Condition.NODE_IS_REPAIRED: ("its disk and services are fixed in time", "the disks and services are fixed in time"),
     Condition.PAUSE_ENDS: ("the pause ends {when}", "the pauses end {when}"),
     Condition.QUORUM_RETURNS: ("{node} regains quorum in time", "they regain quorum in time"),

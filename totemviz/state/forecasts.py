@@ -54,6 +54,7 @@ class Condition(StrEnum):
         NODE_IS_REPAIRED: The disk is repaired, and the daemons that failed because of it are restarted.
         PAUSE_ENDS: The paused processes continue in time.
         QUORUM_RETURNS: The node becomes quorate.
+        WATCHDOG_IS_DISARMED: The LRM of a node that is shutting down has no active guests left, and exits.
         COROSYNC_STARTS: corosync is started.
         SERVICES_START: Both corosync and pmxcfs are started.
         PMXCFS_RESTARTS: A new pmxcfs process starts. A failed process doesn't recover without a restart.
@@ -72,6 +73,7 @@ class Condition(StrEnum):
     NODE_IS_REPAIRED = "node_is_repaired"
     PAUSE_ENDS = "pause_ends"
     QUORUM_RETURNS = "quorum_returns"
+    WATCHDOG_IS_DISARMED = "watchdog_is_disarmed"
     COROSYNC_STARTS = "corosync_starts"
     SERVICES_START = "services_start"
     PMXCFS_RESTARTS = "pmxcfs_restarts"
@@ -161,6 +163,13 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
     return sorted(forecasts, key=lambda forecast: forecast.due_ns)
 
 
+def _is_ready_to_disarm(state: ClusterState, nodeid: int) -> bool:
+    """Return whether a simulated node is shutting down with only frozen guests, so that its LRM can disarm and exit."""
+    guests = (guest for guest in state.guests.values() if guest.home == nodeid and guest.state)
+    is_idle = all(guest.state == "freeze" and nodeid not in guest.runs_on for guest in guests)
+    return state.is_simulated and state.nodes[nodeid].is_shutting_down and is_idle
+
+
 def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause: FenceCause) -> Forecast:
     node, condition = state.nodes[nodeid], _get_condition(state, nodeid, cause)
     repairs_ns: dict[Condition | None, int] = {
@@ -213,6 +222,8 @@ def _get_condition(state: ClusterState, nodeid: int, cause: FenceCause) -> Condi
         return Condition.SERVICES_START
     if cause is FenceCause.NO_MEMBERSHIP and node.state == "OPERATIONAL":
         return Condition.COROSYNC_SYNCS
+    if cause is FenceCause.NO_QUORUM and _is_ready_to_disarm(state, nodeid):
+        return Condition.WATCHDOG_IS_DISARMED
     return _CONDITION_BY_CAUSE[cause]
 
 

@@ -61,6 +61,7 @@ CONDITIONS: dict[Condition, Matcher] = {
     Condition.NODE_IS_REPAIRED: on_node(ev.DiskRepaired),
     Condition.PAUSE_ENDS: on_node(ev.ProcessResumed),
     Condition.QUORUM_RETURNS: on_node(QuorumChanged, where=lambda body: body.quorate),
+    Condition.WATCHDOG_IS_DISARMED: on_node(ev.WatchdogDisarmed),
     Condition.COROSYNC_STARTS: on_node(ev.ProcessStarted, where=lambda body: body.process == "corosync"),
     Condition.SERVICES_START: on_node(ev.ProcessStarted, where=lambda body: body.process == "corosync"),
     Condition.PMXCFS_RESTARTS: on_node(ev.ProcessStarted, where=lambda body: body.process == "pmxcfs"),
