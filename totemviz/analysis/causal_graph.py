@@ -76,7 +76,7 @@ class CausalGraph(HaCausalRules):
         return [(event, ""), *islice(self.iter_best_causes(event), max_steps - 1)]
 
     def find_own_reasons(self, event: Event, node: int) -> list[int]:
-        """Return the IDs of the events that explain why one node left or joined in a simulated membership.
+        """Return the IDs of the events that explain why a given node left or joined a simulated membership.
 
         `event` is a `MembershipInstalled` event. Unlike `find_causes`, the result omits what happened to other nodes.
         It is empty if there is no distinct reason, such as during packet loss.

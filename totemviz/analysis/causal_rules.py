@@ -286,7 +286,7 @@ class CausalRules(CausalIndex):
         return loss if is_total and not 0 <= cut < loss else cut
 
     def _find_main_outage(self, pairs: Collection[tuple[int, int]], event: Event) -> int:
-        """Return the ID of the fault that has cut most of some links since the node's previous membership, or -1."""
+        """Return the ID of the fault that cut the most links in `pairs` since the previous membership, or -1."""
         since = self._find_previous(totem.MembershipInstalled, event.node, event)
         faults: list[int] = []
         for pair in pairs:
@@ -406,7 +406,7 @@ class CausalRules(CausalIndex):
         if body.reason == ev.KNET_LINK_DOWN_REASON and self._is_simulated:
             installed = self._find_previous(totem.MembershipInstalled, "joined", event)
             if installed > event.cause and {body.source, body.target} <= set(self.timeline[installed].body.members):
-                return Cause(installed, "knet hasn't brought all links of the new member up yet")
+                return Cause(installed, "knet hasn't brought up all links to the new member yet")
         is_cut = event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.LinkChanged)
         return Cause(self._find_outage((body.source, body.target), event)) if is_cut else None
 

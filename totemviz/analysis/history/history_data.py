@@ -128,7 +128,7 @@ class HistoryData:
         return next((choice for choice in choices if len(choice) <= max_width), f"{len(nodes)} nodes")
 
     def format_range(self, nodes: Collection[int]) -> str:
-        """Format the IDs of known nodes with ranges of three or more letters, as in `A–D F`."""
+        """Format known node IDs, collapsing three or more consecutive letters into a range, as in `A–D F`."""
         return self._abbreviate(nodes)[0]
 
     def _join(self, names: list[str]) -> str:

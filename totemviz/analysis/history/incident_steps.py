@@ -58,7 +58,7 @@ _FAULTS_BY_RECOVERY = {
 _EFFECTS_OF_OUTAGES = frozenset(
     {"token_lost", "token_timeout", "removed", "split", "reformed", "vote_withheld", "quorum_lost", "lock_lost"}
 )
-"""The kinds that are due to a flapping NIC or a failed switch, even if the return of its links triggers them."""
+"""The step kinds attributed to a flapping NIC or failed switch, even if they occur when the links come back up."""
 
 _SYMPTOMS_OF_LOSS = frozenset(
     {"packets_lost", "link_down", "token_lost", "token_resent", "messages_resent", "token_timeout"}

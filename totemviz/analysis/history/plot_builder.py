@@ -34,7 +34,7 @@ class PlotBuilder:
         self._queued: dict[int, int] = {}
         self._timed_out_ns: dict[int, int] = {}
         self._nodes_in_split: dict[IncidentStep, set[int]] = {}
-        """The nodes that each step of a timeout or lost token in a split cluster concerns."""
+        """The nodes affected by each timeout step or lost-token step in a split cluster."""
         self._stalled: set[int] = set()
         self._unheard: set[int] = set()
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""

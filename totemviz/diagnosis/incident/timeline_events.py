@@ -487,7 +487,7 @@ def _check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
 def _check_causes_of_lock_takeovers(episodes: EpisodeBuilder) -> None:
     """Attribute each expired HA lock to the nearest of its causes that can have stopped the renewals, or to none.
 
-    If the renewals must have stopped before an unexplained reset, add their end as the cause of its countdown too.
+    If renewals must have stopped before an unexplained reset, also record that as the cause of the countdown.
     """
     for expiry in (draft for draft in episodes.by_kind["node_fenced"] if isinstance(draft.body, LockExpired)):
         latest_ns = expiry.time_ns - (HA_LOCK_S - HA_ROUND_S - REACTION_S) * SECOND

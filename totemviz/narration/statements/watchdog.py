@@ -211,7 +211,7 @@ def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[ClocksS
     nodes = state.nodes.items()
     if nodeids := tuple(nodeid for nodeid, node in nodes if node.lrm_state and now_ns < node.clock_catches_up_ns):
         master = find_master([node for _, node in nodes if node.quorate])
-        # A node that became the master after the change times its rounds by the new clock.
+        # If a node became the master after the clock change, it schedules its rounds with the new time.
         if master and master.info.nodeid in nodeids and master.crm_since_ns <= master.clock_set_back_ns:
             yield ClocksSetBack(nodeids, master.info.nodeid)
         else:

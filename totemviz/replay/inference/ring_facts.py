@@ -177,7 +177,7 @@ class RingFacts:
         return max((ns for address, ns in times_ns if nodeid in (None, self.node_at(address, ns))), default=0)
 
     def is_last_token(self, token: wire.Token) -> bool:
-        """Return whether the capture has no later hop of a ring's token."""
+        """Return whether this is the last captured hop of the ring's token."""
         return token.token_seq == max(self._rings[token.ring_id].last_token_seqs.values(), default=-1)
 
     def find_forwarding_ns(self, commit: wire.CommitToken) -> int:

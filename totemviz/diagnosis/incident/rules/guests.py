@@ -379,7 +379,7 @@ def _is_start_logged(outage: GuestOutage) -> bool:
 
 
 def _is_stop_logged(outage: GuestOutage) -> bool:
-    """Return whether an outage begins with the guest's own stop line, rather than at a time derived from others."""
+    """Return whether an outage's start time comes from the guest's own stop message rather than from other lines."""
     return any(line.template in catalog.GUEST_STOPPED and line.time_ns == outage.since_ns for line in outage.evidence)
 
 

@@ -255,7 +255,7 @@ class TokenPlot:
         self._label_forming_periods()
 
     def _label_forming_periods(self) -> None:
-        """Write on each bar that exceeds the timeout without causing one why the nodes have no token."""
+        """If a bar exceeds the timeout but no timeout occurred, label it with the reason that there is no token."""
         surface, y = self._surface, self._top + self._height - 1
         for verdict, same in groupby(range(len(self._verdicts)), self._verdicts.__getitem__):
             if verdict is not _Wait.FORMING:
