@@ -445,6 +445,17 @@ class StepBuilder:
             # A capture of an isolated node shows its membership, but not what led to it.
             found = chain.find_causes(event, can_add=False) if not latest.causes else ()
             latest.causes += [cause for cause in found if cause.order < latest.order]
+        self._add_new_members(event, body)
+        if self._data.is_simulation:
+            self._add_repeated_membership(event, body)
+        elif self._data.source is TimelineSource.CAPTURE:
+            self._note_captured_members(event, body)
+        elif self._data.source is TimelineSource.LOG and body.members[1:]:
+            self._member_since_ns.setdefault(event.node, event.time_ns)
+
+    def _add_new_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Add the steps for the nodes that rejoin a membership or join it for the first time."""
+        chain, change = self._chain, self._data.facts.membership_change
         if rejoined := change.rejoined or self._find_unseen_rejoin(event, body):
             self._add_rejoin(event, body, rejoined)
         elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
@@ -453,12 +464,6 @@ class StepBuilder:
             step = chain.add("joined", event, change.joined, causes=None if self._data.is_simulation else [])
             if self._data.is_simulation and not rejoined:
                 self._rejoin = body.ring_id, step
-        if self._data.is_simulation:
-            self._add_repeated_membership(event, body)
-        elif self._data.source is TimelineSource.CAPTURE:
-            self._note_captured_members(event, body)
-        elif self._data.source is TimelineSource.LOG and body.members[1:]:
-            self._member_since_ns.setdefault(event.node, event.time_ns)
 
     def _add_rejoin(self, event: ev.Event, body: totem.MembershipInstalled, nodes: tuple[int, ...]) -> None:
         """Add the steps for nodes that rejoin. If they form a majority only together, they share their causes."""
