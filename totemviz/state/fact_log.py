@@ -187,6 +187,8 @@ class FactLog:
         state.apply(event)
         if isinstance(body, _FSYNC_EVENTS):  # These only say what the next block waits for.
             return
+        if isinstance(body, ev.Intervened) and state.is_simulated and event.node == ev.WORLD:
+            return  # Its effects on the links and the nodes have their own events.
         reader = _READERS_BY_EVENT.get(type(body)) if state.is_simulated else None
         if reader is not None and not self._keeps_forming(body):
             self._readers[reader] = self.due_ns = time_ns

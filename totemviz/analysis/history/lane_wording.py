@@ -70,7 +70,7 @@ def describe_change(
     # A label without the link number would suggest that the whole network is down.
     if fact.status is Status.KNET_LINK_DOWN and fact.name:
         labels = tuple(label for label in labels if "name" in _list_fields(label))
-    if change.event is not None and change.event.body == WatchdogExpired(0) and fact.status is Status.EXPIRED:
+    if fact.status is Status.EXPIRED and change.event is not None and change.event.body == WatchdogExpired(0):
         labels = labels[:-1]  # An HA daemon has exited, and no timeout has expired.
     if fact.status in _STATUSES_WITH_FIELDS:
         fields = _format_fields(fact, format_nodes, is_total_unknown)
