@@ -67,7 +67,8 @@ def can_keep_quorum(state: ClusterState, nodeid: int, excluded: Collection[int] 
 def does_quorum_depend_on(state: ClusterState, nodeids: Collection[int]) -> bool:
     """Return whether all other running nodes of a simulation have quorum, but would lose it without these nodes."""
     others = [nodeid for nodeid, node in state.nodes.items() if node.state != "DOWN" and nodeid not in nodeids]
-    return bool(state.is_simulated and others) and all(
+    has_lost_quorum = any(state.nodes[nodeid].quorate is False for nodeid in nodeids)  # Then the others are outdated.
+    return bool(state.is_simulated and others and not has_lost_quorum) and all(
         state.nodes[nodeid].quorate and can_keep_quorum(state, nodeid) and not can_keep_quorum(state, nodeid, nodeids)
         for nodeid in others
     )
