@@ -113,6 +113,16 @@ class CausalRules(CausalIndex):
         is_same = first is not None and message is not None and first.ring_id == message.ring_id
         return Cause(lost, "it was lost") if is_same else None
 
+    def _find_first_loss(self, verdict_id: int) -> int:
+        """Return the ID of the first of the consecutive reports in which a node had no quorum, given a later one."""
+        while True:
+            verdict = self.timeline[verdict_id]
+            earlier = self._find_previous(corosync.QuorumChanged, verdict.node, verdict)
+            is_same_process = earlier > self._find_previous(ev.ProcessStarted, ("corosync", verdict.node), verdict)
+            if not is_same_process or self.timeline[earlier].body.quorate:
+                return verdict_id
+            verdict_id = earlier
+
     def _find_lost_message(self, seq: int, event: Event) -> int:
         """Return the ID of the latest drop of a message between two members of the node's current ring, or -1.
 
@@ -536,7 +546,7 @@ class CausalRules(CausalIndex):
             lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
             lacks_quorum = 0 <= lost == self._find_previous(corosync.QuorumChanged, event.node, event)
             if lacks_quorum or 0 <= self._find_last_sync(event) < lost:  # pmxcfs can learn late that quorum is back.
-                return Cause(lost, "/etc/pve is read-only without quorum")
+                return Cause(self._find_first_loss(lost), "/etc/pve is read-only without quorum")
             return self._find_disconnection(event)
         if -body.result == Errno.EBUSY and (disconnection := self._find_disconnection(event)):
             return disconnection

@@ -21,7 +21,7 @@ from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 from totemviz.tui.views.timeline.lane_rows import LaneRows
-from totemviz.tui.views.timeline.scene import EventExplanation
+from totemviz.tui.views.timeline.scene import DisplayedRun, EventExplanation, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
 pytestmark = pytest.mark.slow
@@ -351,3 +351,10 @@ def test_a_shared_row_shows_a_countdown_only_while_every_node_counts_down():
         for span in (span for span in row.spans if span.state.mark is SpecialLaneState.COUNTDOWN):
             times_ns = edges_ns[span.start + 2 : span.end - 2]
             assert all(history.data.lanes[key].get_state(at_ns).is_problem for key in row.keys for at_ns in times_ns)
+
+
+def test_a_predicted_reset_is_shown_with_the_action_on_its_own_node():
+    faults = do.CutPower(at=seconds(12), node=1), do.StopClusterServices(at=seconds(25), node=3)
+    history = simulate(45, *faults, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 2, 3, 4, 5)))
+    scene = TimelineScene((DisplayedRun(history),), history.end_ns, can_grow=True, is_compact=True)
+    assert re.search("C services stop requested .* C will be fenced", get_text(draw_timeline(scene, 120, 7).canvas))

@@ -148,7 +148,7 @@ class PlotBuilder:
     def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
         data = self._data
         if body.state != "GATHER" or not (
-            body.reason == GatherReason.TOKEN_LOST_OPERATIONAL or self._is_further_timeout(event, body)
+            body.reason == GatherReason.TOKEN_LOST_OPERATIONAL or self._is_timeout_while_forming(event, body)
         ):
             return
         data.token_timeouts.add(event.time_ns)
@@ -181,15 +181,21 @@ class PlotBuilder:
                 self._nodes_in_split.setdefault(cause, set()).update(ring)
                 cause.detail = f"for {data.format_nodes(self._nodes_in_split[cause])}"
 
-    def _is_further_timeout(self, event: ev.Event, body: totem.StateEntered) -> bool:
-        """Return whether a simulated token has timed out again before the previous timeout has removed any node."""
+    def _is_timeout_while_forming(self, event: ev.Event, body: totem.StateEntered) -> bool:
+        """Return whether a simulated token has timed out during a membership change, in a way that deserves a step.
+
+        The first timeout of an incident deserves one, and so does a repeated timeout before any node was removed.
+        """
         data = self._data
         if not data.is_simulation or body.reason not in TOKEN_LOSS_REASONS:
             return False
         recent = data.chain.find_recent(["token_timeout"], event.time_ns - RECURRENCE_WINDOW_NS)
         # A join message can produce the same `reason`.
         is_timer = isinstance(data.graph.timeline[event.cause].body, ev.TimerExpired)
-        return is_timer and bool(recent) and not data.chain.find_recent(["removed"], recent[0].time_ns)
+        if not recent:  # A timeout is normal while nodes start.
+            has_settled = not any(node.is_starting(event.time_ns) for node in data.facts.state.nodes.values())
+            return is_timer and has_settled
+        return is_timer and not data.chain.find_recent(["removed"], recent[0].time_ns)
 
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         self._captured_requests = ()  # Sequence numbers restart in each membership.

@@ -177,10 +177,14 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     selected = [index for index, card in enumerate(cards) if card.is_selected]
     neighbors = [cards[other] for index in selected for other in (index - 1, index + 1) if 0 <= other < len(cards)]
     worst = (card for card in cards if card.step.kind in _WORST_OUTCOMES)
-    actions = (card for card in cards if card.step.type.role is StepRole.ACTION or card.step.kind == "links_restored")
+    actions = [card for card in cards if card.step.type.role is StepRole.ACTION or card.step.kind == "links_restored"]
+    # Without the action on its own node, a predicted reset would seem to follow from another fault.
+    threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
+    own_actions = [card for card in actions if threatened.intersection(card.step.nodes)]
+    forecast = (cards[-1], *own_actions) if own_actions and root not in own_actions else ()
     is_last_minor = surface.data.is_simulation and cards[-1].step.kind != "watchdog_due"
     endings = (*worst, cards[-1]) if is_last_minor and not cards[-1].step.type.is_outcome else (cards[-1], *worst)
-    anchors = [*(cards[index] for index in selected), root, *endings, cards[0], *neighbors, *actions]
+    anchors = [*(cards[index] for index in selected), *forecast, root, *endings, cards[0], *neighbors, *actions]
     essential = list(dict.fromkeys(anchors))
     matched = {*scene.matches, *scene.matches.values()}
 
