@@ -77,3 +77,37 @@ def test_a_new_master_has_a_card_that_explains_a_late_recovery():
     election = history.data.chain.get_latest("master_changed")
     assert [cause.kind for cause in election.causes] == ["power_loss"]
     assert election in history.data.chain.get_latest("lock_expired").causes
+
+
+CONFIG, MOVED_CONFIG = "nodes/pve2/qemu-server/120.conf", "nodes/pve1/qemu-server/120.conf"
+
+
+@pytest.mark.parametrize(
+    ("action", "card"),
+    [
+        (do.DeleteFile(at=seconds(12), node=3, path=CONFIG), "VM 120 config deletion requested"),
+        (
+            do.DeleteFile(at=seconds(12), node=2, path="/etc/pve/qemu-server/120.conf"),
+            "VM 120 config deletion requested",
+        ),
+        (do.RenameFile(at=seconds(12), node=1, path=CONFIG, to=MOVED_CONFIG), "VM 120 config move requested"),
+    ],
+)
+def test_an_ha_error_is_traced_to_the_removal_of_the_guests_configuration(action, card):
+    history = simulate(41, action, ha=HaSpec((2,)))
+    assert list_arrows(history) == [card, f"{card} > VM 120 HA error state"]
+    for state in ("migrate", "error"):
+        change = next(event for event in history.timeline if getattr(event.body, "new", "") == state)
+        assert history.data.graph.trace_back(change.id)[-1][0].id == history.steps[0].event_id
+
+
+def test_a_migration_is_not_traced_to_the_first_start_or_to_a_restored_configuration():
+    away = do.RenameFile(at=seconds(12), node=1, path=CONFIG, to=MOVED_CONFIG)
+    history = simulate(19, away, do.RenameFile(at=seconds(17.9), node=1, path=MOVED_CONFIG, to=CONFIG), ha=HaSpec((2,)))
+    request = next(event for event in history.timeline if getattr(event.body, "new", "") == "migrate")
+    assert [cause.event_id for cause in history.data.graph.find_causes(request)] == [request.cause]
+
+
+def test_the_deletion_of_another_file_has_no_action_card():
+    history = simulate(5, do.DeleteFile(at=LATER, node=1, path="qemu-server/999.conf"), ha=HaSpec((2,)))
+    assert [step.kind for step in history.steps] == ["write_failed"]

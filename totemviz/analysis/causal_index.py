@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable
+from posixpath import basename
 from typing import Any
 
 from totemviz.corosync import effects as corosync
@@ -129,13 +130,22 @@ def _get_dropped_keys(event: Event, body: ev.DatagramDropped, timeline: Timeline
     return (message.seq,) if message is not None else ()
 
 
+def find_removed_guest(body: ev.Intervened) -> str:
+    """Return the service ID of the guest whose configuration file an intervention deletes or renames, or ""."""
+    path = body.arguments.get("path", "") if body.action in ("delete", "rename") else ""
+    match = re.search(r"(?:^|/)(qemu-server|lxc)/(\d+)\.conf$", path)
+    return f"{'ct' if match[1] == 'lxc' else 'vm'}:{match[2]}" if match else ""
+
+
 def _get_intervention_keys(event: Event, body: ev.Intervened, _timeline: Timeline) -> tuple[object, ...]:
     """Return the index keys of an intervention.
 
-    The last key is (action, VMID). The VMID is a string, which is empty if the intervention names no guest.
+    One key is (action, VMID). The VMID is a string, which is empty if the intervention names no guest. The removal of
+    a guest's configuration file also has the guest's service ID as a key.
     """
     vmid = re.search(r"\b\d{3,}\b", str(body.arguments.get("command") or body.arguments.get("vmid")))
-    return "", body.action, (body.action, event.node), (body.action, vmid[0] if vmid else "")
+    keys = "", body.action, (body.action, event.node), (body.action, vmid[0] if vmid else "")
+    return (*keys, guest) if (guest := find_removed_guest(body)) else keys
 
 
 def _get_state_keys(event: Event, body: totem.StateEntered, _timeline: Timeline) -> tuple[object, ...]:
@@ -159,11 +169,13 @@ def _get_change_keys(event: Event, body: pmxcfs.ChangeApplied, _timeline: Timeli
     """Return the index keys of a change.
 
     The key is the node and the file name, or only the node if its own change failed because the name was in use.
+    If a file was created, renamed, or deleted, its old and new names are keys too.
     """
+    names = {basename(body.path)} if body.operation in ("create", "rename", "delete") and body.result >= 0 else set()
     if body.entry is not None:
-        return ((event.node, body.entry.name),)
+        return ((event.node, body.entry.name), *(names and names | {body.entry.name}))
     is_refused = (body.nodeid, -body.result) == (event.node, Errno.EEXIST) and "priv/lock/" not in body.path
-    return (event.node,) if is_refused else ()
+    return (event.node,) if is_refused else tuple(names)
 
 
 _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = {

@@ -16,6 +16,7 @@ from totemviz.ha.file_formats import CRM_COMMANDS_PATH
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
+from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
@@ -326,7 +327,8 @@ class HaCausalRules(CausalRules):
                 self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.name, event), "a node was found for it"
             )
         if body.new == "error" and self._is_simulated:
-            return Cause(self._find_previous(_GUEST_FAILURES, body.name, event), "HA can't start it again")
+            failure = self._find_previous(_GUEST_FAILURES, body.name, event)
+            return self._find_removal_of_config(event, body.name) or Cause(failure, "HA can't start it again")
         if body.new == "fence":
             return None
         previous = self._find_previous(ev.HaStateChanged, body.name, event)
@@ -341,12 +343,36 @@ class HaCausalRules(CausalRules):
         actions = [("ha_manager", vmid), _NODE_COMMAND, *([("migrate_guest", vmid)] if body.new == "migrate" else [])]
         command = self._find_latest(ev.Intervened, actions, event, HA_DELAY_NS)
         if command <= previous and body.new in ("migrate", "relocate") and self._is_simulated:
-            if (failure := self._find_previous(ev.GuestStartFailed, body.name, event)) > previous:
-                return Cause(failure, "the guest can't start on its node")
-            if (change := self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, HA_DELAY_NS)) >= 0:
-                return Cause(change, "so")
+            if reason := self._find_reason_to_move(event, body, previous):
+                return reason
             command = self._find_latest(ev.Intervened, actions, event, event.time_ns)  # It waits for a working master.
         return Cause(command, "the HA master reads the request") if command > previous else None
+
+    def _find_reason_to_move(self, event: Event, body: ev.HaStateChanged, previous: int) -> Cause | None:
+        """Find why the HA master moves a guest without a command. `previous` is the guest's last change of state."""
+        if (failure := self._find_previous(ev.GuestStartFailed, body.name, event)) > previous:
+            return Cause(failure, "the guest can't start on its node")
+        if body.old == "started" and (removal := self._find_removal_of_config(event, body.name)):
+            return removal
+        change = self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, HA_DELAY_NS)
+        # At the cluster's first start, the nodes come online before the HA master knows any guest.
+        is_relevant = change >= 0 and self._find_previous(ev.HaStateChanged, body.name, self.timeline[change]) >= 0
+        return Cause(change, "so") if is_relevant else None
+
+    def _find_removal_of_config(self, event: Event, guest: str) -> Cause | None:
+        """Find the intervention that removed a guest's configuration file from its node, unless the file is back."""
+        if self._find_previous(ev.Intervened, guest, event) < 0:
+            return None
+        started = self._find_previous((ev.GuestStarted, ev.GuestStartFailed), guest, event)
+        applied = self._find_previous(pmxcfs.ChangeApplied, f"{guest.partition(':')[2]}.conf", event)
+        if not 0 <= started < applied:
+            return None
+        change = self.timeline[applied].body
+        action, path = self._find_previous(ev.Intervened, guest, self.timeline[applied]), parse_guest_path(change.path)
+        if action < started or path is None or self._node_ids.get(path.node) != self.timeline[started].node:
+            return None
+        is_own = (self.timeline[action].node, self.timeline[action].body.action) == (change.nodeid, change.operation)
+        return Cause(action, "the guest's node no longer has its configuration") if is_own else None
 
     def _find_change_of_availability(self, event: Event, body: ev.HaStateChanged) -> Cause:
         """Find the command or the membership that made the HA master see a node online or in maintenance mode."""

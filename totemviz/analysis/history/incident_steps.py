@@ -22,7 +22,7 @@ MAX_SEARCH_STEPS = 3000
 """The number of events that the search for a cause follows backward."""
 
 ROUTINE_ACTIONS = frozenset({"write", "write_in_place", "mkdir", "rename", "delete", "create_guest"})
-"""The interventions that are ordinary use of the cluster, and therefore aren't steps."""
+"""The interventions that are ordinary use of the cluster, and aren't steps unless they disrupt an HA-managed guest."""
 
 REPEAT_WINDOW_NS = 3 * SECOND
 SPREAD_WINDOW_NS = 6 * SECOND

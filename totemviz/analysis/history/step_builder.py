@@ -12,6 +12,7 @@ from collections.abc import Collection
 
 import msgspec
 
+from totemviz.analysis.causal_index import find_removed_guest
 from totemviz.analysis.causal_rules import BECAUSE
 from totemviz.analysis.ha_causal_rules import MAX_LOCK_EXPIRY_NS
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
@@ -268,6 +269,7 @@ class StepBuilder:
 
     def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
         if body.action in ROUTINE_ACTIONS:
+            self._add_removal_of_config(event, body)
             return
         style, facts = STEP_TYPES[body.action], self._data.facts
         variables = {"cluster": facts.state, "ends_fault": _ends_fault(body), **body.arguments}
@@ -295,6 +297,12 @@ class StepBuilder:
             self._switch_back_ns = max(self._switch_back_ns, event.time_ns + body.arguments.get("duration", 0))
         elif body.action == "heal" and not nodes:
             self._switch_back_ns = 0
+
+    def _add_removal_of_config(self, event: ev.Event, body: ev.Intervened) -> None:
+        """Add a step if an intervention deletes or renames the configuration file of an HA-managed guest."""
+        guest = self._data.facts.state.guests.get(find_removed_guest(body))
+        if guest is not None and guest.state:
+            _add_guest(self._chain.add_action(body.action, event, [event.node], "", ""), event, guest.name)
 
     def _on_tool_answered(self, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
         action = self._chain.find_causing_action(event)
