@@ -10,12 +10,13 @@ from totemviz.replay.capture_loader import load_recording
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.state.facts import Component, FactKey
-from totemviz.totem.effects import MembershipInstalled, StateEntered
+from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.details.events_page import EventsPage
 from totemviz.tui.views.details.files_page import FilesPage
+from totemviz.tui.views.details.log_page import LogPage
 from totemviz.tui.views.details.node_page import NodePage
 
 
@@ -130,3 +131,11 @@ def test_a_capture_shows_no_votes_and_no_duration_of_an_unknown_state():
     session = Session(load_recording([KNET]).timeline)
     session.cursor.move_to(0)
     assert read_node_page(session, 1).split()[:7] == ["node", "1", "node", "ID", "1", "state", "?"]
+
+
+def test_a_log_line_is_not_attributed_to_the_step_before_it():
+    session = lose_a_message()
+    line = next(event for event in session.timeline if isinstance(event.body, Log) and event.cause >= 0)
+    rows = LogPage().describe_highlighted(line, RenderContext(session, session.cursor_time_ns), 200, 20)
+    assert rows
+    assert not any("Cause" in text for row in rows for text, _ in row)

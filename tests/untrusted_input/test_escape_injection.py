@@ -27,7 +27,7 @@ PAGE_TEXTS = {
     "\x10source code\r": "totemviz/",
     "\x10show the files\r": "to_syslog: yes",
     "\x10node's details\r": "send queue",
-    "\x10show the log\r": "Cause: ",
+    "\x10show the log\r": "Unknown source",
     "2": "owned",
     "y": "owned",
     "1": "corosync",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_node, format_wall_time
 from totemviz.totem import effects as totem
 from totemviz.totem.effects import LogLevel
@@ -96,14 +95,13 @@ class LogPage(EventListPage):
     def describe_highlighted(self, event: Event, context: RenderContext, width: int, height: int) -> list[Line]:
         full_text = super().describe_highlighted(event, context, width, height)
         has_room = height >= MIN_HEIGHT_FOR_EXPLANATION
-        return [*full_text, *_explain_log_message(event, context, width)] if has_room else full_text
+        return [*full_text, *_explain_log_message(event, width)] if has_room else full_text
 
 
-def _explain_log_message(event: Event, context: RenderContext, width: int) -> list[Line]:
-    """Return `EXPLANATION_ROWS` + 2 lines with the upstream source, the meaning, and the cause of a log message.
+def _explain_log_message(event: Event, width: int) -> list[Line]:
+    """Return `EXPLANATION_ROWS` + 1 lines with the upstream source and the meaning of a log message.
 
-    `event` must have a `Log` body, and `width` is in cells. The line with the cause is empty if the cause isn't
-    known, or while the user has to diagnose an outage (`context.hides_cause`).
+    `event` must have a `Log` body, and `width` is in cells.
     """
     body = event.body
     assert isinstance(body, totem.Log)
@@ -120,8 +118,4 @@ def _explain_log_message(event: Event, context: RenderContext, width: int) -> li
     texts = wrap_text(explanation, width - 2, EXPLANATION_ROWS)
     lines = [heading, *([(f" {text}", Tone.TEXT)] for text in texts)]
     lines += [[] for _ in range(EXPLANATION_ROWS - len(texts))]
-    if context.hides_cause or event.cause < 0:
-        return [*lines, []]
-    cause_text = describe_event(context.timeline[event.cause], context.state, context.timeline)
-    lines.append([(" Cause: ", Tone.DIM), (cause_text, Tone.TEXT)])
     return lines
