@@ -61,6 +61,13 @@ def is_configured(sample: Sample, timeout_ns: float) -> bool:
     return any(abs(change.body.timeouts_ms["token"] * MS - timeout_ns) < MS for change in changes)
 
 
+def is_shortest(sample: Sample, period: range, timeout_ns: float) -> bool:
+    """Return whether a timeout had been configured by the end of a period, and a longer one too."""
+    changes = (event for event in sample.list_events(ev.RunStarted, ev.TimeoutsChanged) if event.time_ns <= period.stop)
+    longest_ns = MS * max(change.body.timeouts_ms["token"] for change in changes)
+    return is_configured(sample, timeout_ns) and timeout_ns + MS / 2 < longest_ns
+
+
 def is_upper_bound(sample: Sample, period: range, wait_ns: float) -> bool:
     """Return whether no node has waited longer in a period. One whose corosync stops doesn't wait for the token."""
     stops = sample.list_events(DaemonExited, ev.ProcessKilled, ev.ProcessBlocked)
@@ -90,6 +97,9 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     ),
     "a token circulates, but no node has quorum|no quorum": lambda sample, _, period: (
         has_token(sample, period) and lacks_quorum(sample, period)
+    ),
+    f"shortest(?: token timeout| timeout|) {_DURATION}": lambda sample, words, period: is_shortest(
+        sample, period, read_duration_ns(words)
     ),
     f"(?:token timeout|timeout|limit) {_DURATION}": lambda sample, words, _: is_configured(
         sample, read_duration_ns(words)

@@ -230,3 +230,14 @@ def test_the_label_of_a_short_bar_leaves_room_for_that_of_an_earlier_healthy_per
     history = simulate(40, do.PauseProcess(at=START, node=2, duration=seconds(3)), do.CutPower(at=seconds(22), node=3))
     for width in range(100, 160, 6):
         assert re.search(r"membership .*◂ forming[^▏]* (all 3 nodes|3/3)", draw(history, width)), width
+
+
+def test_the_shortest_token_timeout_is_labeled_as_such_while_its_node_runs():
+    faults = (
+        do.CutLinks(at=seconds(2), nodes=(3,)),
+        do.EditConf(at=seconds(10), node=1, key="totem.token", value="6000"),
+    )
+    history = simulate(30, *faults, do.CutPower(at=seconds(20), node=3))
+    assert "shortest token timeout 3.125 s" in draw(history, 200)
+    assert not history.data.do_token_timeouts_differ(seconds(25))
+    assert history.data.get_timeout_ns("token", seconds(25)) == seconds(6.125)

@@ -80,7 +80,8 @@ class HistoryData:
         """Whether a capture has a gap, a restart, or a membership change, so `token_waits` might lack some waits."""
         self.log_event_ids: list[int] = []
         self.logged_nodes: set[int] = set()
-        self.timeout_changes = [(0, self.start.timeouts_ms)]
+        self.timeout_changes = [(0, self.start.timeouts_ms, False)]
+        """For each change, its time, the timeouts, and whether another running node has a longer token timeout."""
 
     @property
     def has_times(self) -> bool:
@@ -97,8 +98,14 @@ class HistoryData:
 
         `key` is the name of the timeout in corosync.conf, such as `token` or `consensus`.
         """
-        timeouts_ms = next(values for since_ns, values in reversed(self.timeout_changes) if since_ns <= max(0, time_ns))
-        return max(0, timeouts_ms.get(key, 0)) * MS
+        return max(0, self._find_timeout_change(time_ns)[1].get(key, 0)) * MS
+
+    def do_token_timeouts_differ(self, time_ns: int) -> bool:
+        """Return whether the running nodes had different token timeouts. `get_timeout_ns` then returns the shortest."""
+        return self._find_timeout_change(time_ns)[2]
+
+    def _find_timeout_change(self, time_ns: int) -> tuple[int, dict[str, int], bool]:
+        return next(change for change in reversed(self.timeout_changes) if change[0] <= max(0, time_ns))
 
     def get_state(self, owner: int | str, component: Component) -> LaneState:
         """Return the latest state of a component, or `UNKNOWN_STATE` if none was recorded.

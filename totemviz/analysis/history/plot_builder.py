@@ -213,6 +213,7 @@ class PlotBuilder:
                 waits.stop(event.node, event.time_ns)
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+        self._update_timeouts(event.time_ns)
         # A capture doesn't show when the previous process exited and stopped waiting.
         if body.process == Component.COROSYNC and self._data.source is TimelineSource.CAPTURE:
             self._data.is_capture_interrupted |= self._data.token_waits.open_waits.pop(event.node, None) is not None
@@ -230,15 +231,26 @@ class PlotBuilder:
             self._data.gap_ends_ns.append(event.time_ns + body.lasted_ns)
 
     def _on_timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
-        """Record the timeouts of the running node that has the shortest token timeout, because it expires first."""
-        state, timeouts_ms = self._data.facts.state, body.timeouts_ms
-        if state.is_simulated and state.run is not None:
-            running = (node.own_timeouts_ms for node in state.nodes.values() if node.corosync_alive)
-            shared_ms = state.run.timeouts_ms
-            timeouts_ms = min((own or shared_ms for own in running), key=itemgetter("token"), default=timeouts_ms)
-        self._data.timeout_changes.append((event.time_ns, timeouts_ms))
+        if self._data.facts.state.is_simulated:
+            self._update_timeouts(event.time_ns)
+        else:
+            self._data.timeout_changes.append((event.time_ns, body.timeouts_ms, False))
+
+    def _update_timeouts(self, time_ns: int) -> None:
+        """In a simulation, record the timeouts of the running node whose token timeout expires first."""
+        state, changes = self._data.facts.state, self._data.timeout_changes
+        if not state.is_simulated or state.run is None or not state.run.timeouts_ms:
+            return
+        running = [
+            node.own_timeouts_ms or state.run.timeouts_ms for node in state.nodes.values() if node.corosync_alive
+        ]
+        shortest = min(running, key=itemgetter("token"), default=changes[-1][1])
+        do_differ = any(timeouts_ms["token"] != shortest["token"] for timeouts_ms in running)
+        if (shortest, do_differ) != changes[-1][1:]:
+            changes.append((time_ns, shortest, do_differ))
 
     def _on_process_ended(self, event: ev.Event, body: ev.ProcessKilled | DaemonExited) -> None:
         if isinstance(body, DaemonExited) or body.process == Component.COROSYNC:
             self._data.token_waits.stop(event.node, event.time_ns)
             self._set_queue_depth(event, 0)
+            self._update_timeouts(event.time_ns)

@@ -191,6 +191,8 @@ class TokenPlot:
         ends_ns = [edge_ns + surface.run.origin_ns - 1 for edge_ns in surface.axis.edges_ns[1:]]
         self._timeouts_ns = [self._get_timeout_ns(end_ns) for end_ns in ends_ns]
         """The token timeout in each column, or 0 if it is unknown."""
+        self._is_shortest = [data.do_token_timeouts_differ(end_ns) for end_ns in ends_ns]
+        """Whether the token timeout in each column is only the shortest of several."""
         self._scale_ns = data.get_timeout_ns("token", surface.cursor_ns) or max([SECOND, *self._waits_ns])
         level = max(int(height * 0.45 - 0.5), 1 if height > 1 else 0)
         self._row_ns = max(self._scale_ns / (level + 0.5), max(self._timeouts_ns) / (height - 0.5))
@@ -217,8 +219,8 @@ class TokenPlot:
 
     def _list_timeout_periods(self) -> list[tuple[int, range]]:
         """Return each token timeout in nanoseconds, or 0 if it is unknown, with the columns in which it applies."""
-        groups = groupby(range(len(self._timeouts_ns)), self._timeouts_ns.__getitem__)
-        return [(timeout_ns, range(first := next(same), max(same, default=first) + 1)) for timeout_ns, same in groups]
+        groups = groupby(range(len(self._timeouts_ns)), lambda x: (self._timeouts_ns[x], self._is_shortest[x]))
+        return [(key[0], range(first := next(same), max(same, default=first) + 1)) for key, same in groups]
 
     def _get_normal_wait_ns(self, time_ns: int) -> float:
         """Return the longest wait that an idle ring causes at the virtual time `time_ns`, with a margin."""
@@ -270,6 +272,8 @@ class TokenPlot:
         surface = self._surface
         limit = f"{timeout_ns / SECOND:g} s"
         labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}", "timeout")
+        if self._is_shortest[columns.start]:
+            labels = (f"shortest token timeout {limit}", f"shortest timeout {limit}", f"shortest {limit}", "timeout")
         if surface.data.are_timeouts_assumed:
             labels = (f"token timeout unknown, {limit} assumed", f"assumed timeout {limit}", "timeout ?")
         if not timeout_ns:
