@@ -76,6 +76,7 @@ def test_default_parameters_of_every_fault_are_valid() -> None:
         ("any", "action=migrate_guest target=Z", "There is no node “Z”"),
         ("Partition", "A B C", "Remove at least one node"),
         ("Stall", "", "Example: 90s"),
+        ("Turn off the switch", "", r"^Enter a value for “duration”\. Example: 2min$"),
     ],
 )
 def test_invalid_parameters_are_explained(label: str, text: str, message: str) -> None:

@@ -108,6 +108,9 @@ def parse_intervention(
     values |= {
         field: _convert_value(field, word, nodes) for field, word in _assign_fields(words, fields, positional, example)
     }
+    for info in msgspec.structs.fields(kind):
+        if info.required and info.name not in values:
+            raise FaultInputError(f"Enter a value for “{info.name}”. Example: {example}")
     try:
         return msgspec.convert(values, kind, strict=False, dec_hook=decode_duration)
     except msgspec.ValidationError as error:
