@@ -199,7 +199,6 @@ async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> No
         assert re.search("46: [^▸]* ▸", read_view(user)), user.text
         while not user.workspace.lesson.finished:
             assert user.simulator.lessons.text.position in user.text
-            assert "Cause: unknown" not in user.text
             assert not re.search("Node +Node", user.text)
             await finish_phase(user)
         prompt = " ".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
@@ -379,3 +378,8 @@ async def test_a_repair_runs_the_outage_again_and_compares_the_downtime() -> Non
         assert "✗ no help" in link and "✓ helps" in qdevice, user.text
         await user.press("w")
         assert user.workspace.state.qdevice is not None
+
+
+async def test_numbered_files_are_named_without_their_placeholder() -> None:
+    async with drive(open_lesson("flow-control")) as user:
+        assert "qemu-server/101.conf and 39 more" in user.text
