@@ -181,3 +181,13 @@ def test_qdevice_vote_stays_missing_after_a_node_goes_silent() -> None:
     timeline = open_files(TRACES / "n-quorum-device/pve1.pcap.gz").timeline
     assert "no vote for node 1" in draw_lanes(timeline)
     assert draw_cluster(timeline, 42).startswith("Nodes 1 and 2 have no vote from the QDevice.")
+
+
+@needs_lab_recordings
+def test_ring_with_unknown_members_lacks_the_node_that_they_declared_failed() -> None:
+    state, now_ns = ClusterState(), 25 * SECOND
+    for event in takewhile(
+        lambda event: event.time_ns < now_ns, open_files(TRACES / "n-token-reload/pve3.pcap.gz").timeline
+    ):
+        state.apply(event)
+    assert [ring.nodeids for ring in find_rings(state, now_ns)] == [(1, 2)]

@@ -11,7 +11,9 @@ from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.state.facts import Component, FactKey
+from totemviz.state.rings import RingStatus, find_rings
 from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
 
 ERROR_CLEARED = (
     "00:00 pve1 pve-ha-lrm[8]: service status vm:105 started",
@@ -222,3 +224,14 @@ def test_node_that_the_master_misses_has_not_just_stopped_responding() -> None:
 def test_finding_is_not_its_own_cause() -> None:
     line = "00:00 pve1 corosync[5]: [MAIN  ] Could not open /etc/corosync/authkey: No such file or directory"
     assert explain_last("problem_reported", line).count("failed to start") == 1
+
+
+def test_node_in_its_own_membership_is_not_in_the_ring_that_another_node_forms() -> None:
+    timeline = replay(
+        "00:09 pve2 corosync[5]: [QUORUM] Members[1]: 2",
+        "00:22 pve1 corosync[5]: [TOTEM ] entering GATHER state from 3(The consensus timeout expired.).",
+        "00:28 pve1 corosync[5]: [TOTEM ] entering GATHER state from 3(The consensus timeout expired.).",
+    )
+    state = fold(timeline, 20 * SECOND)
+    rings = {(state.nodes[ring.witness].info.name, ring.status) for ring in find_rings(state, 20 * SECOND)}
+    assert rings == {("pve1", RingStatus.FORMING), ("pve2", RingStatus.OPERATIONAL)}

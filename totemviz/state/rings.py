@@ -68,18 +68,18 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
     """Return the rings at the virtual time `now_ns`, without their tokens, ordered by their lowest node IDs.
 
     Nodes learn of a membership change at different times, so their views can disagree. The most recent view wins, and
-    the view of a stalled corosync counts only if no other view includes the node or its members.
+    the view of a stalled or silent corosync counts only if no other view includes the node or its members.
     """
     unassigned = set(state.nodes)
     running = [node for node in state.nodes.values() if node.state in RING_STATES]
-    stalled = {node.info.nodeid for node in running if find_process_stall(node, "corosync", now_ns)}
+    stalled = {node.info.nodeid for node in running if _is_unresponsive(node, now_ns)}
     groups = []
     for node in sorted(running, key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns)):
         if (nodeid := node.info.nodeid) not in unassigned:
             continue
         members = set(node.proc) - set(node.failed) if node.state in FORMING_STATES else set(node.members)
         members = (members or set(node.members) or _find_possible_members(state, node)) & state.nodes.keys()
-        if node.state in FORMING_STATES and not state.is_from_logs:  # A proposal also names nodes that don't hear it.
+        if node.state in FORMING_STATES:  # A proposal also names nodes that don't hear it.
             members -= {peer for peer in members if has_removed(state.nodes[peer], nodeid)}
         if node.state == "GATHER" and state.is_simulated:
             members |= _find_committed_peers(state, members)
@@ -89,6 +89,12 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
             is_forming = any(state.nodes[member].state in FORMING_STATES for member in nodeids)
             groups.append(RingGroup(nodeids, RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL, nodeid))
     return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def _is_unresponsive(node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether corosync is stalled, or a recording shows it silent for a reason other than isolation."""
+    is_silent = node.state == "OPERATIONAL" and node.get_silence(now_ns) not in ("", "cut off")
+    return is_silent or find_process_stall(node, "corosync", now_ns) is not None
 
 
 def _find_committed_peers(state: ClusterState, nodeids: set[int]) -> set[int]:
@@ -101,7 +107,8 @@ def _find_committed_peers(state: ClusterState, nodeids: set[int]) -> set[int]:
 def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
     """Return the nodes that might share a ring with `node`, if a recording doesn't show its members."""
     absent = (peer for peer in state.nodes.values() if peer.state in ("SILENT", "DOWN") or peer.state_text in _DEPARTED)
-    return state.nodes.keys() - {peer.info.nodeid for peer in absent if peer.ring_id != node.ring_id}
+    failed = (peer for peer in state.nodes.values() if peer.info.nodeid in node.failed)
+    return state.nodes.keys() - {peer.info.nodeid for peer in (*absent, *failed) if peer.ring_id != node.ring_id}
 
 
 def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
