@@ -581,6 +581,9 @@ class CausalRules(CausalIndex):
             installed = self._find_latest(corosync.QuorumChanged, [event.node], event, body.took_ns)
         if installed >= 0 or body.took_ns < BRIEF_NS or not self._is_simulated:
             return Cause(installed, "the write had to wait for it")
+        gather = self._find_previous(totem.StateEntered, ("gather", event.node), event)
+        if gather > self._find_previous(totem.MembershipInstalled, event.node, event):
+            return Cause(gather, "the write can't complete without a membership")
         delays = (self._find_start_of("delay_ns", pair, event) for pair in permutations(self._node_ids.values(), 2))
         long = (
             one for one in delays if one >= 0 and self.timeline[one].body.delay_ns * MAX_HOPS_PER_WRITE > body.took_ns
