@@ -60,6 +60,8 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     rings.sort(key=lambda group: -count_votes(state, group.nodeids))
     if not state.is_from_logs and rings and _has_forming_member(state, rings[0], groups):
         return Fact(Status.FORMING)
+    if rings and state.is_simulated:
+        rings[0] = _keep_restarted_members(state, rings[0], now_ns)
     missing = tuple(nodeid for nodeid in nodes if not rings or nodeid not in rings[0].nodeids)
     if rings:  # A host that a log knows only by name might be one of the members.
         missing = tuple(nodeid for nodeid in missing if not {*nodes[nodeid].info.might_be} & {*rings[0].nodeids})
@@ -69,7 +71,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
         if _is_synchronizing(state, nodes[rings[0].witness]):
             return Fact(Status.SYNCHRONIZING)
         return Fact(Status.COMPLETE, memberships=memberships, is_size_known=is_size_known)
-    if not settled and any(node.is_starting(now_ns) for node in nodes.values()):
+    if not settled and _is_starting(state, rings, missing, now_ns):
         return Fact(Status.STARTING)
     if not rings:
         is_down = state.is_simulated and all(node.state == "DOWN" for node in nodes.values())
@@ -77,6 +79,23 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     lacks_quorum = all(nodes[group.witness].quorate is False for group in rings)
     status = Status.SPLIT if rings[1:] else Status.INCOMPLETE
     return Fact(status, missing, memberships=memberships, lacks_quorum=lacks_quorum, is_size_known=is_size_known)
+
+
+def _keep_restarted_members(state: ClusterState, ring: RingGroup, now_ns: int) -> RingGroup:
+    """Return a ring together with its members that have restarted, because it hasn't removed them yet."""
+    witness = state.nodes[ring.witness]
+    if witness.is_starting(now_ns):
+        return ring
+    restarted = (nodeid for nodeid in witness.members if state.nodes[nodeid].is_starting(now_ns))
+    return replace(ring, nodeids=tuple(sorted({*ring.nodeids, *restarted})))
+
+
+def _is_starting(state: ClusterState, rings: list[RingGroup], missing: tuple[int, ...], now_ns: int) -> bool:
+    """Return whether the cluster is still starting. That ends early if it has quorum and a node is down."""
+    has_quorum = state.is_simulated and any(state.nodes[ring.witness].quorate for ring in rings)
+    if has_quorum and any(state.nodes[nodeid].state == "DOWN" for nodeid in missing):
+        return False
+    return any(node.is_starting(now_ns) for node in state.nodes.values())
 
 
 def _is_synchronizing(state: ClusterState, member: NodeSnapshot) -> bool:

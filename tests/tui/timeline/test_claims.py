@@ -18,6 +18,7 @@ from totemviz.analysis.history.state_lanes import SpecialLaneState
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 from totemviz.tui.views.timeline.lane_rows import LaneRows
@@ -358,3 +359,18 @@ def test_a_predicted_reset_is_shown_with_the_action_on_its_own_node():
     history = simulate(45, *faults, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 2, 3, 4, 5)))
     scene = TimelineScene((DisplayedRun(history),), history.end_ns, can_grow=True, is_compact=True)
     assert re.search("C services stop requested .* C will be fenced", get_text(draw_timeline(scene, 120, 7).canvas))
+
+
+def list_membership_labels(history: History, at_s: float) -> tuple[str, ...]:
+    return history.data.lanes[MEMBERSHIP_KEY].get_state(int(seconds(at_s))).labels
+
+
+def test_a_quorate_cluster_is_no_longer_starting_when_a_node_stops():
+    history = simulate(4, do.StopClusterServices(at=seconds(2), node=3))
+    assert "2/3" in list_membership_labels(history, 3.5)
+
+
+def test_a_node_that_restarts_before_the_token_times_out_was_never_removed():
+    faults = do.CutPower(at=seconds(20), node=3), do.StartNode(at=seconds(21), node=3)
+    history = simulate(40, *faults, cluster=ClusterSpec(totem={"token": 10_000}))
+    assert "2/3" not in list_labels(history, *MEMBERSHIP_KEY)

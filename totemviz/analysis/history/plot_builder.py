@@ -213,9 +213,11 @@ class PlotBuilder:
                 waits.stop(event.node, event.time_ns)
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+        if body.process != Component.COROSYNC:
+            return
         self._update_timeouts(event.time_ns)
         # A capture doesn't show when the previous process exited and stopped waiting.
-        if body.process == Component.COROSYNC and self._data.source is TimelineSource.CAPTURE:
+        if self._data.source is TimelineSource.CAPTURE:
             self._data.is_capture_interrupted |= self._data.token_waits.open_waits.pop(event.node, None) is not None
 
     def _on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed) -> None:
