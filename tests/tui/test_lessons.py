@@ -367,6 +367,15 @@ async def test_challenge_hides_the_cause_until_it_is_solved() -> None:
 
 
 @pytest.mark.slow
+async def test_solved_challenge_shows_its_guests_and_quorum() -> None:
+    async with drive(open_lesson("challenge-21")) as user:
+        await finish_phase(user)
+        await user.press("1")
+        assert "VM 130 runs on pve3 and pve1 at the same time" in user.text
+        assert "so only pve1 can send" not in user.text
+
+
+@pytest.mark.slow
 async def test_a_repair_runs_the_outage_again_and_compares_the_downtime() -> None:
     async with drive(open_lesson("challenge-15"), (80, 24)) as user:
         while not user.workspace.lesson.finished:
