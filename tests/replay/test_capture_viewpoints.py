@@ -149,6 +149,12 @@ def test_failed_link_has_an_inferred_time_and_names_all_its_connections() -> Non
     assert "Other connections on link 0 are down too." in draw_cluster(timeline, 12)
 
 
+@needs_lab_recordings
+def test_failed_link_names_its_ends_even_if_there_is_little_room() -> None:
+    timeline = open_files(TRACES / "k-two-links/pve3.pcap.gz", TRACES / "k-two-links/authkey").timeline
+    assert re.search("✕ link 0 (is down )?between nodes 2 and 3", draw_cluster(timeline, 12))
+
+
 def test_ring_keeps_working_while_a_resumed_node_gathers_alone() -> None:
     state, rings = ClusterState(), []
     for event in open_files(ROOT / "lessons" / "recordings" / "corosync-paused").timeline:

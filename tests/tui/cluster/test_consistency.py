@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.tui.cluster.situations import at, seek, simulate, start_write
 from tests.tui.cluster.test_wording import collect_labels, get_context
 from totemviz.pmxcfs.effects import ChangeCommitted
@@ -28,6 +30,15 @@ def test_lost_write_is_no_longer_reported_after_the_next_write() -> None:
     session.intervene(do.WriteFile(node=1, path="qemu-server/102.conf"))
     session.advance(SECOND)
     assert "lost on every node" not in read_narration(session)
+
+
+@pytest.mark.slow
+def test_lost_write_is_not_confused_with_an_unflushed_write_of_the_same_name() -> None:
+    commands = [do.SetExpectedVotes(at=at(13 + node), node=node, votes=1) for node in (1, 2)]
+    writes = [do.WriteFile(at=at(15 + 2 * node), node=node, content=f"memory: {node}") for node in (1, 2)]
+    session = simulate(40, do.CutLinks(at=at(4), nodes=(1,)), *commands, *writes, do.RestoreLinks(at=at(25)), nodes=2)
+    assert "lost on every node" in read_narration(session)
+    assert "stays in RAM" not in read_narration(session)
 
 
 def test_node_first_lowers_the_aru_and_then_keeps_it_low() -> None:

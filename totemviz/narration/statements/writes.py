@@ -219,10 +219,16 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
         yield WritePending(_get_file_name(write), _name_write(write), write.node, change.version)
     elif write.finished_ns < 0 and change.queued_ns < 0 and "pmxcfs" in state.nodes[write.node].waits:
         yield WriteBlocked(write.node, _get_file_name(write))
-    elif write.finished_ns >= 0 and not change.durable:
+    elif write.finished_ns >= 0 and not change.durable and not _has_lost_namesake(state, write):
         nodes = (state.nodes[nodeid] for nodeid in _list_unflushed_nodes(state, write, change))
         if any(node.disk_fault != "io_error" and not node.is_disk_hung(state.time_ns) for node in nodes):
             yield WritePending(_get_file_name(write), _name_write(write), 0, change.version, has_advice)
+
+
+def _has_lost_namesake(state: ClusterState, write: WriteProgress) -> bool:
+    """Return whether another write to a file with the same name was lost, so that the two could be confused."""
+    same = (each for each in state.writes.values() if _get_file_name(each) == _get_file_name(write))
+    return any(change.lost for each in same if each is not write for change in each.changes)
 
 
 def _find_surviving_seq(state: ClusterState, write: WriteProgress) -> int | None:

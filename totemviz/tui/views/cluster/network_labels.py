@@ -265,7 +265,8 @@ class NetworkLabels:
                 common = frozenset.intersection(*pairs)
                 preposition = "at" if len(common) == 1 else "between"
                 where = f" {preposition} {format_nodes(state, sorted(common))}" if common else ""
-                wordings = [f"✕ link {link} is down{where}", f"✕ link {link} down", f"✕ link {link}"]
+                name = f"✕ link {link}"
+                wordings = [f"{name} is down{where}", *([f"{name}{where}"] if where else []), f"{name} down", name]
                 labels.append(create_label("knet_down", Tone.PROBLEM, *wordings, value=link))
             elif link in in_use:
                 labels.append(create_label("knet_active", Tone.TEXT, f"link {link} in use", f"link {link}", value=link))
