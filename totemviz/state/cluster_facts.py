@@ -62,9 +62,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
         return Fact(Status.FORMING)
     if rings and state.is_simulated:
         rings[0] = _keep_restarted_members(state, rings[0], now_ns)
-    missing = tuple(nodeid for nodeid in nodes if not rings or nodeid not in rings[0].nodeids)
-    if rings:  # A host that a log knows only by name might be one of the members.
-        missing = tuple(nodeid for nodeid in missing if not {*nodes[nodeid].info.might_be} & {*rings[0].nodeids})
+    missing = _list_missing_nodes(state, rings)
     memberships = tuple(group.nodeids for group in rings)
     is_size_known = not any(nodes[group.witness].are_members_assumed for group in rings)
     if rings and not missing:
@@ -79,6 +77,12 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     lacks_quorum = all(nodes[group.witness].quorate is False for group in rings)
     status = Status.SPLIT if rings[1:] else Status.INCOMPLETE
     return Fact(status, missing, memberships=memberships, lacks_quorum=lacks_quorum, is_size_known=is_size_known)
+
+
+def _list_missing_nodes(state: ClusterState, rings: list[RingGroup]) -> tuple[int, ...]:
+    """Return the nodes outside the first ring. A host that a log knows only by name might be one of its members."""
+    members = set(rings[0].nodeids if rings else ())
+    return tuple(nodeid for nodeid, node in state.nodes.items() if members.isdisjoint((nodeid, *node.info.might_be)))
 
 
 def _keep_restarted_members(state: ClusterState, ring: RingGroup, now_ns: int) -> RingGroup:
