@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterator
 import msgspec
 
 from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
-from totemviz.analysis.causal_rules import is_random_loss
-from totemviz.analysis.ha_causal_rules import HA_DELAY_NS
+from totemviz.analysis.causal_rules.ha import HA_DELAY_NS
+from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.debugger.cursor import Cursor

@@ -2,7 +2,7 @@
 
 `CausalGraph.find_causes` returns all causes of an event, with the best explanation first. `CausalGraph.trace_back`
 follows the best explanations. Both the arrows between the Timeline view's cards and the "Explain why" command come from
-this graph. Its rules are in `causal_rules` and `ha_causal_rules`, and they look up earlier events in `causal_index`.
+this graph. Its rules are in the package `causal_rules`, and they look up earlier events in `causal_index`.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from functools import cache
 from itertools import islice
 from typing import Any
 
-from totemviz.analysis.causal_rules import BECAUSE, Cause
-from totemviz.analysis.ha_causal_rules import HaCausalRules
+from totemviz.analysis.causal_rules.cause import BECAUSE, Cause
+from totemviz.analysis.causal_rules.ha import HaRules
 from totemviz.narration.event_text import is_milestone
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -25,7 +25,7 @@ MAX_ROUTINE_LAPS = 16
 """Every event descends from a token visit, so a path through more laps without a milestone proves nothing."""
 
 
-class CausalGraph(HaCausalRules):
+class CausalGraph(HaRules):
     """Finds the causes of the events in an append-only timeline.
 
     Create it with the timeline, and call `find_causes` or `trace_back`. Both read any new events first, unless the
@@ -130,4 +130,4 @@ def _is_idle(event: Event) -> bool:
 def _get_rules(body_type: type[Body]) -> tuple[Any, Any]:
     """Return the methods `_why_KIND` and `_also_KIND` for a type of event. Each is None if it doesn't exist."""
     kind = body_type.__struct_config__.tag
-    return getattr(HaCausalRules, f"_why_{kind}", None), getattr(HaCausalRules, f"_also_{kind}", None)
+    return getattr(HaRules, f"_why_{kind}", None), getattr(HaRules, f"_also_{kind}", None)

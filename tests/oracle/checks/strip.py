@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 
 from tests.oracle.sample import Sample, sometimes
-from totemviz.analysis.causal_rules import DAEMONS
+from totemviz.analysis.causal_rules.membership import DAEMONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.totem.effects import StateEntered, TokenReceived
 from totemviz.trace import events as ev

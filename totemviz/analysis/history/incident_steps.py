@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from totemviz.analysis.causal_graph import CausalGraph
-from totemviz.analysis.causal_rules import is_random_loss
+from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.trace import events as ev
 from totemviz.units import SECOND

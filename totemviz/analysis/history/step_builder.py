@@ -13,8 +13,8 @@ from collections.abc import Collection
 import msgspec
 
 from totemviz.analysis.causal_index import find_removed_guest
-from totemviz.analysis.causal_rules import BECAUSE
-from totemviz.analysis.ha_causal_rules import MAX_LOCK_EXPIRY_NS
+from totemviz.analysis.causal_rules.cause import BECAUSE
+from totemviz.analysis.causal_rules.ha import MAX_LOCK_EXPIRY_NS
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
     RECURRENCE_WINDOW_NS,

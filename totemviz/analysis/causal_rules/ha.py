@@ -9,7 +9,9 @@ from itertools import islice
 from posixpath import basename
 
 from totemviz.analysis.causal_index import AVAILABILITY_KEY, AVAILABILITY_STATES, FENCED_NODE_KEY
-from totemviz.analysis.causal_rules import DAEMONS, CausalRules, Cause
+from totemviz.analysis.causal_rules.cause import Cause
+from totemviz.analysis.causal_rules.membership import DAEMONS, MembershipRules
+from totemviz.analysis.causal_rules.writes import WriteRules
 from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.file_formats import CRM_COMMANDS_PATH
@@ -51,8 +53,8 @@ _OVERDUE_NS = 14 * SECOND
 """This long after its last update of the watchdog, an LRM has certainly missed a round."""
 
 
-class HaCausalRules(CausalRules):
-    """The rules of `CausalRules`, and those for the events of the HA daemons and the watchdog."""
+class HaRules(MembershipRules, WriteRules):
+    """The rules for the events of the HA daemons and the watchdog."""
 
     def _resolve_to_reset(self, event_id: int) -> int:
         """Return the ID of the watchdog reset that caused an event, or `event_id` if no reset did."""

@@ -1,0 +1,252 @@
+"""The rules that find the causes of events about the membership: Totem states, quorum, and CPG groups."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterator
+
+from totemviz.analysis.causal_index import (
+    FOREIGN_NODE_REASONS,
+)
+from totemviz.analysis.causal_rules.cause import Cause
+from totemviz.analysis.causal_rules.network import NetworkRules, loses_everything
+from totemviz.corosync import effects as corosync
+from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.state.cluster_data import PLANNED_STOP_FINDING
+from totemviz.totem import effects as totem
+from totemviz.totem.states import GatherReason
+from totemviz.trace import events as ev
+from totemviz.trace.events import Event
+from totemviz.units import MS, SECOND
+
+MEMBERSHIP_REASONS = (corosync.ConfchgReason.NODEDOWN, corosync.ConfchgReason.NODEUP)
+DAEMONS = ("pmxcfs", "corosync")
+_ABSENCES = "gone", "ended", "silent"
+MAX_EXPLAINED_GATHERS = 50
+"""After this many restarts of the gather state, further ones are attributed to the first. There can be thousands."""
+
+STOP_DELAY_NS = 30 * SECOND
+"""The longest time from the start of a clean stop to the new membership, in a recording."""
+
+
+class MembershipRules(NetworkRules):
+    """The rules for nodes that leave or join a membership, and for the votes that decide on quorum."""
+
+    def _find_vote(self, event: Event, body: corosync.QuorumChanged) -> int:
+        """Return the ID of the QDevice's vote that applied at a change of quorum, or -1.
+
+        In a log, only a vote at the time of the change counts, because logs omit some votes.
+        """
+        voted = self._find_previous(ev.QdeviceVoted, event.node, event)
+        is_logged = body.votes == ev.UNKNOWN and not event.inferred
+        return -1 if is_logged and voted >= 0 and self.timeline[voted].time_ns < event.time_ns else voted
+
+    def _why_state_entered(self, event: Event, body: totem.StateEntered) -> Cause | None:
+        """Attribute the detection of another ring to the latest repaired link, knet link that came up, or resume.
+
+        A recording shows only the messages of a node, so there each state after GATHER is attributed to the previous
+        state.
+        """
+        if event.inferred:
+            if body.state != "GATHER":
+                if event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.NodeSilent):
+                    return Cause(event.cause)  # An isolated node's capture shows no gather.
+                return Cause(self._find_previous(totem.StateEntered, event.node, event))
+            return (
+                Cause(event.cause, "no node answered") if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL else None
+            )
+        if body.reason not in FOREIGN_NODE_REASONS or event.cause < 0:
+            return None
+        trigger = self.timeline[event.cause].body
+        if not isinstance(trigger, ev.DatagramReceived):
+            return None
+        if (reconnection := self._find_reconnection(event, trigger.source)) >= 0:
+            return Cause(reconnection, "the node can now reach the other ring")
+        gathers = self._event_ids.get((totem.StateEntered, ("gather", event.node)), [])
+        first = bisect_left(gathers, self._find_previous(totem.MembershipInstalled, event.node, event))
+        is_stuck = bisect_left(gathers, event.id) - first > MAX_EXPLAINED_GATHERS
+        return Cause(gathers[first], "the nodes can't agree") if is_stuck else None
+
+    def _find_reconnection(self, event: Event, peer: int) -> int:
+        """Return the ID of the latest event that reconnected two nodes since their last shared membership, or -1."""
+        pairs = (event.node, peer), (peer, event.node)
+        links_up = (self._find_previous(ev.HostLinkChanged, (*pair, "up"), event) for pair in pairs)
+        latest = max(self._find_end_of_fault(event, peer), *links_up)
+        shared = self._find_membership(event, lambda body: peer in body.members)
+        return latest if latest > shared else -1
+
+    def _find_membership(self, event: Event, is_match: Callable[[totem.MembershipInstalled], bool]) -> int:
+        """Return the ID of the latest earlier membership of the event's node that matches, or -1."""
+        installed = self._event_ids.get((totem.MembershipInstalled, event.node), [])
+        earlier = reversed(installed[: bisect_left(installed, event.id)])
+        return next((index for index in earlier if is_match(self.timeline[index].body)), -1)
+
+    def _also_state_entered(self, event: Event, body: totem.StateEntered) -> Iterator[int]:
+        """Find a stall that only a log reports, and that explains the token timeout in a capture."""
+        start = self.timeline[0].body
+        if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL and event.inferred and isinstance(start, ev.RunStarted):
+            window_ns = start.timeouts_ms.get("token", 0) * MS + SECOND
+            yield self._find_latest(ev.NodeSilent, [ev.STALLED], event, window_ns)
+
+    def _why_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Cause | None:
+        """Attribute a clean departure to the node's stop, and a simulated merge to what reconnected the nodes.
+
+        If the same membership also removes a node that has failed, that failure is the better explanation.
+        """
+        if self._is_simulated and (failure := self._find_masked_failure(event, body)) >= 0:
+            return Cause(failure, "the node no longer answers")
+        if left := _list_clean_departures(body):
+            return Cause(self._find_stop(left, event), "the node sends a leave message")
+        peers = set(body.joined) - {event.node} if self._is_simulated else ()
+        reconnection = max((self._find_reconnection(event, peer) for peer in peers), default=-1)
+        if reconnection < 0 and peers:  # No fault had to end, so the merge only undoes the split.
+            split = self._find_membership(event, lambda earlier: not set(peers).isdisjoint(earlier.left))
+            return Cause(split, "the rings detect each other")
+        discovery = self._find_previous(totem.StateEntered, "discovery", event)
+        if 0 <= reconnection < discovery and self.timeline[discovery].node in body.members:
+            return Cause(discovery, "the nodes agree on a membership")
+        return Cause(reconnection, "the nodes can reach each other again")
+
+    def _find_masked_failure(self, event: Event, body: totem.MembershipInstalled) -> int:
+        """Return the ID of the token timeout or fault behind a removal that coincides with another change, or -1."""
+        if not (failed := set(body.unannounced) - set(body.members)):
+            return -1
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > installed:
+            return timeout if _list_clean_departures(body) else -1
+        killed = max(self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in failed)
+        if killed > installed or not _list_clean_departures(body):
+            return killed if killed > installed else -1
+        # The leave message has started the gather state before any token timeout.
+        blocked = max(self._find_ongoing_block("corosync", node, event) for node in failed)
+        return blocked if blocked >= 0 else self._find_link_fault([(event.node, node) for node in failed], event)
+
+    def _is_resolved(self, timeout: Event, later: Event) -> bool:
+        """Return whether a recorded token timeout had led to another membership before a later event."""
+        installed = self._find_previous(totem.MembershipInstalled, timeout.node, later)
+        has_formed = installed > timeout.id and later.time_ns - self.timeline[installed].time_ns > 2 * SECOND
+        return has_formed or later.time_ns - timeout.time_ns > 60 * SECOND  # An excerpt can omit that membership.
+
+    def _find_main_outage(self, pairs: Collection[tuple[int, int]], event: Event) -> int:
+        """Return the ID of the fault that cut the most links in `pairs` since the previous membership, or -1."""
+        since = self._find_previous(totem.MembershipInstalled, event.node, event)
+        faults: list[int] = []
+        for pair in pairs:
+            outage = self._find_outage(pair, event)
+            if outage < 0 and (repair := self._find_last_repair(pair, event)) > since:
+                outage = self._find_outage(pair, self.timeline[repair])
+            faults += [self.timeline[outage].cause] if outage >= 0 else []
+        return max(faults, key=lambda fault: (faults.count(fault), fault), default=-1)
+
+    def _find_failures(self, peer: int, event: Event) -> list[int]:
+        """Return the IDs of the faults that keep a simulated node from hearing a peer, oldest first.
+
+        A fault is left out if an earlier fault is still active, because the later fault makes no difference.
+        """
+        since = self._find_previous(totem.MembershipInstalled, event.node, event)
+        killed = self._find_previous(ev.ProcessKilled, ("corosync", peer), event)
+        killed = killed if killed > since else -1
+        blocked = self._find_ongoing_block("corosync", peer, self.timeline[killed] if killed >= 0 else event)
+        has_restarted = 0 <= killed < self._find_previous(ev.ProcessStarted, ("corosync", peer), event)
+        faults = sorted(one for one in (killed, blocked, self._find_outage((event.node, peer), event)) if one >= 0)
+        return faults if has_restarted and faults[0] in (killed, blocked) else faults[:1]
+
+    def _also_membership_installed(self, event: Event, body: totem.MembershipInstalled) -> Iterator[int]:
+        """Find a clean stop, a second failure, and what led to a removal in a recording, which omits some steps."""
+        yield self._find_stop(_list_clean_departures(body), event)
+        failed = set(body.unannounced) - set(body.members)
+        if not failed:
+            return
+        if self._is_simulated:  # If the token is already lost, a failing node doesn't cause another timeout.
+            for fault in (self.timeline[one] for node in sorted(failed) for one in self._find_failures(node, event)):
+                yield from (fault.id, fault.cause) if isinstance(fault.body, ev.ProcessBlocked) else (fault.cause,)
+            return
+        timeout = self._find_previous(totem.StateEntered, "timeout", event)
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        # A node that fails while the token is already stuck, or during gather, causes no timeout of its own.
+        silences = (self._find_previous(ev.NodeSilent, (kind, node), event) for node in failed for kind in _ABSENCES)
+        since = max(installed, self.timeline[timeout].cause if timeout >= 0 else -1)
+        yield from sorted(silence for silence in silences if silence > since and event.inferred)
+        if timeout > installed and not self._is_resolved(self.timeline[timeout], event):
+            yield timeout
+            return
+        # A node that gives up after FAILED TO RECEIVE is removed immediately, without a token timeout.
+        keys = [(kind, node) for kind in ("cut off", "failed_to_receive") for node in (*failed, *body.members)]
+        isolation = self._find_latest((ev.NodeSilent, ev.ProblemReported), keys, event, SECOND)
+        yield isolation if isolation >= 0 else self._find_stop(failed, event)
+
+    def _find_stop(self, nodes: set[int], before: Event) -> int:
+        """Return the ID of the event that began a recent stop of corosync on one of the nodes, or -1."""
+        kinds = ev.Intervened, ev.ProblemReported, corosync.DaemonExited
+        names = "stop_services", "shutdown", PLANNED_STOP_FINDING, "error"
+        # A shutdown can wait for minutes, but only a simulation is sure to show whether corosync has started since.
+        window_ns = before.time_ns if self._is_simulated else STOP_DELAY_NS
+        stops = {node: self._find_latest(kinds, [(name, node) for name in names], before, window_ns) for node in nodes}
+        starts = {node: self._find_previous(ev.ProcessStarted, ("corosync", node), before) for node in nodes}
+        return max((stop for node, stop in stops.items() if stop > starts[node]), default=-1)
+
+    def _why_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Cause | None:
+        """Attribute a change of quorum to the latest change of the membership, the votes, or the expected votes."""
+        membership = self._why_sync_completed(event, body)
+        if not body.quorate and membership.event_id >= 0 and (cut := self._find_cut_at_startup(event, body)) >= 0:
+            return Cause(cut, "the node still can't reach the others")
+        voted = self._find_vote(event, body)
+        changes = [Cause(voted, "with its vote")] if body.quorate else []
+        # Votes can also change within a membership. Only changes since the previous report can be the cause.
+        reported = self._find_previous(corosync.QuorumChanged, event.node, event)
+        if reported > membership.event_id and body.quorate and body.votes == ev.UNKNOWN:
+            return None  # A log doesn't show what changed the votes, such as `pvecm expected`.
+        if reported > membership.event_id:
+            reloaded = self._find_previous(corosync.ConfigReloaded, event.node, event)
+            added = self._find_previous(ev.Intervened, "add_node", event)
+            commands = (self._find_previous(ev.Intervened, ("expected_votes", node), event) for node in body.members)
+            others = [
+                Cause(max(reloaded, added), "with these votes"),
+                Cause(max(commands, default=-1), "with these expected votes"),
+            ]
+            changes += [cause for cause in (Cause(voted, "without its vote"), *others) if cause.event_id > reported]
+        return max((membership, *changes), key=lambda cause: cause.event_id)
+
+    def _find_cut_at_startup(self, event: Event, body: corosync.QuorumChanged) -> int:
+        """Return the ID of a dead link that has kept a node from gaining quorum since it started, or -1."""
+        started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
+        if self._find_previous(corosync.QuorumChanged, event.node, event) > started or body.votes == ev.UNKNOWN:
+            return -1
+        faults = [self._find_link_fault([(event.node, peer)], event) for peer in self._node_ids.values()]
+        dead = [fault for fault in faults if fault >= 0 and loses_everything(self.timeline[fault].body)]
+        return max(dead) if 2 * len(dead) >= len(faults) else -1  # Otherwise, a majority is within reach.
+
+    def _also_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Iterator[int]:
+        """Find the missing vote of the QDevice that contributed to a loss of quorum."""
+        if not body.quorate and (voted := self._find_vote(event, body)) >= 0 and not self.timeline[voted].body.votes:
+            yield voted
+
+    def _why_device_voted(self, event: Event, body: ev.QdeviceVoted) -> Cause | None:
+        """Attribute a lost connection to the cut that made it time out, even if the link has been restored since."""
+        change = self.timeline[event.cause] if event.cause >= 0 and body.vote == "silent" else event
+        if not isinstance(link := change.body, ev.LinkChanged):
+            return None
+        fault = self._find_link_fault([(link.source, link.target)], event if loses_everything(link) else change)
+        is_dead = fault >= 0 and loses_everything(self.timeline[fault].body)
+        return Cause(fault, "a heartbeat is lost") if is_dead else None
+
+    def _why_sync_completed(self, event: Event, body: corosync.QuorumChanged | corosync.SyncCompleted) -> Cause:
+        return Cause(
+            self._find_previous(totem.MembershipInstalled, (event.node, body.ring_id), event), "in this membership"
+        )
+
+    _why_device_asked = _why_sync_completed
+
+    def _why_cpg_confchg(self, event: Event, body: corosync.CpgConfchg) -> Cause | None:
+        """Attribute a CPG group change to the new membership, or to the reason why a pmxcfs joined the group."""
+        if any(member.reason in MEMBERSHIP_REASONS for member in (*body.left, *body.joined)):
+            return Cause(self._find_previous(totem.MembershipInstalled, event.node, event), "in this membership")
+        joined = [member.nodeid for member in body.joined]
+        starts = (self._find_previous(ev.ProcessStarted, (name, node), event) for node in joined for name in DAEMONS)
+        leaves = (self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "LEAVE", node), event) for node in joined)
+        return Cause(max((-1, *starts, *leaves)), "pmxcfs joins the group")
+
+
+def _list_clean_departures(body: totem.MembershipInstalled) -> set[int]:
+    """Return the IDs of the nodes that have left a membership with a leave message."""
+    return set(body.left) - set(body.unannounced) - set(body.members)

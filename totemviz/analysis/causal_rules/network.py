@@ -1,0 +1,193 @@
+"""The rules that find the causes of events about the network: links, packets, and retransmits."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Collection
+from itertools import pairwise
+
+from totemviz.analysis.causal_index import (
+    CausalIndex,
+    decode_mcast,
+)
+from totemviz.analysis.causal_rules.cause import Cause
+from totemviz.corosync import effects as corosync
+from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
+from totemviz.totem import effects as totem
+from totemviz.trace import events as ev
+from totemviz.trace.events import Event
+from totemviz.units import SECOND
+
+_HARMLESS_TO_LINKS = (ev.ProcessStarted, ev.ProcessResumed, ev.TimeoutsChanged, ev.NodeAdded, corosync.ConfigReloaded)
+_RETRANSMIT_FINDINGS = ("packet_loss", "message_never_arrived")
+_TOKEN_LOSS_TIMER, _TOKEN_RETRANSMIT_TIMER = totem.TotemTimer.TOKEN_LOSS.value, totem.TotemTimer.TOKEN_RETRANSMIT.value
+LOSS_PERIOD_NS = 30 * SECOND
+"""For this long, a finding of packet loss explains the retransmits in a recording."""
+
+
+class NetworkRules(CausalIndex):
+    """The rules for knet links, and for the packets and tokens that are sent, lost, and delivered."""
+
+    def _find_ongoing_block(self, process: str, node: int, before: Event) -> int:
+        """Return the ID of the event that has blocked a process until `before`, or -1."""
+        blocked = self._find_previous(ev.ProcessBlocked, (process, node), before)
+        ended = self._find_previous((ev.ProcessResumed, ev.ProcessStarted, ev.ProcessKilled), (process, node), before)
+        return blocked if blocked > ended else -1
+
+    def _why_datagram_received(self, event: Event, body: ev.DatagramReceived) -> Cause | None:
+        queued = self._find_previous(ev.DatagramQueued, (body.sent, event.node), event)
+        if queued < 0 or not isinstance(self.timeline[self.timeline[queued].cause].body, ev.ProcessBlocked):
+            return None  # The wait was too short to be worth reporting.
+        return Cause(
+            max(queued, self._find_previous(ev.ProcessResumed, event.node, event)), "the packet was queued there"
+        )
+
+    def _why_datagram_sent(self, event: Event, body: ev.DatagramSent) -> Cause | None:
+        """Attribute a retransmitted message to the loss of the original."""
+        is_original = event.cause >= 0 and isinstance(self.timeline[event.cause].body, totem.MessageOrdered)
+        message = decode_mcast(body) if body.kind == "mcast" and not is_original else None
+        lost = self._find_lost_message(message.seq, event) if message is not None else -1
+        first = decode_mcast(self.timeline[self.timeline[lost].body.sent].body) if lost >= 0 else None
+        is_same = first is not None and message is not None and first.ring_id == message.ring_id
+        return Cause(lost, "it was lost") if is_same else None
+
+    def _find_lost_message(self, seq: int, event: Event) -> int:
+        """Return the ID of the latest drop of a message between two members of the node's current ring, or -1.
+
+        Each ring numbers its messages from 1, and corosync also sends them to the nodes that aren't members.
+        """
+        lost = self._find_previous(ev.DatagramDropped, seq, event)
+        if lost < 0 or not self._is_simulated:
+            return lost
+        gather = self._find_previous(totem.StateEntered, ("gather", event.node), event)
+        if (agreed := self._find_previous(totem.StateEntered, ("agreed", event.node), event)) < 0:
+            return -1
+        members = set(self.timeline[agreed].body.proc) - set(self.timeline[agreed].body.failed)
+        while lost > gather and not {self.timeline[lost].body.source, self.timeline[lost].body.target} <= members:
+            lost = self._find_previous(ev.DatagramDropped, seq, self.timeline[lost])
+        return lost if lost > gather else -1
+
+    def _why_message_ordered(self, event: Event, body: totem.MessageOrdered) -> Cause | None:
+        """Attribute an ordered message to its submission instead of the token's arrival."""
+        return Cause(self._find_previous(totem.MessageSubmitted, (event.node, *body.numbers[-1:]), event))
+
+    def _why_packet_delivered(self, event: Event, body: totem.PacketDelivered | corosync.CpgDelivered) -> Cause | None:
+        """Attribute the delivery of a node's own message to its sending instead of the token."""
+        if (body.source if isinstance(body, totem.PacketDelivered) else body.nodeid) != event.node:
+            return None
+        sent = self._find_previous(totem.MessageOrdered, (event.node, body.seq), event)
+        return Cause(sent) if sent > event.cause else None
+
+    _why_cpg_delivered = _why_packet_delivered
+
+    def _find_end_of_fault(self, event: Event, peer: int) -> int:
+        """Return the ID of the latest repair of the links between two nodes, or end of a stall on either, or -1."""
+        pairs = (event.node, peer), (peer, event.node)
+        resumes = (self._find_previous(ev.ProcessResumed, ("stall", node), event) for node in (event.node, peer))
+        return max(*resumes, *(self._find_last_repair(pair, event) for pair in pairs))
+
+    def _why_host_link_changed(self, event: Event, body: ev.HostLinkChanged) -> Cause | None:
+        """Attribute a simulated knet link that goes down to lost pings, and one that comes up to a fault's end."""
+        if body.change not in ("up", "down") or event.cause < 0 or event.inferred:
+            return None
+        if body.change == "down":
+            # The recorded cause is the latest change on either host, even if it was harmless or came after the fault.
+            change = self.timeline[event.cause]
+            if isinstance(change.body, ev.ProcessResumed) and change.time_ns == event.time_ns:
+                return Cause(change.cause, "no pings got through during the pause")
+            is_setting = isinstance(change.body, ev.Intervened) and change.body.action == "set_timeout"
+            is_harmless = (is_setting or isinstance(change.body, _HARMLESS_TO_LINKS)) and change.time_ns < event.time_ns
+            pairs = (event.node, body.host), (body.host, event.node)
+            fault = self._find_link_fault(pairs, change)
+            was_dead = fault >= 0 and loses_everything(self.timeline[fault].body)
+            if is_harmless and fault < 0:
+                return Cause(self._find_ongoing_block("corosync", body.host, event), "pings go unanswered")
+            return Cause(fault, "pings are lost") if is_harmless or was_dead else None
+        down = self._find_previous(ev.HostLinkChanged, (event.node, body.host, "down"), event)
+        ended = self._find_end_of_fault(event, body.host)
+        return Cause(ended, "knet's pings get through again") if ended > max(down, event.cause) else None
+
+    def _find_last_repair(self, pair: tuple[int, int], before: Event) -> int:
+        """Return the ID of the latest event that ended the cut or the packet loss of a (source, target) link, or -1."""
+        changes = [
+            self.timeline[index] for index in self._event_ids.get((ev.LinkChanged, pair), ()) if index < before.id
+        ]
+        repairs = (
+            later.id
+            for earlier, later in pairwise(changes)
+            if earlier.body.cut > later.body.cut or (earlier.body.loss_percent and not later.body.loss_percent)
+        )
+        return max(repairs, default=-1)
+
+    def _find_link_fault(self, pairs: Collection[tuple[int, int]], before: Event) -> int:
+        """Return the ID of the latest lasting cut, or else packet loss, on some (source, target) links, or -1."""
+        outage = max((self._find_outage(pair, before) for pair in pairs), default=-1)
+        losses = (self._find_start_of("loss_percent", pair, before) for pair in pairs)
+        return outage if outage >= 0 else max(losses, default=-1)
+
+    def _find_outage(self, pair: tuple[int, int], before: Event) -> int:
+        """Return the ID of the first lasting fault that makes a (source, target) link lose every packet, or -1."""
+        cut, loss = (self._find_start_of(field, pair, before) for field in ("cut", "loss_percent"))
+        is_total = loss >= 0 and self.timeline[loss].body.loss_percent == 100
+        return loss if is_total and not 0 <= cut < loss else cut
+
+    def _why_token_released(self, event: Event, body: totem.TokenReleased) -> Cause | None:
+        """Attribute a recorded token retransmission to the lack of a response."""
+        return Cause(event.cause, "no node answered") if event.inferred and body.reason == RETRANSMIT_TIMEOUT else None
+
+    def _why_datagram_dropped(self, event: Event, body: ev.DatagramDropped) -> Cause | None:
+        """Attribute a lost packet to the change that cut its link or made it lossy, instead of the latest change."""
+        if body.reason == ev.RANDOM_LOSS_REASON:
+            return Cause(self._find_start_of("loss_percent", (body.source, body.target), event), "at random")
+        if body.reason == ev.KNET_LINK_DOWN_REASON and self._is_simulated:
+            installed = self._find_previous(totem.MembershipInstalled, "joined", event)
+            if installed > event.cause and {body.source, body.target} <= set(self.timeline[installed].body.members):
+                return Cause(installed, "knet hasn't brought up all links to the new member yet")
+        is_cut = event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.LinkChanged)
+        return Cause(self._find_outage((body.source, body.target), event)) if is_cut else None
+
+    def _find_start_of(self, field: str, pair: tuple[int, int], before: Event) -> int:
+        """Return the ID of the event that set a field of a (source, target) link, or -1 if the field is 0."""
+        changes, start = self._event_ids.get((ev.LinkChanged, pair), []), -1
+        # Changes to other fields repeat this value, so the cause is the event that introduced it.
+        for index in reversed(changes[: bisect_left(changes, before.id)]):
+            value = getattr(self.timeline[index].body, field)
+            if not value or (start >= 0 and value != getattr(self.timeline[start].body, field)):
+                break
+            start = index
+        return start
+
+    def _why_retransmit_checked(self, event: Event, body: totem.RetransmitChecked) -> Cause | None:
+        """Attribute a retransmit to the lost packet. In a recording, only a finding about the same period shows it."""
+        seqs = (*body.resent, *body.requested, *(seq for seq, _ in body.missing))
+        lost = max((self._find_lost_message(seq, event) for seq in seqs), default=-1)
+        if lost < 0 and not self._is_simulated and (seqs or not event.inferred):
+            lost = self._find_latest(ev.ProblemReported, _RETRANSMIT_FINDINGS, event, LOSS_PERIOD_NS)
+            lost = lost if lost > self._find_previous(totem.MembershipInstalled, "joined", event) else -1
+        return Cause(lost, "a node is missing the message")
+
+    def _why_timer_expired(self, event: Event, body: ev.TimerExpired) -> Cause | None:
+        """Attribute a token retransmit or timeout to the loss of the token, or an early timeout to a lower setting."""
+        if body.timer == _TOKEN_LOSS_TIMER:
+            changed = max(self._find_previous(ev.TimeoutsChanged, node, event) for node in (ev.WORLD, event.node))
+            timeouts_ms = self.timeline[changed].body.timeouts_ms if changed >= 0 else {}
+            if timeouts_ms.get("token", 0) <= timeouts_ms.get("hold", -1):
+                return Cause(changed, "an idle ring holds the token for longer")
+            # The simulator records the lost token as the cause, unless it was resent, or was a commit token.
+            start = self.timeline[event.cause].body if event.cause >= 0 else None
+            if not isinstance(start, totem.TokenPassed) and getattr(start, "kind", "") != "memb_commit_token":
+                return None
+        elif body.timer != _TOKEN_RETRANSMIT_TIMER:
+            return None
+        lost = self._find_previous(ev.DatagramDropped, "token", event)
+        return Cause(lost, "no node has the message") if lost > event.cause else None
+
+
+def is_random_loss(event: Event) -> bool:
+    """Return whether the event is a packet that a lossy link dropped at random."""
+    return isinstance(event.body, ev.DatagramDropped) and event.body.reason == ev.RANDOM_LOSS_REASON
+
+
+def loses_everything(link: ev.LinkChanged) -> bool:
+    """Return whether a link is cut or drops every packet."""
+    return link.cut or link.loss_percent == 100

@@ -1,0 +1,178 @@
+"""The rules that find the causes of events about writes to /etc/pve and the synchronization of pmxcfs."""
+
+from __future__ import annotations
+
+from itertools import permutations
+from posixpath import basename
+
+from totemviz.analysis.causal_rules.cause import Cause
+from totemviz.analysis.causal_rules.network import NetworkRules
+from totemviz.analysis.causal_rules.processes import WRITE_FAULTS, ProcessRules
+from totemviz.corosync import effects as corosync
+from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.state.fact_log import BRIEF_NS
+from totemviz.totem import effects as totem
+from totemviz.trace import events as ev
+from totemviz.trace.events import Event
+
+MAX_HOPS_PER_WRITE = 100
+"""An upper limit on the token hops that a write needs, used to decide whether latency explains a slow write."""
+
+
+class WriteRules(NetworkRules, ProcessRules):
+    """The rules for writes that fail or are slow, and for the changes and modes of pmxcfs."""
+
+    def _find_first_loss(self, verdict_id: int) -> int:
+        """Return the ID of the first of the consecutive reports in which a node had no quorum, given a later one."""
+        while True:
+            verdict = self.timeline[verdict_id]
+            earlier = self._find_previous(corosync.QuorumChanged, verdict.node, verdict)
+            is_same_process = earlier > self._find_previous(ev.ProcessStarted, ("corosync", verdict.node), verdict)
+            if not is_same_process or self.timeline[earlier].body.quorate:
+                return verdict_id
+            verdict_id = earlier
+
+    def _why_tree_loaded(self, event: Event, body: pmxcfs.TreeLoaded) -> Cause | None:
+        """Attribute the tree that pmxcfs loads at startup to the kill of the previous process."""
+        return Cause(
+            self._find_previous(ev.ProcessKilled, ("pmxcfs", event.node), event), "data that wasn't on the disk is lost"
+        )
+
+    def _why_write_finished(self, event: Event, body: ev.WriteFinished) -> Cause | None:
+        """Attribute a failed write to the lack of pmxcfs or quorum, and a slow write to a block or a new membership."""
+        if body.write <= 0 or body.result is None:
+            return None
+        if -body.result == Errno.ENOTCONN:
+            ended = self._find_previous((ev.ProcessKilled, pmxcfs.PmxcfsExited), ("pmxcfs", event.node), event)
+            stop = self._find_previous(ev.Intervened, ("stop_services", event.node), event)  # It unmounts first.
+            return Cause(max(ended, stop), "pmxcfs isn't running")
+        if -body.result == Errno.EEXIST:
+            return Cause(self._find_competing_change(event, body), "the name is already in use")
+        if -body.result == Errno.EIO and (fault := self._find_database_fault(event)):
+            return fault
+        if -body.result == Errno.EBUSY and (left := self._find_exit_from_group(event)) >= 0:
+            return Cause(left, "pmxcfs can't send changes")
+        if -body.result in (Errno.EACCES, Errno.EPERM):
+            lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+            lacks_quorum = 0 <= lost == self._find_previous(corosync.QuorumChanged, event.node, event)
+            if lacks_quorum or 0 <= self._find_last_sync(event) < lost:  # pmxcfs can learn late that quorum is back.
+                return Cause(self._find_first_loss(lost), "/etc/pve is read-only without quorum")
+            return self._find_disconnection(event)
+        if -body.result == Errno.EBUSY and (disconnection := self._find_disconnection(event)):
+            return disconnection
+        started_ns, resume = event.time_ns - body.took_ns, event
+        while (resumed := self._find_previous(ev.ProcessResumed, event.node, resume)) >= 0:
+            resume = self.timeline[resumed]
+            if resume.time_ns < started_ns:
+                break
+            if 2 * min(resume.body.blocked_ns, resume.time_ns - started_ns) > body.took_ns:
+                blocked = self._find_previous(ev.ProcessBlocked, (event.node, resume.body.processes), resume)
+                return Cause(blocked, "the write has to wait")
+        return self._find_blocked_peer(event, body) or self._find_delay_in_ring(event, body)
+
+    def _find_blocked_peer(self, event: Event, body: ev.WriteFinished) -> Cause | None:
+        """Find the block of another node's pmxcfs that has held up a synchronization for most of a write's wait."""
+        if body.took_ns < BRIEF_NS or not self._is_simulated:
+            return None
+        started = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "START_SYNC", event.node), event)
+        for node in self._node_ids.values():
+            resumed = self._find_latest(ev.ProcessResumed, [("pmxcfs", node)], event, BRIEF_NS)
+            if 0 <= started < resumed < self._find_last_sync(event):
+                resume = self.timeline[resumed]
+                if 2 * min(resume.body.blocked_ns, resume.time_ns - self.timeline[started].time_ns) > body.took_ns:
+                    blocked = self._find_previous(ev.ProcessBlocked, ("pmxcfs", node), resume)
+                    return Cause(blocked, "the write has to wait")
+        return None
+
+    def _find_delay_in_ring(self, event: Event, body: ev.WriteFinished) -> Cause:
+        """Find the new membership that a write has waited for, or else the latency that makes each lap slow."""
+        installed = self._find_latest(totem.MembershipInstalled, [event.node], event, body.took_ns)
+        if installed < 0 and self._is_simulated:  # Clients can send again only when the votes have been counted.
+            installed = self._find_latest(corosync.QuorumChanged, [event.node], event, body.took_ns)
+        if installed >= 0 or body.took_ns < BRIEF_NS or not self._is_simulated:
+            return Cause(installed, "the write had to wait for it")
+        gather = self._find_previous(totem.StateEntered, ("gather", event.node), event)
+        if gather > self._find_previous(totem.MembershipInstalled, event.node, event):
+            return Cause(gather, "the write can't complete without a membership")
+        delays = (self._find_start_of("delay_ns", pair, event) for pair in permutations(self._node_ids.values(), 2))
+        long = (
+            one for one in delays if one >= 0 and self.timeline[one].body.delay_ns * MAX_HOPS_PER_WRITE > body.took_ns
+        )
+        return Cause(max(long, default=-1), "the token is slow")
+
+    def _find_competing_change(self, event: Event, body: ev.WriteFinished) -> int:
+        """Return the ID of the change that took the name that a write wanted, or -1."""
+        if (refused := self._find_latest(pmxcfs.ChangeApplied, [event.node], event, body.took_ns)) < 0:
+            return -1
+        change = self.timeline[refused].body
+        name = basename(change.path)  # A guest's file has the same name in the directory of every node.
+        name = name.partition(".tmp.")[0] if change.operation == "rename" else name
+        return self._find_previous(pmxcfs.ChangeApplied, (event.node, name), self.timeline[refused])
+
+    def _find_last_sync(self, event: Event) -> int:
+        """Return the ID of the latest event in which pmxcfs on the event's node became synchronized, or -1."""
+        return self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+
+    def _find_disconnection(self, event: Event) -> Cause | None:
+        """Find the exit of corosync after which a simulated pmxcfs hasn't synchronized yet."""
+        ended = self._find_previous((ev.ProcessKilled, corosync.DaemonExited), ("corosync", event.node), event)
+        joined = self._find_last_sync(event)
+        return Cause(ended, "pmxcfs isn't connected to corosync") if ended > joined and self._is_simulated else None
+
+    def _why_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
+        """Attribute a simulated pmxcfs that leaves its group or fails to a lack of quorum, a disk, or a rejoin."""
+        if body.mode not in ("LEAVE", "ERROR") or not self._is_simulated:
+            return None
+        lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+        is_latest = lost == self._find_previous(corosync.QuorumChanged, event.node, event)
+        if (
+            body.mode == "LEAVE"
+            and lost >= 0
+            and (is_latest or event.time_ns - self.timeline[lost].time_ns <= BRIEF_NS)
+        ):
+            return Cause(lost, "a change was still in transit")
+        if fault := self._find_database_fault(event):
+            return fault
+        # Until it has synchronized, pmxcfs can get a message from a member that it doesn't know yet.
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        started = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event)
+        change = max(self._find_exit_from_group(event), started, installed)
+        joined = self._find_last_sync(event)
+        return Cause(change, "pmxcfs hasn't synchronized yet") if body.mode == "LEAVE" and change > joined else None
+
+    def _find_database_fault(self, event: Event) -> Cause | None:
+        """Find the disk fault that makes pmxcfs fail. It remembers a failed write even if the disk is repaired."""
+        fault = self._find_disk_fault(WRITE_FAULTS, event)
+        started = self._find_previous(ev.ProcessStarted, ("pmxcfs", event.node), event)
+        is_over = fault < self._find_previous(ev.DiskRepaired, event.node, event) < started
+        return Cause(fault, "a write to config.db has failed") if fault >= 0 and not is_over else None
+
+    def _find_exit_from_group(self, event: Event) -> int:
+        """Return the ID of the event in which a simulated pmxcfs left its CPG group, or -1 if it is a member again."""
+        keys = [("dcdb", mode, event.node) for mode in ("LEAVE", "ERROR")]
+        left = self._find_latest(pmxcfs.DfsmModeChanged, keys, event, event.time_ns)
+        joined = self._find_last_sync(event)
+        return left if left > joined and self._is_simulated else -1
+
+    def _why_change_applied(self, event: Event, body: pmxcfs.ChangeApplied) -> Cause | None:
+        """Attribute a forced unlock to the lock's expiry, and a change that shared a packet to its own write."""
+        if body.operation == "unlock":
+            return Cause(self._find_previous(pmxcfs.LockExpired, body.path, event), "so it notifies all nodes")
+        delivery = self.timeline[event.cause].body if event.cause >= 0 else None
+        if not isinstance(delivery, corosync.CpgDelivered):
+            return None
+        ordered = self._find_previous(totem.MessageOrdered, (delivery.nodeid, delivery.seq), event)
+        if ordered < 0 or len(self.timeline[ordered].body.numbers) < 2:
+            return None
+        # The chain of a packet follows its last message, which can belong to another client.
+        if (queued := self._find_previous(pmxcfs.ChangeQueued, (body.nodeid, body.count), event)) < 0:
+            return None
+        call = self._find_previous(ev.SystemCallMade, (body.nodeid, self.timeline[queued].body.call_id), event)
+        write = self.timeline[call].body.write if call >= 0 else None
+        return Cause(self._find_previous(ev.WriteStarted, (body.nodeid, write), event))
+
+    def _why_change_committed(self, event: Event, body: pmxcfs.ChangeCommitted) -> Cause | None:
+        """Attribute the adoption of another node's tree to the start of the synchronization."""
+        started = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "START_SYNC", event.node), event)
+        return Cause(started, "the leader has another tree") if body.rows else None
