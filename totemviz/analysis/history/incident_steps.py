@@ -15,11 +15,18 @@ import msgspec
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.corosync.effects import QuorumChanged
+from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 MAX_SEARCH_STEPS = 3000
 """The number of events that the search for a cause follows backward."""
+
+ABSENCE_KINDS = ("node_silent", "node_missed", "log_broke_off", f"finding:{PLANNED_STOP_FINDING}")
+"""The steps that mean that a node is absent."""
+
+EXIT_KINDS = (*ABSENCE_KINDS[2:], "corosync_exited", "process_crashed", "fenced", "powered_off")
+"""The steps that already tell the user that a node's corosync is gone."""
 
 ROUTINE_ACTIONS = frozenset({"write", "write_in_place", "mkdir", "rename", "delete", "create_guest"})
 """The interventions that are ordinary use of the cluster, and aren't steps unless they disrupt an HA-managed guest."""
@@ -207,6 +214,17 @@ class IncidentStep:
             if node in fault.nodes
         )
 
+    def set_detail(self, event: ev.Event, detail: str) -> None:
+        """Set the detail for one of this step's events. If its other events have another one, use the default."""
+        self.detail = detail if self.event_id == event.id or detail == self.detail else ""
+
+    def add_guest(self, event: ev.Event, guest: str) -> None:
+        """Add the guest of one of this step's events. The same step for another guest is no repetition."""
+        if guest not in self.guests:
+            self.guests.append(guest)
+            self.spread_ns = max(self.spread_ns, event.time_ns - self.time_ns)
+            self.repeats_ns.clear()
+
     def count_repeats(self, node: int) -> int:
         """Return how many times the step was repeated on a node. A repetition might affect only some nodes."""
         return len(self.reports_ns[node]) - 1 if node in self.reports_ns else 0
@@ -323,6 +341,10 @@ class StepChain:
         later = takewhile(lambda other: other is not step, reversed(self.steps))
         is_in_order = not added or all(added.isdisjoint(other.nodes) for other in later)
         return is_in_order and _collect_origins(causes) == _collect_origins(step.causes)
+
+    def add_on_node(self, kind: str, event: ev.Event, causes: list[IncidentStep] | None = None) -> IncidentStep:
+        """Add and return a step that affects the node on which the event occurred, if there is such a node."""
+        return self.add(kind, event, [event.node] if event.node else [], causes=causes)
 
     def add_action(self, kind: str, event: ev.Event, nodes: list[int], process: str, detail: str) -> IncidentStep:
         """Add and return the step for an intervention. Only identical, simultaneous interventions share a step."""

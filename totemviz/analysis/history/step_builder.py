@@ -1,23 +1,21 @@
 """The rules that say which events and which changes of facts are steps of an incident.
 
 Their causes come from `CausalGraph`. A `ProblemReported` event brings its own text, so a new kind of finding needs no
-rule here.
+rule here. The rules for memberships are in `membership_steps` and `departure_steps`, and those for HA in `ha_steps`.
 """
 
 from __future__ import annotations
 
-import re
 import textwrap
-from collections.abc import Collection
 
 import msgspec
 
 from totemviz.analysis.causal_index import find_removed_guest
-from totemviz.analysis.causal_rules.cause import BECAUSE
-from totemviz.analysis.causal_rules.ha import MAX_LOCK_EXPIRY_NS
+from totemviz.analysis.history.ha_steps import HaSteps
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
-    RECURRENCE_WINDOW_NS,
+    ABSENCE_KINDS,
+    EXIT_KINDS,
     REPEAT_WINDOW_NS,
     ROUTINE_ACTIONS,
     STEP_TYPES,
@@ -27,6 +25,12 @@ from totemviz.analysis.history.incident_steps import (
 )
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.lost_writes import LostWriteFinder
+from totemviz.analysis.history.membership_steps import MembershipSteps
+from totemviz.analysis.history.recoveries import (
+    REPAIR_ACTIONS,
+    find_recovery_causes,
+    find_recurring_fault,
+)
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.formatting import format_duration
 from totemviz.narration.templates import ENGINE
@@ -45,8 +49,6 @@ from totemviz.state.facts import (
     Status,
     get_disk_fault_status,
 )
-from totemviz.state.node import MIGRATING_STATES
-from totemviz.state.votes import count_votes
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -58,27 +60,11 @@ MAX_CARD_TEXT_WIDTH = 28
 
 
 MAX_REBOOT_NS = 600 * SECOND
-_ABSENCE_KINDS = ("node_silent", "node_missed", "log_broke_off", f"finding:{PLANNED_STOP_FINDING}")
-"""The steps that mean that a node is absent. A boot within `MAX_REBOOT_NS` ends the absence."""
-
-_EXIT_KINDS = (*_ABSENCE_KINDS[2:], "corosync_exited", "process_crashed", "fenced", "powered_off")
-"""The steps that already tell the user that a node's corosync is gone."""
+"""A boot within this time ends the absence of a node."""
 
 _SILENCE_KINDS = ("node_silent", "node_missed", "node_isolated", "node_stalled")
-_REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
-"""The steps that already explain a new membership with the same members."""
 
 _TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
-_REPAIRS = ("heal", "repair_disk", "restart")
-_ADMINISTRATION = (
-    *("add_node", "edit_conf", "expected_votes", "reload_conf", "restart_service", "shutdown", "stop_services"),
-    *_REPAIRS,
-)
-"""The interventions that can cause a recovery or a clean departure, whose causal path can also contain faults."""
-
-_PEERS_LOST = msgspec.structs.replace(STEP_TYPES["removed"], verb="loses its peers", plural_verb="lose peers")
-"""The type of a removal that so far only the removed nodes have reported."""
-
 _KINDS_BY_EVENT: dict[type, str] = {
     ev.BootStalled: "boot_stalled",
     ev.HaCommandIgnored: "command_ignored",
@@ -106,13 +92,8 @@ class StepBuilder:
     def __init__(self, data: HistoryData) -> None:
         self._known_quorum: dict[FactKey, Status] = {}
         self._data, self._chain = data, data.chain
+        self._memberships = MembershipSteps(data)
         self._lost_writes = LostWriteFinder(data.graph.timeline)
-        self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
-        """The ring ID and the step of the latest membership that gained a node."""
-        self._minorities: dict[int, IncidentStep] = {}
-        """The step in which each simulated node formed its own membership, if the node hasn't been removed yet."""
-        self._unchanged_ns: dict[int, int] = {}
-        """When each node formed its current membership, if the members are the same as in the previous one."""
         self._cut_links: set[tuple[int, int]] = set()
         self._switch_back_ns = 0
         """When the failed switch works again. With a redundant link, its failure cuts no link."""
@@ -124,13 +105,10 @@ class StepBuilder:
         self._forced_quorums: dict[int, IncidentStep] = {}
         """Maps each node to the latest successful `pvecm expected` on another node, until the node adopts a tree."""
         self._supported_by_qdevice: set[int] = set()
-        self._capturing_nodes: set[int] = set()
-        self._master = ev.UNKNOWN
-        """The node that most recently became the HA master."""
-        self._member_since_ns: dict[int, int] = {}
-        """When the current corosync process of each recorded node was first seen in a membership with others."""
         self.handlers: Handlers = {
-            **dict.fromkeys(_KINDS_BY_EVENT, lambda event, body: self._add(_KINDS_BY_EVENT[type(body)], event)),
+            **dict.fromkeys(
+                _KINDS_BY_EVENT, lambda event, body: self._chain.add_on_node(_KINDS_BY_EVENT[type(body)], event)
+            ),
             ev.Intervened: self._on_intervened,
             ev.NodeFenced: self._on_node_fenced,
             ev.CorosyncRepliedToTool: self._on_tool_answered,
@@ -147,33 +125,14 @@ class StepBuilder:
             ev.HostLinkChanged: self._on_knet_link_changed,
             ev.CaptureGap: self._on_capture_gap,
             ev.NodeSilent: self._on_node_silent,
-            totem.MembershipInstalled: self._on_membership_installed,
+            totem.MembershipInstalled: self._memberships.add_membership,
             QuorumChanged: self._on_quorum_changed,
             ev.QdeviceVoted: self._on_qdevice_voted,
             ev.WriteFinished: self._on_write_finished,
             pmxcfs.DfsmModeChanged: self._on_dfsm_mode_changed,
             pmxcfs.ChangeCommitted: self._on_change_committed,
-            ev.LrmStateChanged: self._on_lrm_state_changed,
-            ev.WatchdogWarned: self._on_watchdog_warned,
-            ev.WatchdogExpired: self._on_watchdog_expired,
-            pmxcfs.LockExpired: self._on_lock_expired,
-            ev.HaStateChanged: self._on_ha_state_changed,
-            ev.GuestStarted: self._on_guest_started,
-            ev.GuestStartFailed: self._on_guest_start_failed,
-            ev.GuestMigrationFailed: self._on_migration_failed,
-            ev.GuestStopped: self._on_guest_stopped,
+            **HaSteps(data).handlers,
         }
-
-    def _add(self, kind: str, event: ev.Event, causes: list[IncidentStep] | None = None) -> IncidentStep:
-        return self._chain.add(kind, event, [event.node] if event.node else [], causes=causes)
-
-    def _find_recovery_causes(self, event: ev.Event) -> list[IncidentStep]:
-        """Return the causes of a recovery. Its causal path can lead through the very fault that it ends."""
-        return list(filter(_can_cause_recovery, self._chain.find_causes(event, can_add=False)))
-
-    def _find_recurring_fault(self, kind: str, repairs: list[IncidentStep]) -> IncidentStep | None:
-        """Return the fault that ended without a repair, so that its recovery is counted each time the fault recurs."""
-        return self._chain.get_latest(kind) if self._data.is_simulation and not repairs else None
 
     # Changes of facts
 
@@ -193,7 +152,7 @@ class StepBuilder:
                     self._chain.add("booted", event, [int(change.key.owner)])
             case Component.COROSYNC if old is Status.RUNNING and isinstance(event.body, ev.NodeBooted):
                 if event.id not in self._chain.by_event:  # The log doesn't show how the node went down.
-                    self._add("booted", event)
+                    self._chain.add_on_node("booted", event)
             case Component.PMXCFS | Component.COROSYNC if change.key.owner == event.node:
                 self._add_daemon_change(change, event)
             case Component.QUORUM if new is Status.NO_QUORUM:
@@ -201,15 +160,15 @@ class StepBuilder:
             case Component.QUORUM if new is Status.QUORATE and (
                 old is Status.NO_QUORUM or self._restores_quorum(event)
             ):
-                causes = self._find_recovery_causes(event)
-                loss = self._find_recurring_fault("quorum_lost", causes)
+                causes = find_recovery_causes(self._chain, event)
+                loss = find_recurring_fault(self._data, "quorum_lost", causes)
                 self._chain.add("quorum_regained", event, [int(change.key.owner)], causes=causes, ends=loss)
             case Component.GUEST if new in DUPLICATE_STATUSES and old not in DUPLICATE_STATUSES:
-                _add_guest(self._chain.add("guest_duplicated", event), event, str(change.key.owner))
+                self._chain.add("guest_duplicated", event).add_guest(event, str(change.key.owner))
             case Component.GUEST if isinstance(event.body, ev.GuestStarted):
                 was_stopped = old is Status.STOPPED and self._data.is_simulation and not event.body.source
                 if was_stopped or old in GUEST_OUTAGES or self._ends_logged_outage(event, event.body.guest, old):
-                    _add_guest(self._add("guest_restarted", event), event, event.body.guest)
+                    self._chain.add_on_node("guest_restarted", event).add_guest(event, event.body.guest)
 
     def _restores_quorum(self, event: ev.Event) -> bool:
         """Return whether a simulated node that has just started gains quorum together with nodes that had lost it."""
@@ -223,7 +182,7 @@ class StepBuilder:
         """Return whether a guest in a log starts after its error state, or after it was stopped for a reboot."""
         if self._data.source is not TimelineSource.LOG:
             return False
-        if old is Status.STOPPED and self._chain.find_recent(_EXIT_KINDS, start.time_ns - MAX_REBOOT_NS, [start.node]):
+        if old is Status.STOPPED and self._chain.find_recent(EXIT_KINDS, start.time_ns - MAX_REBOOT_NS, [start.node]):
             return True
         latest = next((step for step in reversed(self._chain.steps) if guest in step.guests), None)
         return latest is not None and latest.kind == "finding:guest_failed"
@@ -241,12 +200,12 @@ class StepBuilder:
         step = self._chain.add("quorum_lost", event, [node], causes=causes, time_ns=time_ns)
         # Log lines within the same second can be out of order.
         step.causes = [cause for cause in step.causes if cause.kind != "rejoined"]
-        _set_detail(step, event, "no quorum at start" if is_at_start and self._data.is_simulation else "")
+        step.set_detail(event, "no quorum at start" if is_at_start and self._data.is_simulation else "")
 
     def _add_daemon_change(self, change: FactChange, event: ev.Event) -> None:
         chain, daemon, new = self._chain, change.key.component, change.fact.status
         if new is Status.FAILED:
-            self._add("pmxcfs_failed", event)
+            self._chain.add_on_node("pmxcfs_failed", event)
         elif new is Status.STALLED and isinstance(event.body, ev.ProcessResumed):
             began_ns = max(0, event.time_ns - event.body.blocked_ns)
             stalls = (step for step in chain.steps if step.kind == "node_stalled" and event.node in step.nodes)
@@ -254,7 +213,7 @@ class StepBuilder:
             chain.by_event[event.id] = shown or chain.add("node_stalled", event, [event.node], time_ns=began_ns)
         elif new in BLOCKED_STATUSES and new is not Status.PAUSED:  # A pause has the step of its intervention.
             pmxcfs_block = chain.by_event.get(event.id)  # In the article model, one event blocks both daemons.
-            self._add(f"{daemon}_blocked", event, None if pmxcfs_block is None else [pmxcfs_block])
+            self._chain.add_on_node(f"{daemon}_blocked", event, None if pmxcfs_block is None else [pmxcfs_block])
         elif change.old_fact.status in BLOCKED_STATUSES and isinstance(event.body, ev.ProcessResumed):
             block = change.old_event
             origin = None if block is None else chain.by_event.get(block.id) or chain.find_causing_action(block)
@@ -302,18 +261,20 @@ class StepBuilder:
         """Add a step if an intervention deletes or renames the configuration file of an HA-managed guest."""
         guest = self._data.facts.state.guests.get(find_removed_guest(body))
         if guest is not None and guest.state:
-            _add_guest(self._chain.add_action(body.action, event, [event.node], "", ""), event, guest.name)
+            self._chain.add_action(body.action, event, [event.node], "", "").add_guest(event, guest.name)
 
     def _on_tool_answered(self, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
         action = self._chain.find_causing_action(event)
         if action is not None and body.answer != "OK":
-            self._add("command_failed", event)
+            self._chain.add_on_node("command_failed", event)
         elif action is not None and action.kind == "expected_votes":
             self._forced_quorums = dict.fromkeys(self._data.names.keys() - {event.node}, action)
 
     def _on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
         if self._chain.find_causing_action(event) is None:
-            self._add("disk_failed", event).detail = LANE_TEMPLATES[get_disk_fault_status(body.fault)].labels[0]
+            self._chain.add_on_node("disk_failed", event).detail = LANE_TEMPLATES[
+                get_disk_fault_status(body.fault)
+            ].labels[0]
 
     def _on_link_changed(self, event: ev.Event, body: ev.LinkChanged) -> None:
         link = body.source, body.target
@@ -332,9 +293,9 @@ class StepBuilder:
     # Hosts and processes
 
     def _on_problem_reported(self, event: ev.Event, body: ev.ProblemReported) -> None:
-        step = self._add(f"finding:{body.finding}", event)
+        step = self._chain.add_on_node(f"finding:{body.finding}", event)
         if body.guest:
-            _add_guest(step, event, body.guest)
+            step.add_guest(event, body.guest)
         role, weight = (StepRole.WARNING, 4) if body.is_harmless else (StepRole.PROBLEM, 7)
         role = StepRole.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
         step.custom_type = StepType(_to_template(body.subject), _to_template(body.summary), role, weight, body.lane)
@@ -343,34 +304,34 @@ class StepBuilder:
         cause = self._chain.by_event.get(event.cause)
         is_planned = cause is not None and cause.type.role is StepRole.NEUTRAL
         if not (self._data.is_simulation or is_planned):
-            self._add("log_broke_off" if body.is_undated else "powered_off", event)
+            self._chain.add_on_node("log_broke_off" if body.is_undated else "powered_off", event)
 
     def _on_booted(self, event: ev.Event, body: ev.NodeBooted) -> None:
         """Add the boot of a node that wasn't known to be offline, unless it is one of the routine boots in a log."""
-        self._member_since_ns.pop(event.node, None)
-        absences = self._chain.find_recent(_ABSENCE_KINDS, event.time_ns - MAX_REBOOT_NS, [event.node])
+        self._memberships.forget_process(event.node)
+        absences = self._chain.find_recent(ABSENCE_KINDS, event.time_ns - MAX_REBOOT_NS, [event.node])
         if not self._data.is_simulation and (event.inferred or absences) and event.id not in self._chain.by_event:
-            self._add("booted", event)
+            self._chain.add_on_node("booted", event)
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         if (body.process, event.node) in self._restarts:
             causes = self._chain.find_causes(event, can_add=False)[:1]
             if causes == [self._restarts.pop((body.process, event.node))]:  # A boot can start the service earlier.
                 self._chain.close("service_started")
-                self._add("service_started", event, causes).process = body.process
+                self._chain.add_on_node("service_started", event, causes).process = body.process
         if body.process == Component.COROSYNC and self._data.is_simulation:
             self._supported_by_qdevice.discard(event.node)  # A node that is still starting has no vote to lose.
         # A capture doesn't show an exit. If the node is back before it is removed, the new process is the only sign.
-        since_ns = self._member_since_ns.pop(event.node, None) if body.process == Component.COROSYNC else None
-        if since_ns is not None and not self._chain.find_recent(_EXIT_KINDS, since_ns, [event.node]):
-            self._add("corosync_restarted", event, [])
+        since_ns = self._memberships.forget_process(event.node) if body.process == Component.COROSYNC else None
+        if since_ns is not None and not self._chain.find_recent(EXIT_KINDS, since_ns, [event.node]):
+            self._chain.add_on_node("corosync_restarted", event, [])
         elif body.process == Component.COROSYNC and self._data.source is TimelineSource.LOG:
-            latest = self._chain.find_recent((*_SILENCE_KINDS, *_EXIT_KINDS, "booted", "rejoined"), 0, [event.node])
+            latest = self._chain.find_recent((*_SILENCE_KINDS, *EXIT_KINDS, "booted", "rejoined"), 0, [event.node])
             if latest and latest[0].kind in _SILENCE_KINDS:  # Nothing else shows that the old process has ended.
-                self._add("corosync_restarted", event, [])
+                self._chain.add_on_node("corosync_restarted", event, [])
 
     def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
-        step = self._add("fenced", event)
+        step = self._chain.add_on_node("fenced", event)
         if body.is_assumed:
             step.detail = "probably"
 
@@ -379,25 +340,25 @@ class StepBuilder:
             self._lost_writes.add_dropped_tree(event)
         is_offline = self._data.facts.get_fact(event.node, Component.HOST).status in OFFLINE_STATUSES
         if not (self._data.is_simulation or is_offline):
-            step = self._add("process_crashed", event)
+            step = self._chain.add_on_node("process_crashed", event)
             step.process, step.detail = body.process, "is killed"  # Logs show this event only for the OOM killer.
 
     def _on_corosync_exited(self, event: ev.Event, body: DaemonExited) -> None:
-        self._member_since_ns.pop(event.node, None)
+        self._memberships.forget_process(event.node)
         if body.reason not in CLEAN_EXIT_REASONS:
-            self._add("corosync_restarted" if body.undated_ns else "corosync_exited", event)
+            self._chain.add_on_node("corosync_restarted" if body.undated_ns else "corosync_exited", event)
 
     def _on_pmxcfs_exited(self, event: ev.Event, body: pmxcfs.PmxcfsExited) -> None:
         if body.signal:
-            self._add("process_crashed", event).process = Component.PMXCFS
+            self._chain.add_on_node("process_crashed", event).process = Component.PMXCFS
 
     # The network
 
     def _on_nic_changed(self, event: ev.Event, body: ev.NicChanged) -> None:
         if body.change != "up":
-            self._add("nic_hung" if body.change == "hung" else "nic_down", event)
+            self._chain.add_on_node("nic_hung" if body.change == "hung" else "nic_down", event)
         elif self._chain.find_recent(["nic_hung", "nic_down"], 0):
-            self._add("nic_up", event)
+            self._chain.add_on_node("nic_up", event)
 
     def _on_knet_link_changed(self, event: ev.Event, body: ev.HostLinkChanged) -> None:
         if body.change == "best" and self._data.is_simulation:
@@ -414,13 +375,13 @@ class StepBuilder:
             step.process, step.detail = f"link {new.name}", f"link {link}"
             self._failovers[node] = step
         elif new.status is Status.LINKS_UP and (failover := self._failovers.pop(node, None)) is not None:
-            causes = self._find_recovery_causes(choice)
+            causes = find_recovery_causes(self._chain, choice)
             self._chain.add("link_up", choice, [node], causes=causes, ends=failover).process = failover.process
 
     def _on_capture_gap(self, event: ev.Event, body: ev.CaptureGap) -> None:
         if body.lasted_ns != ev.UNKNOWN:
             self._chain.close("capture_gap")
-            self._add("capture_gap", event, []).detail = format_duration(body.lasted_ns)
+            self._chain.add_on_node("capture_gap", event, []).detail = format_duration(body.lasted_ns)
 
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
         kind, chain = _KINDS_BY_SILENCE.get(body.silence_kind, "node_silent"), self._chain
@@ -435,173 +396,7 @@ class StepBuilder:
             nodes = body.nodes if body.is_attributed or kind == "token_held" else ()
             chain.add(kind, event, nodes, causes=[] if cause is None else [cause])
 
-    # The membership and quorum
-
-    def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        chain, change = self._chain, self._data.facts.membership_change
-        stops = self._find_stops(event, change.removed) if change.left else []
-        for nodes, causes in chain.group_by_causes(event, change.left, stops):
-            # corosync sends a leave message even when it exits with an error.
-            has_failed = any(stop.kind == "corosync_exited" for stop in causes)
-            _set_detail(chain.add("left", event, nodes, causes=causes), event, "" if has_failed else "cleanly")
-        if removed := sorted({*change.removed, *self._confirm_removals(event, body)}):
-            causes = self._find_removal_causes(event, removed, stops)
-            for group in [(removed, causes)] if change.is_split else chain.group_by_causes(event, removed, causes):
-                self._add_removal(event, body, *group)
-        elif body.unannounced and (latest := self._find_removal(event)) and not self._has_failed_since(latest, body):
-            chain.by_event[event.id] = latest
-            # A capture of an isolated node shows its membership, but not what led to it.
-            found = chain.find_causes(event, can_add=False) if not latest.causes else ()
-            latest.causes += [cause for cause in found if cause.order < latest.order]
-        self._add_new_members(event, body)
-        if self._data.is_simulation:
-            self._add_repeated_membership(event, body)
-        elif self._data.source is TimelineSource.CAPTURE:
-            self._note_captured_members(event, body)
-        elif self._data.source is TimelineSource.LOG and body.members[1:]:
-            self._member_since_ns.setdefault(event.node, event.time_ns)
-
-    def _add_new_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        """Add the steps for the nodes that rejoin a membership or join it for the first time."""
-        chain, change = self._chain, self._data.facts.membership_change
-        if rejoined := change.rejoined or self._find_unseen_rejoin(event, body):
-            self._add_rejoin(event, body, rejoined)
-        elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
-            chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
-        if change.joined:
-            step = chain.add("joined", event, change.joined, causes=None if self._data.is_simulation else [])
-            if self._data.is_simulation and not rejoined:
-                self._rejoin = body.ring_id, step
-
-    def _add_rejoin(self, event: ev.Event, body: totem.MembershipInstalled, nodes: tuple[int, ...]) -> None:
-        """Add the steps for nodes that rejoin. If they form a majority only together, they share their causes."""
-        state, others = self._data.facts.state, set(body.members).difference(nodes)
-        groups = [(list(nodes), self._find_recovery_causes(event))]
-        if nodes[1:] and 2 * count_votes(state, others) > count_votes(state, state.nodes):
-            report = msgspec.structs.replace(event, node=min(others))  # The first report can be from any member.
-            groups = self._chain.group_by_causes(report, *groups[0])
-        for group, found in groups:
-            causes = list(filter(_can_cause_recovery, found))
-            removal = self._find_recurring_fault("removed", causes)
-            self._rejoin = body.ring_id, self._chain.add("rejoined", event, group, causes=causes, ends=removal)
-
-    def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
-        """Return the capturing node if all of its peers come from another membership, which implies its removal."""
-        peers = set(body.members) - {event.node}
-        is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
-        were_apart = len(peers) > 1 and peers == set(body.joined) == set(body.left)
-        return (event.node,) if self._data.source is TimelineSource.CAPTURE and were_apart and not is_shown else ()
-
-    def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        """Add a step if a node has formed a membership with the same peers twice in a row, at different times."""
-        previous_ns = self._unchanged_ns.pop(event.node, None)
-        if body.left or body.joined or not body.members[1:]:
-            return
-        self._unchanged_ns[event.node] = event.time_ns
-        if previous_ns is not None and SECOND < event.time_ns - previous_ns < RECURRENCE_WINDOW_NS:
-            roots = [cause.root for cause in self._chain.find_causes(event, can_add=False)[:1]]
-            latest = self._chain.find_recent(["reformed"], event.time_ns - RECURRENCE_WINDOW_NS)
-            if not latest:
-                self._chain.add("reformed", event, causes=roots)
-            elif event.time_ns - latest[0].last_ns > SECOND:
-                latest[0].repeats_ns.append(event.time_ns)
-
-    def _add_removal(
-        self, event: ev.Event, body: totem.MembershipInstalled, removed: list[int], causes: list[IncidentStep]
-    ) -> None:
-        """Add the step for removed nodes.
-
-        A simulated minority that reports its own removal has only lost its peers so far.
-        """
-        change, latest = self._data.facts.membership_change, self._chain.get_latest("removed")
-        is_minority = self._data.is_simulation and set(removed) <= set(body.members)
-        if self._data.is_simulation and not change.is_split and latest and bool(latest.custom_type) != is_minority:
-            if is_minority and set(removed) <= set(latest.nodes) and causes and set(causes) <= set(latest.causes):
-                self._chain.by_event[event.id] = latest  # The repetition counts once the other nodes confirm it.
-                self._minorities |= dict.fromkeys(removed, latest)
-                return
-            self._chain.close("removed")
-        step = self._chain.add("removed", event, removed, causes=causes)
-        if change.is_split:
-            step.kind, step.custom_type = "split", None
-        elif is_minority:
-            step.custom_type = _PEERS_LOST
-            self._minorities |= dict.fromkeys(removed, step)
-        elif change.removed == body.members and self._is_only_witness(body):
-            step.custom_type = _PEERS_LOST
-        else:
-            removers = self._data.format_nodes(change.removed_by, 5)
-            _set_detail(step, event, f"by {removers}" if removers else "")
-
-    def _confirm_removals(self, event: ev.Event, body: totem.MembershipInstalled) -> list[int]:
-        """Return the nodes that a membership removes, and that had formed their own membership noticeably earlier.
-
-        If both happen at about the same time, the step of their own membership becomes that of their removal. One
-        minority doesn't remove another.
-        """
-        facts = self._data.facts
-        self._minorities = {node: step for node, step in self._minorities.items() if node in facts.departed}
-        if facts.departed.issuperset(body.members):
-            return []
-        absent = self._minorities.keys() & set(body.unannounced) - set(body.members)
-        state, votes = facts.state, count_votes(facts.state, body.members)
-        gone = {node for node in absent if count_votes(state, state.nodes[node].members) < votes}
-        steps = {node: self._minorities.pop(node) for node in gone}
-        recent = {step for step in steps.values() if step.custom_type and event.time_ns - step.time_ns < SECOND}
-        confirmed = {step for step in recent if gone.issuperset(step.nodes)}
-        for step in confirmed:
-            step.custom_type = None
-        return [node for node, step in steps.items() if step not in confirmed]
-
-    def _find_removal(self, event: ev.Event) -> IncidentStep | None:
-        """Return the removal step that a membership repeats. Prefer the node's own removal to the latest removal."""
-        latest = self._chain.get_latest("removed")
-        if latest is None or event.node not in self._data.facts.departed or latest.kind == "split":
-            return latest
-        own = (step for step in reversed(self._chain.steps) if step.kind == "removed" and event.node in step.nodes)
-        return next(own, latest)
-
-    def _has_failed_since(self, removal: IncidentStep, body: totem.MembershipInstalled) -> bool:
-        """Return whether a simulated membership lacks a node that failed after `removal`, such as within a minority."""
-        kinds = (*_EXIT_KINDS, "power_loss", "kill") if self._data.is_simulation else ()
-        return bool(self._chain.find_recent(kinds, removal.last_ns + 1, body.unannounced))
-
-    def _is_only_witness(self, body: totem.MembershipInstalled) -> bool:
-        """Return whether a recording has no log or capture from any of the nodes that left a membership.
-
-        Such a recording doesn't show whether or when those nodes removed the remaining members.
-        """
-        recorded = self._data.logged_nodes if self._data.source is TimelineSource.LOG else self._capturing_nodes
-        return self._data.source is not TimelineSource.SIMULATION and recorded.isdisjoint(body.left)
-
-    def _find_stops(self, event: ev.Event, removed: Collection[int]) -> list[IncidentStep]:
-        """Return the causes of a clean departure, without those of the nodes that were `removed` at the same time."""
-        exits = [cause for cause in self._chain.find_causes(event, can_add=False) if cause.kind == "corosync_exited"]
-        stops = [stop for stop in exits if not set(stop.nodes) <= set(removed)] or self._find_recovery_causes(event)
-        return [stop for stop in stops if not (stop.nodes and set(stop.nodes) <= set(removed))]
-
-    def _find_removal_causes(
-        self, event: ev.Event, removed: Collection[int], stops: list[IncidentStep]
-    ) -> list[IncidentStep]:
-        """Return why nodes were removed, without the `stops` of other nodes that left cleanly at the same time."""
-        causes = [cause for cause in self._chain.find_causes(event) if cause not in stops]
-        nodes = self._data.facts.state.nodes
-        exited = [node for node in removed if node in nodes and not nodes[node].corosync_alive]
-        # A clean stop started the membership change, and corosync on the removed nodes exited during that change.
-        if stops and exited and not causes:
-            return self._chain.find_recent(["corosync_exited"], 0, exited)
-        return causes
-
-    def _note_captured_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        self._capturing_nodes.add(event.node)
-        is_unchanged = not (body.left or body.joined or self._data.facts.state.nodes[event.node].is_ring_inherited)
-        if is_unchanged and not self._chain.find_recent(_REFORMING_KINDS, event.time_ns - RECURRENCE_WINDOW_NS):
-            causes = self._chain.find_causes(event, can_add=False)
-            self._chain.add("formed_again", event, causes=[cause for cause in causes if cause.kind == "token_timeout"])
-        for node in set(body.left) - set(body.members):
-            self._member_since_ns.pop(node, None)
-        for node in body.members if body.members[1:] else ():
-            self._member_since_ns.setdefault(node, event.time_ns)
+    # Quorum
 
     def _on_quorum_changed(self, event: ev.Event, body: QuorumChanged) -> None:
         is_known = self._data.facts.get_fact(event.node, Component.QUORUM).status is Status.NO_QUORUM
@@ -613,7 +408,7 @@ class StepBuilder:
         if outage is not None and outage.kind in ("finding:qdevice_unreachable", "qdevice_lost"):
             self._chain.by_event[event.id] = outage
         elif body.vote != "granted" and (event.node in supported or self._data.source is TimelineSource.LOG):
-            self._add("vote_withheld" if body.vote == "withheld" else "qdevice_lost", event)
+            self._chain.add_on_node("vote_withheld" if body.vote == "withheld" else "qdevice_lost", event)
         (supported.add if body.vote == "granted" else supported.discard)(event.node)
 
     # Writes to /etc/pve
@@ -624,22 +419,26 @@ class StepBuilder:
         if body.result >= 0 and self._data.is_simulation:
             self._lost_writes.add_write(event.node)
         if body.result == -Errno.EEXIST:  # The cause is another write, which has no step.
-            self._add("name_in_use", event, [])
+            self._chain.add_on_node("name_in_use", event, [])
         elif body.result < 0:  # A failure that surfaces when a block ends is due to the block.
-            step = self._add("write_failed", event, [cause.ends or cause for cause in self._chain.find_causes(event)])
+            step = self._chain.add_on_node(
+                "write_failed", event, [cause.ends or cause for cause in self._chain.find_causes(event)]
+            )
             has_quorum = self._data.facts.get_fact(event.node, Component.QUORUM).status is not Status.NO_QUORUM
             if has_quorum and step.event_id == event.id:
                 step.custom_type = msgspec.structs.replace(step.type, place=Component.PMXCFS)
         elif body.took_ns >= SLOW_WRITE_NS:
-            step = self._add("write_slow", event, self._find_delay_causes(event, event.time_ns - body.took_ns))
+            step = self._chain.add_on_node(
+                "write_slow", event, self._find_delay_causes(event, event.time_ns - body.took_ns)
+            )
             # A second slow write on the same node leaves the duration of the first write on the card.
             if step.event_id == event.id or step.nodes[1:] or step.repeats_ns:
-                _set_detail(step, event, format_duration(body.took_ns))
+                step.set_detail(event, format_duration(body.took_ns))
 
     def _find_delay_causes(self, event: ev.Event, started_ns: int) -> list[IncidentStep]:
         """Return the causes of a slow write, excluding repairs made during the write, which only ended the wait."""
         found = self._chain.find_causes(event)
-        causes = [cause for cause in found if cause.kind not in _REPAIRS or cause.time_ns <= started_ns]
+        causes = [cause for cause in found if cause.kind not in REPAIR_ACTIONS or cause.time_ns <= started_ns]
         return causes if causes or not found else self._chain.find_recent(["token_timeout"], started_ns)
 
     def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
@@ -650,7 +449,7 @@ class StepBuilder:
         if (command := self._forced_quorums.pop(event.node, None)) is not None:
             last_writer = min(body.rows, key=lambda row: row.inode).writer
             commands = [command] if last_writer in command.nodes else []
-            self._add("changes_adopted", event, [*self._chain.find_causes(event), *commands])
+            self._chain.add_on_node("changes_adopted", event, [*self._chain.find_causes(event), *commands])
 
     def _on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         if body.mode == "SYNCED":
@@ -667,88 +466,6 @@ class StepBuilder:
                 causes += filter(None, [chain.find_causing_action(lie)])
             chain.add("write_lost", drop, [write.node], causes=causes, time_ns=write.lost_ns)
 
-    # High availability
-
-    def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
-        if body.new == "lost_agent_lock":
-            self._add("lock_lost", event)
-        elif (body.old, body.new) == ("lost_agent_lock", "active"):
-            causes = self._find_recovery_causes(event)
-            loss = self._find_recurring_fault("lock_lost", causes)
-            self._chain.add("lock_regained", event, [event.node], causes=causes, ends=loss)
-
-    def _on_watchdog_warned(self, event: ev.Event, body: ev.WatchdogWarned) -> None:
-        # If one event blocks both daemons, it is pmxcfs that the LRM waits for.
-        block = self._chain.by_event.get(event.cause)
-        shared = [cause for cause in block.causes if cause.event_id == block.event_id] if block is not None else []
-        causes = shared or self._chain.find_causes(event)
-        # A fault during the countdown doesn't bring the warning forward.
-        self._add("watchdog_warned", event, causes[:1] if self._data.is_simulation else causes)
-
-    def _on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
-        _set_detail(self._add("watchdog_expired", event), event, "" if body.silent_s else "updates stop")
-
-    def _on_lock_expired(self, event: ev.Event, body: pmxcfs.LockExpired) -> None:
-        if match := re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path):
-            state = self._data.facts.state
-            nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
-            step = self._chain.add("lock_expired", event, nodes)
-            if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
-                step.detail = "found expired"
-            waiting = (
-                guest
-                for guest in state.guests.values()
-                if guest.state == "fence" or (state.is_simulated and guest.down_since_ns >= 0)
-            )
-            step.guests = sorted(guest.name for guest in waiting if guest.home in (0, *step.nodes))
-
-    def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
-        if (body.subject, body.new) == ("service", "recovery"):
-            _add_guest(self._chain.add("guest_recovered", event), event, body.name)
-        elif (body.subject, body.new) == ("crm", "master") and self._data.source is not TimelineSource.CAPTURE:
-            self._add_master_change(event)
-        elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
-            _add_guest(self._chain.add("guest_given_up", event), event, body.name)
-        elif body.new in MIGRATING_STATES and self._is_stopped(body.name):  # A live migration has its own step.
-            _add_guest(self._chain.add("guest_relocated", event), event, body.name)
-        elif body.old in MIGRATING_STATES and self._data.facts.state.guests[body.name].migration_failed_ns >= 0:
-            _add_guest(self._chain.add("migration_failed", event), event, body.name)
-
-    def _add_master_change(self, event: ev.Event) -> None:
-        """Add a step for a new HA master after a failure, because no guest is recovered until it has taken over."""
-        previous, self._master = self._master, event.node
-        since_ns = event.time_ns - 2 * MAX_LOCK_EXPIRY_NS
-        if self._data.is_simulation:
-            if previous not in (ev.UNKNOWN, event.node):
-                is_explained = self._data.graph.find_causes(event)[0].relation != BECAUSE
-                self._add("master_changed", event, None if is_explained else [])
-        elif previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
-            self._add("master_changed", event, self._chain.find_recent(["removed"], since_ns, [previous]))
-
-    def _is_stopped(self, guest: str) -> bool:
-        """Return whether a guest of a simulation isn't running on any node."""
-        return self._data.is_simulation and not self._data.facts.state.guests[guest].runs_on
-
-    def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
-        if body.source and self._data.is_simulation:
-            _add_guest(self._add("guest_migrated", event), event, body.guest)
-
-    def _on_guest_start_failed(self, event: ev.Event, body: ev.GuestStartFailed) -> None:
-        _add_guest(self._add("guest_start_failed", event), event, body.guest)
-
-    def _on_migration_failed(self, event: ev.Event, body: ev.GuestMigrationFailed) -> None:
-        """Add a step whose causes are the fault on the target and whatever began the migration."""
-        chain, graph = self._chain, self._data.graph
-        request = graph.timeline[graph.find_causes(event)[-1].event_id]
-        causes = [*chain.find_causes(event), *chain.find_causes(request, can_add=False)]
-        _add_guest(chain.add("migration_aborted", event, [body.target], causes=causes), event, body.guest)
-
-    def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
-        if body.reason == "crashed" and not self._data.is_simulation:  # A simulation shows the intervention.
-            _add_guest(self._chain.add("guest_crashed", event), event, body.guest)
-        elif body.reason == "crashed" and (action := self._chain.find_causing_action(event)):
-            _add_guest(action, event, body.guest)
-
 
 def split_description(text: str) -> tuple[str, str]:
     """Return the two lines of a card for a text. They have similar lengths, and a long text is shortened."""
@@ -762,23 +479,6 @@ def _ends_fault(body: ev.Intervened) -> bool:
     fields = body.arguments
     is_normal_delay = fields.get("jitter") == 0 and fields["delay"] <= ev.NORMAL_DELAY_NS
     return is_normal_delay or fields.get("power") == "on" or fields.get("percent") == 0
-
-
-def _can_cause_recovery(step: IncidentStep) -> bool:
-    return step.type.role in (StepRole.SUCCESS, StepRole.NEUTRAL) or step.ends_fault or step.kind in _ADMINISTRATION
-
-
-def _set_detail(step: IncidentStep, event: ev.Event, detail: str) -> None:
-    """Set the detail of the step of an event. If the step's other events have another one, use the default instead."""
-    step.detail = detail if step.event_id == event.id or detail == step.detail else ""
-
-
-def _add_guest(step: IncidentStep, event: ev.Event, guest: str) -> None:
-    """Add a guest to a step. The same step for another guest is no repetition."""
-    if guest not in step.guests:
-        step.guests.append(guest)
-        step.spread_ns = max(step.spread_ns, event.time_ns - step.time_ns)
-        step.repeats_ns.clear()
 
 
 def _to_template(text: str) -> str:

@@ -1,0 +1,204 @@
+"""The steps of an incident in which nodes leave a membership cleanly or are removed from it.
+
+Each node reports its own view of a new membership, so one failure arrives as several events, which can be seconds
+apart. `FactLog.membership_change` says what is new about each report. The reports of a removal become steps as follows:
+
+1. If a minority reports first, it has only lost its peers, because the other nodes might not have noticed yet. Its step
+   is *unconfirmed*, and its card says "loses its peers".
+2. A later report from a side with more votes confirms the removal. Within a second, the unconfirmed step becomes the
+   step of the removal. After that, the removal gets its own step.
+3. A report with nothing new is attached to the existing step, so that the effects of that report lead back to the step.
+
+Only a simulation tracks minorities in this way. In a recording, a step is unconfirmed if the recording has nothing from
+the other side. If no side has more votes than the other, the step is a split instead of a removal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import msgspec
+
+from totemviz.analysis.history.history_data import HistoryData, TimelineSource
+from totemviz.analysis.history.incident_steps import (
+    EXIT_KINDS,
+    STEP_TYPES,
+    IncidentStep,
+)
+from totemviz.analysis.history.recoveries import (
+    find_recovery_causes,
+)
+from totemviz.state.votes import count_votes
+from totemviz.totem import effects as totem
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+_UNCONFIRMED = msgspec.structs.replace(STEP_TYPES["removed"], verb="loses its peers", plural_verb="lose peers")
+"""The type of a removal that so far only the removed nodes have reported."""
+
+
+class DepartureSteps:
+    """Adds the steps for the nodes that are missing from a membership. Pass each membership to `add_membership`."""
+
+    def __init__(self, data: HistoryData) -> None:
+        self._data, self._chain = data, data.chain
+        self._minority_steps: dict[int, IncidentStep] = {}
+        """The step in which each simulated node formed its own membership, if the node hasn't been removed yet."""
+        self._capturing_nodes: set[int] = set()
+
+    def add_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Add the steps for the nodes that have left a membership or were removed from it."""
+        stops = self._add_clean_departures(event)
+        if removed := sorted({*self._data.facts.membership_change.removed, *self._confirm_removals(event, body)}):
+            self._add_removals(event, body, removed, stops)
+        elif body.unannounced:
+            self._attach_to_known_removal(event, body)
+        if self._data.source is TimelineSource.CAPTURE:
+            self._capturing_nodes.add(event.node)
+
+    # Clean departures
+
+    def _add_clean_departures(self, event: ev.Event) -> list[IncidentStep]:
+        """Add the steps for the nodes that sent a leave message, and return the steps that stopped those nodes."""
+        change = self._data.facts.membership_change
+        stops = self._find_stops(event, change.removed) if change.left else []
+        for nodes, causes in self._chain.group_by_causes(event, change.left, stops):
+            # corosync sends a leave message even when it exits with an error.
+            has_failed = any(stop.kind == "corosync_exited" for stop in causes)
+            self._chain.add("left", event, nodes, causes=causes).set_detail(event, "" if has_failed else "cleanly")
+        return stops
+
+    def _find_stops(self, event: ev.Event, removed: Collection[int]) -> list[IncidentStep]:
+        """Return the causes of a clean departure, without those of the nodes that were `removed` at the same time."""
+        exits = [cause for cause in self._chain.find_causes(event, can_add=False) if cause.kind == "corosync_exited"]
+        stops = [stop for stop in exits if not set(stop.nodes) <= set(removed)] or find_recovery_causes(
+            self._chain, event
+        )
+        return [stop for stop in stops if not (stop.nodes and set(stop.nodes) <= set(removed))]
+
+    # New removals
+
+    def _add_removals(
+        self, event: ev.Event, body: totem.MembershipInstalled, removed: list[int], stops: list[IncidentStep]
+    ) -> None:
+        """Add one step for a split, or else one for each group of removed nodes that have the same causes."""
+        all_causes = self._find_removal_causes(event, removed, stops)
+        if self._data.facts.membership_change.is_split:
+            step = self._chain.add("removed", event, removed, causes=all_causes)
+            step.kind, step.custom_type = "split", None
+            return
+        for nodes, causes in self._chain.group_by_causes(event, removed, all_causes):
+            if self._data.is_simulation and set(nodes) <= set(body.members):
+                self._add_minority(event, nodes, causes)
+            else:
+                self._add_removal(event, body, nodes, causes)
+
+    def _find_removal_causes(
+        self, event: ev.Event, removed: Collection[int], stops: list[IncidentStep]
+    ) -> list[IncidentStep]:
+        """Return why nodes were removed, without the `stops` of other nodes that left cleanly at the same time."""
+        causes = [cause for cause in self._chain.find_causes(event) if cause not in stops]
+        nodes = self._data.facts.state.nodes
+        exited = [node for node in removed if node in nodes and not nodes[node].corosync_alive]
+        # A clean stop started the membership change, and corosync on the removed nodes exited during that change.
+        if stops and exited and not causes:
+            return self._chain.find_recent(["corosync_exited"], 0, exited)
+        return causes
+
+    def _add_minority(self, event: ev.Event, nodes: list[int], causes: list[IncidentStep]) -> None:
+        """Add the unconfirmed step for simulated nodes that have formed their own membership."""
+        latest = self._chain.get_latest("removed")
+        if latest is not None and not _is_unconfirmed(latest):
+            if _is_repeated_by(latest, nodes, causes):
+                self._chain.by_event[event.id] = latest  # The repetition counts once the other nodes confirm it.
+                self._minority_steps |= dict.fromkeys(nodes, latest)
+                return
+            self._chain.close("removed")  # A confirmed step and an unconfirmed step must not be merged.
+        step = self._chain.add("removed", event, nodes, causes=causes)
+        step.custom_type = _UNCONFIRMED
+        self._minority_steps |= dict.fromkeys(nodes, step)
+
+    def _add_removal(
+        self, event: ev.Event, body: totem.MembershipInstalled, nodes: list[int], causes: list[IncidentStep]
+    ) -> None:
+        """Add the step for nodes that a simulated membership has removed, or for any removal in a recording."""
+        change, latest = self._data.facts.membership_change, self._chain.get_latest("removed")
+        if self._data.is_simulation and latest is not None and _is_unconfirmed(latest):
+            self._chain.close("removed")  # A confirmed step and an unconfirmed step must not be merged.
+        step = self._chain.add("removed", event, nodes, causes=causes)
+        if change.removed == body.members and self._is_only_witness(body):
+            step.custom_type = _UNCONFIRMED
+        else:
+            removers = self._data.format_nodes(change.removed_by, 5)
+            step.set_detail(event, f"by {removers}" if removers else "")
+
+    def _is_only_witness(self, body: totem.MembershipInstalled) -> bool:
+        """Return whether a recording has no log or capture from any of the nodes that left a membership.
+
+        Such a recording doesn't show whether or when those nodes removed the remaining members.
+        """
+        recorded = self._data.logged_nodes if self._data.source is TimelineSource.LOG else self._capturing_nodes
+        return self._data.source is not TimelineSource.SIMULATION and recorded.isdisjoint(body.left)
+
+    # Confirmations
+
+    def _confirm_removals(self, event: ev.Event, body: totem.MembershipInstalled) -> list[int]:
+        """Confirm the recent steps of the minorities that a membership removes.
+
+        Returns:
+            The other nodes of those minorities, whose removal needs its own step.
+        """
+        steps = self._pop_outvoted_minorities(body)
+        confirmed = {
+            step
+            for step in steps.values()
+            if _is_unconfirmed(step) and event.time_ns - step.time_ns < SECOND and set(step.nodes) <= steps.keys()
+        }
+        for step in confirmed:
+            step.custom_type = None
+        return [node for node, step in steps.items() if step not in confirmed]
+
+    def _pop_outvoted_minorities(self, body: totem.MembershipInstalled) -> dict[int, IncidentStep]:
+        """Stop tracking the nodes of the minorities that a membership removes, and return their steps by node ID."""
+        state, departed = self._data.facts.state, self._data.facts.departed
+        self._minority_steps = {node: step for node, step in self._minority_steps.items() if node in departed}
+        if departed.issuperset(body.members):
+            return {}  # One minority doesn't remove another.
+        absent = self._minority_steps.keys() & (set(body.unannounced) - set(body.members))
+        votes = count_votes(state, body.members)
+        outvoted = (node for node in absent if count_votes(state, state.nodes[node].members) < votes)
+        return {node: self._minority_steps.pop(node) for node in outvoted}
+
+    # Further reports of a known removal
+
+    def _attach_to_known_removal(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Make a report part of the step of the removal that it repeats, if there is one."""
+        removal = self._find_known_removal(event)
+        if removal is None or self._has_failed_since(removal, body):
+            return
+        self._chain.by_event[event.id] = removal
+        if not removal.causes:  # A capture of an isolated node shows its membership, but not what led to it.
+            causes = self._chain.find_causes(event, can_add=False)
+            removal.causes += [cause for cause in causes if cause.order < removal.order]
+
+    def _find_known_removal(self, event: ev.Event) -> IncidentStep | None:
+        """Return the removal step that a membership repeats. Prefer the node's own removal to the latest removal."""
+        latest = self._chain.get_latest("removed")
+        if latest is None or event.node not in self._data.facts.departed or latest.kind == "split":
+            return latest
+        own = (step for step in reversed(self._chain.steps) if step.kind == "removed" and event.node in step.nodes)
+        return next(own, latest)
+
+    def _has_failed_since(self, removal: IncidentStep, body: totem.MembershipInstalled) -> bool:
+        """Return whether a simulated membership lacks a node that failed after `removal`, such as within a minority."""
+        kinds = (*EXIT_KINDS, "power_loss", "kill") if self._data.is_simulation else ()
+        return bool(self._chain.find_recent(kinds, removal.last_ns + 1, body.unannounced))
+
+
+def _is_unconfirmed(removal: IncidentStep) -> bool:
+    return removal.custom_type is _UNCONFIRMED
+
+
+def _is_repeated_by(removal: IncidentStep, nodes: list[int], causes: list[IncidentStep]) -> bool:
+    """Return whether an earlier removal already has these nodes and these causes, of which there must be some."""
+    return set(nodes) <= set(removal.nodes) and bool(causes) and set(causes) <= set(removal.causes)

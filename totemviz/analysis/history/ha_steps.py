@@ -1,0 +1,117 @@
+"""The steps of an incident that concern HA: locks, watchdogs, the HA master, and guests."""
+
+from __future__ import annotations
+
+import re
+
+from totemviz.analysis.causal_rules.cause import BECAUSE
+from totemviz.analysis.causal_rules.ha import MAX_LOCK_EXPIRY_NS
+from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
+from totemviz.analysis.history.recoveries import (
+    find_recovery_causes,
+    find_recurring_fault,
+)
+from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.state.node import MIGRATING_STATES
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+
+class HaSteps:
+    """Adds the steps for the events of the HA daemons and the watchdog. `StepBuilder` includes its `handlers`."""
+
+    def __init__(self, data: HistoryData) -> None:
+        self._data, self._chain = data, data.chain
+        self._master = ev.UNKNOWN
+        """The node that most recently became the HA master."""
+        self.handlers: Handlers = {
+            ev.LrmStateChanged: self._on_lrm_state_changed,
+            ev.WatchdogWarned: self._on_watchdog_warned,
+            ev.WatchdogExpired: self._on_watchdog_expired,
+            pmxcfs.LockExpired: self._on_lock_expired,
+            ev.HaStateChanged: self._on_ha_state_changed,
+            ev.GuestStarted: self._on_guest_started,
+            ev.GuestStartFailed: self._on_guest_start_failed,
+            ev.GuestMigrationFailed: self._on_migration_failed,
+            ev.GuestStopped: self._on_guest_stopped,
+        }
+
+    def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
+        if body.new == "lost_agent_lock":
+            self._chain.add_on_node("lock_lost", event)
+        elif (body.old, body.new) == ("lost_agent_lock", "active"):
+            causes = find_recovery_causes(self._chain, event)
+            loss = find_recurring_fault(self._data, "lock_lost", causes)
+            self._chain.add("lock_regained", event, [event.node], causes=causes, ends=loss)
+
+    def _on_watchdog_warned(self, event: ev.Event, body: ev.WatchdogWarned) -> None:
+        # If one event blocks both daemons, it is pmxcfs that the LRM waits for.
+        block = self._chain.by_event.get(event.cause)
+        shared = [cause for cause in block.causes if cause.event_id == block.event_id] if block is not None else []
+        causes = shared or self._chain.find_causes(event)
+        # A fault during the countdown doesn't bring the warning forward.
+        self._chain.add_on_node("watchdog_warned", event, causes[:1] if self._data.is_simulation else causes)
+
+    def _on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
+        self._chain.add_on_node("watchdog_expired", event).set_detail(event, "" if body.silent_s else "updates stop")
+
+    def _on_lock_expired(self, event: ev.Event, body: pmxcfs.LockExpired) -> None:
+        if match := re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path):
+            state = self._data.facts.state
+            nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
+            step = self._chain.add("lock_expired", event, nodes)
+            if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
+                step.detail = "found expired"
+            waiting = (
+                guest
+                for guest in state.guests.values()
+                if guest.state == "fence" or (state.is_simulated and guest.down_since_ns >= 0)
+            )
+            step.guests = sorted(guest.name for guest in waiting if guest.home in (0, *step.nodes))
+
+    def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
+        if (body.subject, body.new) == ("service", "recovery"):
+            self._chain.add("guest_recovered", event).add_guest(event, body.name)
+        elif (body.subject, body.new) == ("crm", "master") and self._data.source is not TimelineSource.CAPTURE:
+            self._add_master_change(event)
+        elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
+            self._chain.add("guest_given_up", event).add_guest(event, body.name)
+        elif body.new in MIGRATING_STATES and self._is_stopped(body.name):  # A live migration has its own step.
+            self._chain.add("guest_relocated", event).add_guest(event, body.name)
+        elif body.old in MIGRATING_STATES and self._data.facts.state.guests[body.name].migration_failed_ns >= 0:
+            self._chain.add("migration_failed", event).add_guest(event, body.name)
+
+    def _add_master_change(self, event: ev.Event) -> None:
+        """Add a step for a new HA master after a failure, because no guest is recovered until it has taken over."""
+        previous, self._master = self._master, event.node
+        since_ns = event.time_ns - 2 * MAX_LOCK_EXPIRY_NS
+        if self._data.is_simulation:
+            if previous not in (ev.UNKNOWN, event.node):
+                is_explained = self._data.graph.find_causes(event)[0].relation != BECAUSE
+                self._chain.add_on_node("master_changed", event, None if is_explained else [])
+        elif previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
+            self._chain.add_on_node("master_changed", event, self._chain.find_recent(["removed"], since_ns, [previous]))
+
+    def _is_stopped(self, guest: str) -> bool:
+        """Return whether a guest of a simulation isn't running on any node."""
+        return self._data.is_simulation and not self._data.facts.state.guests[guest].runs_on
+
+    def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
+        if body.source and self._data.is_simulation:
+            self._chain.add_on_node("guest_migrated", event).add_guest(event, body.guest)
+
+    def _on_guest_start_failed(self, event: ev.Event, body: ev.GuestStartFailed) -> None:
+        self._chain.add_on_node("guest_start_failed", event).add_guest(event, body.guest)
+
+    def _on_migration_failed(self, event: ev.Event, body: ev.GuestMigrationFailed) -> None:
+        """Add a step whose causes are the fault on the target and whatever began the migration."""
+        chain, graph = self._chain, self._data.graph
+        request = graph.timeline[graph.find_causes(event)[-1].event_id]
+        causes = [*chain.find_causes(event), *chain.find_causes(request, can_add=False)]
+        chain.add("migration_aborted", event, [body.target], causes=causes).add_guest(event, body.guest)
+
+    def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
+        if body.reason == "crashed" and not self._data.is_simulation:  # A simulation shows the intervention.
+            self._chain.add("guest_crashed", event).add_guest(event, body.guest)
+        elif body.reason == "crashed" and (action := self._chain.find_causing_action(event)):
+            action.add_guest(event, body.guest)

@@ -1,0 +1,108 @@
+"""The steps of an incident in which nodes join or rejoin a membership, or form the same membership again."""
+
+from __future__ import annotations
+
+import msgspec
+
+from totemviz.analysis.history.departure_steps import DepartureSteps
+from totemviz.analysis.history.history_data import HistoryData, TimelineSource
+from totemviz.analysis.history.incident_steps import (
+    RECURRENCE_WINDOW_NS,
+    IncidentStep,
+)
+from totemviz.analysis.history.recoveries import (
+    can_cause_recovery,
+    find_recovery_causes,
+    find_recurring_fault,
+)
+from totemviz.state.votes import count_votes
+from totemviz.totem import effects as totem
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+_REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
+"""The steps that already explain a new membership with the same members."""
+
+
+class MembershipSteps:
+    """Adds the steps for new memberships. It leaves the nodes that are missing from them to `DepartureSteps`."""
+
+    def __init__(self, data: HistoryData) -> None:
+        self._data, self._chain = data, data.chain
+        self._departures = DepartureSteps(data)
+        self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
+        """The ring ID and the step of the latest membership that gained a node."""
+        self._unchanged_ns: dict[int, int] = {}
+        """When each node formed its current membership, if the members are the same as in the previous one."""
+        self._member_since_ns: dict[int, int] = {}
+        """When the current corosync process of each recorded node was first seen in a membership with others."""
+
+    def add_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Add the steps for a membership that a node has installed."""
+        self._departures.add_membership(event, body)
+        self._add_new_members(event, body)
+        if self._data.is_simulation:
+            self._add_repeated_membership(event, body)
+        elif self._data.source is TimelineSource.CAPTURE:
+            self._note_captured_members(event, body)
+        elif self._data.source is TimelineSource.LOG and body.members[1:]:
+            self._member_since_ns.setdefault(event.node, event.time_ns)
+
+    def forget_process(self, node: int) -> int | None:
+        """Note that a node's corosync process has ended, and return since when a recording showed it as a member."""
+        return self._member_since_ns.pop(node, None)
+
+    def _add_new_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Add the steps for the nodes that rejoin a membership or join it for the first time."""
+        chain, change = self._chain, self._data.facts.membership_change
+        if rejoined := change.rejoined or self._find_unseen_rejoin(event, body):
+            self._add_rejoin(event, body, rejoined)
+        elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
+            chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
+        if change.joined:
+            step = chain.add("joined", event, change.joined, causes=None if self._data.is_simulation else [])
+            if self._data.is_simulation and not rejoined:
+                self._rejoin = body.ring_id, step
+
+    def _add_rejoin(self, event: ev.Event, body: totem.MembershipInstalled, nodes: tuple[int, ...]) -> None:
+        """Add the steps for nodes that rejoin. If they form a majority only together, they share their causes."""
+        state, others = self._data.facts.state, set(body.members).difference(nodes)
+        groups = [(list(nodes), find_recovery_causes(self._chain, event))]
+        if nodes[1:] and 2 * count_votes(state, others) > count_votes(state, state.nodes):
+            report = msgspec.structs.replace(event, node=min(others))  # The first report can be from any member.
+            groups = self._chain.group_by_causes(report, *groups[0])
+        for group, found in groups:
+            causes = list(filter(can_cause_recovery, found))
+            removal = find_recurring_fault(self._data, "removed", causes)
+            self._rejoin = body.ring_id, self._chain.add("rejoined", event, group, causes=causes, ends=removal)
+
+    def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
+        """Return the capturing node if all of its peers come from another membership, which implies its removal."""
+        peers = set(body.members) - {event.node}
+        is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
+        were_apart = len(peers) > 1 and peers == set(body.joined) == set(body.left)
+        return (event.node,) if self._data.source is TimelineSource.CAPTURE and were_apart and not is_shown else ()
+
+    def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Add a step if a node has formed a membership with the same peers twice in a row, at different times."""
+        previous_ns = self._unchanged_ns.pop(event.node, None)
+        if body.left or body.joined or not body.members[1:]:
+            return
+        self._unchanged_ns[event.node] = event.time_ns
+        if previous_ns is not None and SECOND < event.time_ns - previous_ns < RECURRENCE_WINDOW_NS:
+            roots = [cause.root for cause in self._chain.find_causes(event, can_add=False)[:1]]
+            latest = self._chain.find_recent(["reformed"], event.time_ns - RECURRENCE_WINDOW_NS)
+            if not latest:
+                self._chain.add("reformed", event, causes=roots)
+            elif event.time_ns - latest[0].last_ns > SECOND:
+                latest[0].repeats_ns.append(event.time_ns)
+
+    def _note_captured_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        is_unchanged = not (body.left or body.joined or self._data.facts.state.nodes[event.node].is_ring_inherited)
+        if is_unchanged and not self._chain.find_recent(_REFORMING_KINDS, event.time_ns - RECURRENCE_WINDOW_NS):
+            causes = self._chain.find_causes(event, can_add=False)
+            self._chain.add("formed_again", event, causes=[cause for cause in causes if cause.kind == "token_timeout"])
+        for node in set(body.left) - set(body.members):
+            self._member_since_ns.pop(node, None)
+        for node in body.members if body.members[1:] else ():
+            self._member_since_ns.setdefault(node, event.time_ns)
