@@ -52,6 +52,6 @@ def test_indexing_adds_little_to_the_cost_of_running(demo: int, until_s: int) ->
         world = start_demo(demo)
         return measure_cpu_s(lambda: world.run_until(until_s * SECOND)), measure_cpu_s(lambda: index_world(world))
 
-    running_s, indexing_s = map(min, zip(*(measure_round() for _ in range(3)), strict=True))
+    running_s, indexing_s = map(min, zip(*(measure_round() for _ in range(7)), strict=True))
     print(f"demo {demo}, {until_s} s: running {running_s:.2f} s, indexing {indexing_s / running_s:.1%} of that")
     assert indexing_s <= MAX_INDEXING_SHARE * running_s

@@ -35,17 +35,23 @@ class CausalGraph(HaRules):
     def find_causes(self, event: Event) -> list[Cause]:
         """Return all causes of an event, with the best explanation first. A root cause has none."""
         self._catch_up()
+        causes: dict[int, Cause] = {}
+        for cause in self._iter_causes(event):
+            causes.setdefault(cause.event_id, cause)
+        return list(causes.values())
+
+    def _iter_causes(self, event: Event) -> Iterator[Cause]:
+        """Yield the causes of an event, possibly with repetitions. Most callers need only the first one."""
         body = event.body
         why, also = _get_rules(type(body))
-        best = why and why(self, event, body)
-        causes = {best.event_id: best} if best and 0 <= best.event_id < event.id else {}
-        candidates = [(event.cause, BECAUSE), (getattr(body, "sent", -1), "sent")]
+        if (best := why and why(self, event, body)) and 0 <= best.event_id < event.id:
+            yield best
+        if 0 <= event.cause < event.id:
+            yield Cause(event.cause, BECAUSE)
+        if 0 <= (sent := getattr(body, "sent", -1)) < event.id:
+            yield Cause(sent, "sent")
         if also:
-            candidates += [(event_id, BECAUSE) for event_id in also(self, event, body)]
-        for event_id, relation in candidates:
-            if 0 <= event_id < event.id and event_id not in causes:
-                causes[event_id] = Cause(event_id, relation)
-        return list(causes.values())
+            yield from (Cause(event_id, BECAUSE) for event_id in also(self, event, body) if 0 <= event_id < event.id)
 
     def iter_best_causes(self, event: Event, causes: list[Cause] | None = None) -> Iterator[tuple[Event, str]]:
         """Yield the best explanation of an event, then the best explanation of that, and so on, with their relations.
@@ -53,14 +59,17 @@ class CausalGraph(HaRules):
         The path ends at a root cause, or where the cluster was only doing its routine work. A caller that
         already has the result of `find_causes` for the event can pass it as `causes`.
         """
-        visits = 0
-        while visits <= MAX_ROUTINE_LAPS * len(self._node_ids) and (causes := causes or self.find_causes(event)):
-            event = self.timeline[causes[0].event_id]
-            yield event, causes[0].relation
+        self._catch_up()
+        visits, best = 0, causes[0] if causes else None
+        while visits <= MAX_ROUTINE_LAPS * len(self._node_ids) and (
+            best := best or next(self._iter_causes(event), None)
+        ):
+            event = self.timeline[best.event_id]
+            yield event, best.relation
             if _is_idle(event):
                 return
             visits = 0 if is_milestone(event) else visits + isinstance(event.body, totem.TokenReceived)
-            causes = None
+            best = None
 
     def trace_back(self, event_id: int, max_steps: int = MAX_CHAIN_STEPS) -> list[tuple[Event, str]]:
         """Follow the best explanation of each event, from the given event back to its root cause.

@@ -209,13 +209,18 @@ class _Network:
 
     def _add_report(self, witness: int, peer: int, number: int, *, is_down: bool) -> None:
         self._witnesses.add(witness)
-        ends = [self._state.nodes.get(nodeid) for nodeid in (witness, peer)]
-        can_be_up = all(node and self._answers_pings(node) for node in ends) and not self._is_connecting(witness, peer)
-        if is_down and (can_be_up or self._is_impaired(witness, peer)):
+        if not is_down:
+            return
+        if self._is_impaired(witness, peer) or self._can_be_up(witness, peer):
             is_only_link = self._reports[witness].get(peer, number) == number
             self._reports[witness][peer] = self._reports[peer][witness] = number if is_only_link else _ALL_LINKS
-        elif is_down:
+        else:
             self._unanswered[witness].add(peer)
+
+    def _can_be_up(self, witness: int, peer: int) -> bool:
+        """Return whether only a network fault can keep the links between two nodes down."""
+        ends = map(self._state.nodes.get, (witness, peer))
+        return all(node and self._answers_pings(node) for node in ends) and not self._is_connecting(witness, peer)
 
     def _is_impaired(self, nodeid: int, peer: int) -> bool:
         """Return whether a link loses or delays packets. Such a link must not seem to recover when a node stops."""

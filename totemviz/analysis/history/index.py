@@ -58,26 +58,26 @@ class History(IncrementalIndex):
         self.graph = CausalGraph(self.timeline, is_fed=True)
         self.data = data = HistoryData(self.graph)
         self._plots, self._steps, self._change_count = PlotBuilder(data), StepBuilder(data), 0
-        self._handlers: dict[type, _Handler] = {}
+        self._handlers: dict[type, list[_Handler]] = {}
         for body_type, handler in (
             *((body_type, self.graph.get_handler(body_type)) for body_type in INDEXED_EVENTS),
             *((body_type, self._add_slow_event) for body_type in SLOW_EVENTS),
             *self._steps.handlers.items(),
             *self._plots.handlers.items(),
         ):
-            earlier = self._handlers.get(body_type)
-            self._handlers[body_type] = handler if earlier is None else _call_both(earlier, handler)
+            self._handlers.setdefault(body_type, []).append(handler)
         if not data.is_simulation:
-            self._handlers[Log] = data.add_log_line
+            self._handlers[Log] = [data.add_log_line]
 
     def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
         # This loop runs for every event, so it avoids the method call of the base class.
-        get_handler, facts = self._handlers.get, self.data.facts
+        handlers, facts = self._handlers, self.data.facts
         for event in timeline.iter_range(first, end):
-            if handler := get_handler(type(body := event.body)):
+            if type(event.body) in handlers:
                 if facts.due_ns < event.time_ns:
                     self._advance(event.time_ns - 1)
-                handler(event, body)
+                for handler in handlers[type(body := event.body)]:
+                    handler(event, body)
         self._steps.add_lost_writes(end)
         self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
 
@@ -223,14 +223,6 @@ class History(IncrementalIndex):
         if style.inferred_verb and step.event_id >= 0 and self.timeline[step.event_id].inferred:
             verb = style.inferred_verb
         return subject or "cluster", (verb or style.verb).format_map(values).strip()
-
-
-def _call_both(first: _Handler, second: _Handler) -> _Handler:
-    def call(event: Event, body: object) -> None:
-        first(event, body)
-        second(event, body)
-
-    return call
 
 
 def _are_close(earlier: IncidentStep, later: IncidentStep) -> bool:
