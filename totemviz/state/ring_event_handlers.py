@@ -16,7 +16,7 @@ from totemviz.trace import events as ev
 from totemviz.units import MS
 
 MAX_PENDING_JOINS = 1000
-"""Maximum number of join messages to remember. Those that wait in a socket are remembered separately."""
+"""The maximum number of join messages to remember, in addition to those that are in flight or wait in a socket."""
 
 
 # Token and messages
@@ -250,8 +250,9 @@ def _record_membership_packet(state: ClusterData, event: ev.Event, body: ev.Data
         return  # A timeline that was loaded from a file can contain invalid packets.
     if isinstance(message, wire.Join):
         state.joins[event.id] = message
-        if len(state.joins) > MAX_PENDING_JOINS:
-            state.joins = dict([*state.joins.items()][MAX_PENDING_JOINS // 2 :])
+        if len(state.joins) > MAX_PENDING_JOINS + len(state.packets_in_flight):
+            kept = {sent for sent, _ in state.packets_in_flight}.union([*state.joins][-MAX_PENDING_JOINS // 2 :])
+            state.joins = {sent: join for sent, join in state.joins.items() if sent in kept}
     elif isinstance(message, wire.CommitToken):
         state.get_or_add_node(event).commit_token = message
         for nodeid, entry in zip(message.addr, message.entries, strict=True):
