@@ -6,7 +6,7 @@ from tests.sim.runs import run_cluster
 from totemviz.state.cluster import ClusterState
 from totemviz.state.ring_event_handlers import MAX_PENDING_JOINS
 from totemviz.totem import effects as totem
-from totemviz.totem.wire import Join, encode
+from totemviz.totem.wire import Join
 from totemviz.trace import events as ev
 
 A, B = 1, 2
@@ -58,7 +58,7 @@ def test_a_join_counts_however_many_others_were_sent_while_it_was_in_flight() ->
         state.apply(event)
     apply(state, totem.StateEntered("GATHER", 11, "", totem.RingId(A, 5), (A, B), ()), 0)
     first = state.event_id + 1
-    sent = ev.DatagramSent(A, B, "memb_join", encode(Join(A, 0, A, 5, (A, B), ())))
+    sent = ev.DatagramSent(A, B, "memb_join", Join(A, 0, A, 5, (A, B), ()).encode())
     for event_id in range(first, first + 2 * MAX_PENDING_JOINS):
         state.apply(ev.Event(id=event_id, time_ns=0, node=A, cause=0, body=sent))
     apply(state, ev.DatagramReceived(A, first, "memb_join"), first)
