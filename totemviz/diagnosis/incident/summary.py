@@ -16,7 +16,7 @@ from totemviz.diagnosis.incident.diagnosis import (
 from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutdown, is_deliberate_excerpt
 from totemviz.diagnosis.incident.failure_chain import IncidentChain, build_incident_chain, find_recoveries
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
-from totemviz.diagnosis.incident.rules.membership import HOST_SHUTDOWN_CASES
+from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
 from totemviz.diagnosis.incident.templates import (
     DAY_NS,
     format_date,

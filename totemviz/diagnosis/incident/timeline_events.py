@@ -12,8 +12,8 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence, was_shutdown_planned
-from totemviz.diagnosis.incident.rules.membership import (
-    HOST_SHUTDOWN_CASES,
+from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
+from totemviz.diagnosis.incident.rules.membership.departures import (
     find_clean_leavers,
     find_unclean_leavers,
     has_only_unannounced_stops,

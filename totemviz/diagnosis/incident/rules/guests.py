@@ -14,7 +14,7 @@ from totemviz.diagnosis.incident.finding import (
     register_rule,
 )
 from totemviz.diagnosis.incident.rules.ha import was_shutdown_planned
-from totemviz.diagnosis.incident.rules.membership import detect_split_brain
+from totemviz.diagnosis.incident.rules.membership.partitions import detect_split_brain
 from totemviz.diagnosis.incident.time_windows import (
     FAILOVER_S,
     HA_LOCK_S,

@@ -13,7 +13,7 @@ from totemviz.diagnosis.incident.finding import (
     register_output_rule,
     register_rule,
 )
-from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
+from totemviz.diagnosis.incident.rules.membership.departures import find_clean_leavers, find_unclean_leavers
 from totemviz.diagnosis.incident.rules.nics import check_own_addresses, find_nic_failures, find_outlier_address
 from totemviz.diagnosis.incident.time_windows import (
     REACTION_S,

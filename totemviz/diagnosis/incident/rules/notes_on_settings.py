@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.ha import detect_watchdog_reset
-from totemviz.diagnosis.incident.rules.membership import detect_partition
+from totemviz.diagnosis.incident.rules.membership.partitions import detect_partition
 from totemviz.diagnosis.incident.rules.nics import find_nic_failures
 from totemviz.diagnosis.incident.rules.ring_instability import detect_pause_in_capture, detect_scheduling_pause
 from totemviz.diagnosis.incident.time_windows import REACTION_S, WATCHDOG_S

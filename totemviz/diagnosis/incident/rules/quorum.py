@@ -12,7 +12,7 @@ from totemviz.diagnosis.incident.finding import (
     register_output_rule,
     register_rule,
 )
-from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
+from totemviz.diagnosis.incident.rules.membership.departures import find_clean_leavers, find_unclean_leavers
 from totemviz.diagnosis.incident.rules.qdevice import (
     find_qdevice_loss,
     find_rejection_by_qdevice,

@@ -1,0 +1,90 @@
+"""The rule for nodes that were shut down cleanly."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+
+from totemviz.diagnosis.incident.finding import (
+    Finding,
+    make_finding,
+    register_rule,
+)
+from totemviz.diagnosis.incident.rules.membership.departures import (
+    did_node_keep_running,
+    find_clean_leavers,
+    find_guest_freezes,
+)
+from totemviz.diagnosis.incident.time_windows import (
+    INCIDENT_S,
+    REACTION_S,
+    RESTART_S,
+)
+from totemviz.logcatalog.matcher import catalog
+from totemviz.logcatalog.phrases import phrases
+from totemviz.replay.logs import LogEntry
+from totemviz.replay.logs.command_output import RECORD_CHANNEL
+from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.replay.logs.time_index import split_at_gaps
+from totemviz.units import SECOND
+
+HOST_SHUTDOWN_CASES = ("reboot", "power_key", "command")
+
+
+@register_rule("node_left_in_order")
+def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a node, or its corosync, was shut down cleanly.
+
+    The rule yields findings from the node's own log or, if that doesn't show the shutdown, from the logs of its peers.
+    """
+    reported = {host.name for host in history.hosts if host.stops or host.select(*catalog.CONFIG_VERSION_MISMATCH)}
+    for host in history.hosts:
+        yield from (_make_shutdown_finding(host, stops) for stops in _group_by_stop(host))
+    for host in history.hosts:
+        for ring in host.rings:
+            left = {
+                node
+                for node in find_clean_leavers(history, host, ring)
+                if history.names.get(node, node) not in reported and not did_node_keep_running(history, node, ring)
+            }
+            if left and not host.is_stopping(ring.time_ns, after_s=0):
+                frozen = find_guest_freezes(history, ring)
+                yield make_finding(
+                    sorted(left), [*frozen[:1], *ring.entries], "restarted" if frozen else "leave_message"
+                )
+        for entry in host.iter_entries(*catalog.SHUT_DOWN_BY_ADMIN):
+            if (
+                not host.is_stopping(entry.time_ns)
+                and history.names.get(entry.values[0], entry.values[0]) not in reported
+            ):
+                yield make_finding([entry.values[0]], [entry])
+
+
+def _group_by_stop(host: HostLog) -> Iterator[Sequence[LogEntry]]:
+    """Split a node's shutdown lines into one list per stop. A stop that only a boot record shows is left out."""
+    for _, lines in groupby(host.stops, lambda entry: id(host.starts.find_first_since(entry.time_ns + 1))):
+        stops = split_at_gaps([*lines], INCIDENT_S * SECOND)
+        yield from (stop for stop in stops if any(entry.channel != RECORD_CHANNEL for entry in stop))
+
+
+def _make_shutdown_finding(host: HostLog, stops: Sequence[LogEntry]) -> Finding:
+    """Create a finding from a node's own log that says how it was stopped and whether it is still off."""
+    last = stops[-1]
+    restart = host.starts.find_first_since(last.time_ns)
+    command = next((entry.values[0] for entry in stops if " ; COMMAND=" in entry.template), "")
+    case = "reboot" if any(phrases.REBOOTING.search(entry.text) for entry in stops) else ""
+    if not case and restart is not None and restart.time_ns - last.time_ns < RESTART_S * SECOND:
+        case = "corosync_restart"
+    elif command:
+        case = "command"
+    elif any(phrases.POWER_KEY.search(entry.text) for entry in stops):
+        case = "power_key"
+    elif not case and any(entry.template in catalog.NODE_SHUTS_DOWN for entry in stops):
+        case = "command"  # The whole node was stopped.
+    is_off = restart is None and any(
+        entry.template in catalog.STOPPED_BY_SYSTEMD and phrases.POWERING_OFF.search(entry.text) for entry in stops
+    )
+    until = restart if restart is not None and restart.time_ns - stops[0].time_ns > REACTION_S * SECOND else None
+    return make_finding(
+        [host.name], stops, case, command=command, powered_off=[host.name] if is_off else (), until=until
+    )

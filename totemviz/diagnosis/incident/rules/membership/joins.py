@@ -1,0 +1,74 @@
+"""Rules for nodes that joined the membership or restarted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from totemviz.diagnosis.incident.finding import (
+    Finding,
+    make_finding,
+    register_host_rule,
+)
+from totemviz.diagnosis.incident.time_windows import (
+    DAY_S,
+    REACTION_S,
+    RESTART_S,
+)
+from totemviz.replay.logs import BOOT_MARKER, NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import RECORD_CHANNEL
+from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.units import SECOND
+
+
+@register_host_rule("node_joined")
+def detect_node_join(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect that nodes joined or rejoined. The smaller side is reported as the one that joined.
+
+    The rule yields one finding for each such membership change in the log.
+    """
+    for ring in host.rings:
+        new = ring.joined - ring.left
+        if not new or (ring.members is not None and new >= ring.members and ring.size == len(new)):
+            continue  # The first ring of a node that has just started contains only that node.
+        previous_size = ring.size - len(new) if ring.size is not None else 1
+        newcomers = new
+        if host.is_starting(ring.time_ns, REACTION_S):
+            newcomers = frozenset([host.name])
+        elif len(new) > previous_size or (len(new) == previous_size and host.is_starting(ring.time_ns)):
+            newcomers = frozenset([host.name]) if previous_size == 1 else (ring.members or frozenset()) - new
+        yield make_finding(sorted(newcomers), ring.entries, size=ring.size)
+
+
+@register_host_rule("node_restarted")
+def detect_node_restart(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect that a node, or its corosync, started again.
+
+    The rule yields one finding for each occurrence in the log.
+    """
+    for lines in _group_by_start([entry for entry in host.starts if entry.channel != RECORD_CHANNEL]):
+        booted = any(entry.process == "kernel" for entry in lines)
+        # Otherwise, the finding for the shutdown covers the restart.
+        if booted or not host.stops.has_any_within(lines[0].time_ns, RESTART_S, 0):
+            yield make_finding([host.name], lines, "booted" if booted else "")
+    recorded_boots = [
+        end for end in history.find_unclean_reboots(host) if end.boot.channel == RECORD_CHANNEL and not end.is_certain
+    ]
+    for end in (
+        reboot
+        for reboot in recorded_boots
+        if recorded_boots[-1].boot.time_ns - reboot.boot.time_ns < DAY_S / 2 * SECOND
+    ):
+        yield make_finding([host.name], [end.boot, end.last], "listed", since=end.last, until=end.boot)
+
+
+def _group_by_start(entries: Sequence[LogEntry]) -> Iterator[list[LogEntry]]:
+    """Split startup lines into one list per start. Lines of the same start are at most a minute apart."""
+    run: list[LogEntry] = []
+    for entry in entries:
+        later = run and run[-1].time_ns != NO_TIME and entry.time_ns - run[-1].time_ns > RESTART_S * SECOND
+        if run and (later or entry.template in (BOOT_MARKER, run[-1].template)):
+            yield run
+            run = []
+        run.append(entry)
+    if run:
+        yield run

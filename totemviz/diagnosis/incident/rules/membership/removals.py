@@ -1,0 +1,154 @@
+"""Rules for nodes that were removed from the membership without a leave message, or deleted from /etc/pve."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from totemviz.diagnosis.incident.finding import (
+    Finding,
+    FindingValue,
+    make_finding,
+    register_host_rule,
+    register_output_rule,
+)
+from totemviz.diagnosis.incident.rules.captured_silences import (
+    find_late_silences,
+    has_just_resumed,
+)
+from totemviz.diagnosis.incident.rules.membership.departures import (
+    did_node_keep_running,
+    estimate_detection_delay_ms,
+    find_unclean_leavers,
+    is_immediate,
+    is_in_minority,
+    is_split_unlike_links,
+    is_unannounced,
+)
+from totemviz.diagnosis.incident.rules.ring_instability import (
+    PAUSE_MESSAGES,
+)
+from totemviz.diagnosis.incident.time_windows import (
+    REACTION_S,
+    SETTLING_S,
+    get_membership_change_s,
+    get_partition_window_s,
+)
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, TypedNodeDeletionCommand
+from totemviz.replay.logs.membership_changes import RingChange
+from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.units import MS, SECOND
+
+_SILENCE_CASES = {"ended": "new_process", "silent": "answered_again", "gone": "went_silent", "cut off": "heard_nothing"}
+
+
+@register_output_rule("configurations_deleted", TypedNodeDeletionCommand)
+def detect_deleted_guest_configs(history: LogHistory, typed: TypedNodeDeletionCommand) -> Iterator[Finding]:
+    """Detect that a node's directory in /etc/pve was deleted, along with its guests' configurations.
+
+    The rule yields one finding for each such `rm` command in a pasted shell session.
+    """
+    yield make_finding([typed.get_last_value("deleted")], typed.to_entries("command"))
+
+
+def _has_rejoined(history: LogHistory, node: str, after_ns: int, before_ns: int) -> bool:
+    """Return whether another node's log shows that a node joined the membership between two times."""
+    seconds = (before_ns - after_ns) / SECOND
+    return any(
+        node in ring.joined for host in history.hosts for ring in host.rings.find_within(after_ns + 1, 0, seconds)
+    )
+
+
+def _classify_vanished_node(
+    history: LogHistory, node: str, ring: RingChange
+) -> tuple[str, dict[str, FindingValue | None]]:
+    """Return the case and values that say whether a vanished node restarted or kept running."""
+    host = history.find_host(node)
+    start = host.starts.find_first_since(ring.time_ns) if host is not None and ring.time_ns != NO_TIME else None
+    if host is not None and start is not None and not _has_rejoined(history, node, ring.time_ns, start.time_ns):
+        pmxcfs_start = host.find_pmxcfs_start(ring.time_ns, start)
+        if start.channel == CAPTURE_CHANNEL and pmxcfs_start is None:
+            return "restarted_in_capture", {"restarted_at": start}
+        first = min(start, pmxcfs_start or start, key=lambda entry: entry.time_ns)
+        last = host.entries.find_last_before(min(first.time_ns, ring.time_ns))
+        is_logged = last is not None and last.channel != CAPTURE_CHANNEL
+        has_gap = is_logged and last is host.entries.find_last_before(first.time_ns)
+        has_booted = pmxcfs_start is not None or start.process == "kernel"
+        return "crashed", {
+            "restarted_at": first,
+            "last_line": last if has_gap else None,
+            "has_booted": has_booted or None,
+        }
+    rejoin = history.find_rejoin(node, ring.time_ns)
+    if rejoin is None:
+        observer = history.find_host(ring.host)
+        later = observer.rings.find_within(ring.time_ns, 0, SETTLING_S) if observer is not None else ()
+        rejoined = next((other for other in later if node in other.joined and other.seq > ring.seq), None)
+        return ("", {}) if rejoined is None else ("rejoined_quickly", {"until": rejoined.entries[0]})
+    return "crashed" if rejoin.has_restarted else "kept_running", {"until": rejoin.entry}
+
+
+def _make_vanished_finding(
+    history: LogHistory, host: HostLog, ring: RingChange, dead: frozenset[str], earlier_ms: float
+) -> Finding:
+    """Create the finding for nodes that dropped out of a membership, including what became of them."""
+    outcomes = [_classify_vanished_node(history, node, ring) for node in sorted(dead)]
+    cases = {case for case, _ in outcomes}
+    if ring.size == 1 and "crashed" not in cases and not any(map(history.find_host, dead)):
+        cases = {"only_peer"}  # Two nodes look the same to each other, whichever of them has the fault.
+    if not is_unannounced(history, host, ring) or is_immediate(history, host, ring):
+        cases = {"reason_unknown"}
+    return make_finding(
+        sorted(dead),
+        ring.entries,
+        cases.pop() if len(cases) == 1 else "",
+        outcomes[0][1] if len(outcomes) == 1 else {},
+        observer=[host.name],
+        earlier_ms=earlier_ms,
+    )
+
+
+@register_host_rule("node_vanished")
+def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect a node that dropped out without a leave message, and isn't known to have kept running.
+
+    The rule yields one finding for each such membership change in the log.
+    """
+    for ring in host.rings:
+        gone = find_unclean_leavers(history, host, ring)
+        if is_in_minority(history, host, ring, gone) or host.select(*catalog.FAILED_TO_RECEIVE).has_any_within(
+            ring.time_ns, get_membership_change_s(history), REACTION_S
+        ):
+            continue  # This node was isolated itself, or it left the membership on its own.
+        dead = frozenset(node for node in gone if not did_node_keep_running(history, node, ring))
+        if dead and not is_split_unlike_links(history, host, ring):
+            late = find_late_silences(history, ring, dead) or host.find_late_failures(ring)
+            if first := dead - late.keys():
+                delay_ms = estimate_detection_delay_ms(history, host, ring, first)
+                if late and not delay_ms:  # Otherwise, the first failure would seem to follow the later ones.
+                    down = host.select(*catalog.NO_ACTIVE_LINKS).find_last_before(min(late.values()))
+                    delay_ms = (ring.time_ns - down.time_ns) / MS if down is not None else 0.0
+                yield _make_vanished_finding(history, host, ring, first, delay_ms)
+            for node in sorted(dead & late.keys()):
+                yield _make_vanished_finding(history, host, ring, frozenset([node]), (ring.time_ns - late[node]) / MS)
+    for ring in (ring for ring in host.rings if len(ring.returned) == 1):
+        if not has_just_resumed(history, host, ring) and not host.select(*PAUSE_MESSAGES).has_any_within(
+            ring.time_ns, get_membership_change_s(history), REACTION_S
+        ):
+            yield make_finding(sorted(ring.returned), ring.entries, "rejoined_immediately")
+
+
+@register_host_rule("node_vanished")
+def _detect_silent_node_in_capture(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect a node that went silent in a capture that doesn't show the resulting membership change."""
+    for entry in host.iter_entries(TOKEN_DELAYED):
+        rings = (
+            ring
+            for other in history.hosts
+            for ring in other.rings.find_within(entry.time_ns, 0, get_partition_window_s(history))
+        )
+        is_cut_off = entry.values[0] == "cut off"  # An isolated node lists the other nodes as gone.
+        is_shown = (host.local_id in ring.gone or (is_cut_off and ring.unannounced) for ring in rings)
+        if (case := _SILENCE_CASES.get(entry.values[0])) and not any(is_shown):
+            yield make_finding([host.name], [entry], case, duration=float(entry.values[2]))
