@@ -142,7 +142,7 @@ def test_requested_migration_is_reported() -> None:
 def test_split_with_disarmed_ha_says_why_no_node_is_fenced() -> None:
     disarm = do.RunHaManager(at=seconds(10), node=2, command="crm-command disarm-ha freeze")
     headline = read(simulate(81, disarm, do.FailSwitch(at=seconds(60), duration=seconds(80))), 80)
-    assert headline.endswith("A, B and C won't be fenced, because their watchdogs aren't armed.")
+    assert headline.endswith("A, B and C won't be fenced, because their watchdogs aren't armed. The switch is down.")
 
 
 def test_offline_qdevice_is_reported_although_there_are_spare_votes() -> None:

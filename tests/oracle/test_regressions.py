@@ -359,6 +359,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "the first timeout is that of a commit token": (make_busy_run(184016), check_card_words),
     "a write is refused after a second report without quorum": (make_busy_run(184041), check_arrows_of_shared_cards),
     "a write fails while a membership forms": (make_random_run(184061)._replace(duration_s=62), check_causes),
+    **{
+        f"the headline names {fault}": (make_run(22, (5, "Run any", 3, f"action={fault}")), check_ring_sentences)
+        for fault in ("flap_link duration=12s", "fail_switch duration=12s", "loss source=3 percent=30")
+    },
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

@@ -227,8 +227,8 @@ def _order_ring_problems(
 
     The screen has room for only a few sentences, so a warning or a bad link displaces the details of the ring.
     """
-    bad_links = [*ring.report_degraded_links(state)]
     first, *others = ring_problems
+    bad_links = [] if isinstance(first, nodes.AllNodesDown) else [*ring.report_network_faults(state, now_ns)]
     is_forming = isinstance(first, _MEMBERSHIP_STATEMENTS)
     is_urgent = any(not isinstance(each, watchdog.FencingPredicted) or each.is_urgent(state) for each in warnings)
     if not is_urgent and any(isinstance(each, ring.TokenTimeoutPending) for each in others):
@@ -253,11 +253,10 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     threatened = {node for each in warnings if isinstance(each, watchdog.FencingPredicted) for node in each.nodes}
     losses = [*nodes.predict_quorum_loss(state, now_ns, threatened)]
     partitions = [*nodes.report_partitions(state, now_ns)]
-    repairs = [
-        each for split in partitions if not ring_problems for each in nodes.report_restored_network(state, split)
-    ]
-    # Unless a link is cut, packet loss or delay is what keeps the partitions apart.
-    bad_links = [*ring.report_degraded_links(state)]
+    bad_links = [*ring.report_network_faults(state, now_ns)]
+    splits = () if ring_problems or bad_links else partitions
+    repairs = [each for split in splits for each in nodes.report_restored_network(state, split)]
+    # Unless a link is cut, these faults are what keeps the partitions apart.
     split_causes = bad_links if partitions and not any(link.cut for link in state.links.values()) else []
     if losses or repairs or split_causes:
         warnings = _shorten_forecasts(warnings)

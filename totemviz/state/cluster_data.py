@@ -68,6 +68,10 @@ class ClusterData:
         """The virtual time at which a link was last cut or restored, or the QDevice's connections changed."""
         self.link_restored_ns = -1
         """The virtual time at which a cut link between two nodes was last restored, or -1 if none was."""
+        self.flapping_until_ns: dict[int, int] = {}
+        """The virtual time at which each simulated NIC stops flapping, by node ID."""
+        self.switch_down_until_ns: dict[int, int] = {}
+        """The virtual time at which each simulated switch port works again, by node ID, or 0 for the whole switch."""
         self.is_script_modified = False
         """Whether the run has both scripted and user interventions."""
         self.sync_hang_ns: int | None = None

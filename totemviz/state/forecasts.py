@@ -148,7 +148,7 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
     """Return a forecast for each node whose watchdog is counting down, with the earliest reset first.
 
     The rounds of the nodes are seconds apart. A node whose watchdog gets no updates for the same reason is included
-    before its update is overdue, because it would otherwise seem to be spared.
+    before its update is overdue, because it would otherwise seem to be spared, unless it probably is.
     """
     watchdogs = {nodeid: read_watchdog(node, now_ns) for nodeid, node in state.nodes.items()}
     causes = {dog.cause for dog in watchdogs.values()}
@@ -157,10 +157,17 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
         for nodeid, dog in watchdogs.items()
         if any(causes) and (cause := explain_late_update(state.nodes[nodeid], now_ns))
         if cause in causes and dog.reset_ns >= 0
+        if dog.is_counting_down or cause is not FenceCause.NO_MEMBERSHIP or not _is_in_sound_majority(state, nodeid)
     ]
     if len(forecasts) == 1 and _is_repair_early(state, forecasts[0], now_ns):
         return [forecasts[0]._replace(is_repair_early=True)]
     return sorted(forecasts, key=lambda forecast: forecast.due_ns)
+
+
+def _is_in_sound_majority(state: ClusterState, nodeid: int) -> bool:
+    """Return whether a simulated node reaches enough votes over reliable links to outlast a membership change."""
+    reachable = state.nodes.keys() - find_unreachable_peers(state, nodeid)
+    return state.is_simulated and can_keep_quorum(state, nodeid) and not has_degraded_link(state, reachable)
 
 
 def _is_ready_to_disarm(state: ClusterState, nodeid: int) -> bool:
@@ -220,6 +227,8 @@ def _get_condition(state: ClusterState, nodeid: int, cause: FenceCause) -> Condi
         return Condition.NODE_IS_REPAIRED  # A restart isn't enough, because both daemons must write to the disk.
     if cause is FenceCause.NO_COROSYNC and state.is_simulated and not node.pmxcfs_alive:
         return Condition.SERVICES_START
+    if cause is FenceCause.NO_MEMBERSHIP and state.is_simulated and not can_keep_quorum(state, nodeid):
+        return Condition.LOCK_IS_RENEWED  # The new membership won't help, because it has no quorum.
     if cause is FenceCause.NO_MEMBERSHIP and node.state == "OPERATIONAL":
         return Condition.COROSYNC_SYNCS
     if cause is FenceCause.NO_QUORUM and _is_ready_to_disarm(state, nodeid):

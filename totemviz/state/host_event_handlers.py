@@ -211,6 +211,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     state.is_script_modified |= isinstance(previous, ev.Intervened) and previous.is_scripted != body.is_scripted
     state.last_intervention, state.refused_command = event, None
     state.is_ha_overridden |= body.action in ("ha_manager", "restart_service")
+    _record_network_outage(state, event, body)
     if body.action == "power_loss":
         node = state.get_or_add_node(event)
         _mark_powered_off(state, node)
@@ -231,6 +232,16 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     elif body.action == "pause" and body.arguments.get("process") == "host":  # A freeze extends all current pauses.
         node = state.get_or_add_node(event)
         node.schedule_pause_end(node.waits, event.time_ns + body.arguments["duration"])
+
+
+def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
+    """Record until when a NIC flaps or a switch is down. A repair of the links doesn't stop the flapping."""
+    if body.action == "heal":
+        state.switch_down_until_ns = {}
+    elif body.action in ("flap_link", "fail_switch") and "duration" in body.arguments:
+        ends_ns = state.flapping_until_ns if body.action == "flap_link" else state.switch_down_until_ns
+        nodeid = body.arguments.get("node", 0)
+        ends_ns[nodeid] = max(ends_ns.get(nodeid, 0), event.time_ns + body.arguments["duration"])
 
 
 def on_corosync_replied_to_tool(state: ClusterData, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
@@ -499,6 +510,8 @@ def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -
         state.links_changed_ns = event.time_ns
         if body.source and body.target and not body.cut:
             state.link_restored_ns = event.time_ns
+            for nodeid in (0, body.source, body.target):  # The end of an overlapping outage also restores the link.
+                state.switch_down_until_ns.pop(nodeid, None)
     state.links[body.source, body.target] = body
 
 

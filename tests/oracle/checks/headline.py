@@ -8,7 +8,7 @@ from itertools import permutations
 from typing import Any
 
 from tests.oracle.checks import ha_sentences
-from tests.oracle.checks.ring_sentences import count_spare_votes, parse_nodes
+from tests.oracle.checks.ring_sentences import count_spare_votes, list_outages, parse_nodes
 from tests.oracle.sample import Sample, also_mid_step, sometimes
 from totemviz.narration.statements import (
     EventOccurred,
@@ -22,6 +22,7 @@ from totemviz.narration.statements import (
     writes,
 )
 from totemviz.sim.host.host import Host
+from totemviz.sim.interventions import FailSwitch, FlapLink
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
 from totemviz.totem.state_machine import TotemStateMachine
@@ -331,12 +332,12 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         (truth.world.network.links[statement.node, statement.host].knet_down_event >= 0)
         == (statement.fallback_link < 0)
     ),
-    ring.PacketLoss: lambda statement, truth: any(
-        link.loss_percent == statement.percent for link in truth.world.network.links.values()
+    ring.LinksDegraded: lambda statement, truth: any(
+        link.delay_ns == statement.delay_ns if statement.delay_ns else link.loss_percent == statement.percent
+        for link in truth.world.network.links.values()
     ),
-    ring.LinksDelayed: lambda statement, truth: any(
-        link.delay_ns == statement.delay_ns for link in truth.world.network.links.values()
-    ),
+    ring.NicsFlapping: lambda statement, truth: {*statement.nodes} == list_outages(truth.sample, FlapLink),
+    ring.SwitchFailed: lambda statement, truth: {*(statement.nodes or [0])} <= list_outages(truth.sample, FailSwitch),
     nodes.QdeviceUnreachable: verify_qdevice_unreachable,
     nodes.QdeviceOffline: lambda statement, truth: all(map(truth.__getitem__, statement.nodes)),
     watchdog.GuestsRunningTwice: lambda statement, truth: all(

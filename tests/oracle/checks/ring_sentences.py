@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import cache
+from itertools import permutations
 from typing import Any, NamedTuple
 
 from tests.oracle.actual import Actual
@@ -20,6 +21,8 @@ from totemviz.corosync.effects import DaemonExited
 from totemviz.corosync.vote_table import NodeFlag
 from totemviz.narration.formatting import format_node
 from totemviz.narration.statements import nodes, ring, writes
+from totemviz.sim.interventions import FailSwitch, FlapLink
+from totemviz.state.stall_detection import STALL_NS
 from totemviz.totem.effects import StateEntered, TotemTimer
 from totemviz.totem.states import COMMIT, GATHER
 from totemviz.trace import events as ev
@@ -305,20 +308,38 @@ def find_stage_node(sample: Sample) -> Actual:
     return sample.actual[find_statement(sample, writes.WriteStageReached).node]
 
 
-def has_packet_loss(sample: Sample, named: Nodes | None, extent: str | None, up_to: str | None, percent: str) -> bool:
-    """Return whether the links that a sentence describes lose that many packets."""
-    links = (link for node in named or sample.actual.values() for link in node.list_links(outgoing=True).values())
-    losses = {link.loss_percent for link in links}
-    if extent == "Some":
-        return float(percent) in losses
-    return 0 not in losses and max(losses) == float(percent) and bool(up_to) == (len(losses) > 1)
+def has_degraded_links(sample: Sample, *groups: Any) -> bool:
+    """Return whether exactly the links that a sentence describes have that packet loss or delay."""
+    direction, named, source, target, extent, up_to, percent, delay = groups
+    links = {pair: sample.world.network.links[pair] for pair in permutations(sample.actual, 2)}
+    values = {
+        pair: link.delay_ns if delay else link.loss_percent
+        for pair, link in links.items()
+        if (link.delay_ns > STALL_NS if delay else link.loss_percent)
+    }
+    nodeids = {node.nodeid for node in named or ()}
+    senders, receivers = (nodeids if word in (direction or "").split() else () for word in ("from", "to"))
+    described = {pair for pair in links if extent == "All" or pair[0] in senders or pair[1] in receivers}
+    described |= {(source[0].nodeid, target[0].nodeid)} if source and target else set()
+    if not values or not (extent == "Some" or described == values.keys()):
+        return False
+    is_highest = delay.matches(max(values.values())) if delay else float(percent) == max(values.values())
+    return is_highest and bool(up_to) == (len({*values.values()}) > 1)
 
 
-def has_delay(sample: Sample, named: Nodes | None, extent: str | None, up_to: str | None, delay: Span) -> bool:
-    """Return whether the links that a sentence describes have that delay."""
-    links = (link for node in named or sample.actual.values() for link in node.list_links(outgoing=True).values())
-    delays_ns = {link.delay_ns for link in links}
-    return delay.matches(max(delays_ns)) and (extent == "Some" or bool(up_to) == (len(delays_ns) > 1))
+def list_outages(sample: Sample, kind: type[FlapLink | FailSwitch]) -> set[int]:
+    """Return the IDs of the nodes, or 0 for all nodes, for which a fault of this kind hasn't reached its end."""
+    actions = (applied.intervention for applied in sample.world.applied)
+    return {each.node for each in actions if isinstance(each, kind) and sample.now_ns < each.at + each.duration}
+
+
+def is_switch_down(sample: Sample, named: Nodes | None = None) -> bool:
+    """Return whether the whole switch, or the port of each named node, passes no packets."""
+    world, ports = sample.world, [node.nodeid for node in named or ()] or [0]
+    if len(world.conf.links) > 1:
+        return {*ports} <= {port for _, port in world.knet._failed_switches.values()}
+    pairs = (pair for pair in permutations(sample.actual, 2) if not named or {*pair} & {*ports})
+    return all(world.network.links[pair].cut for pair in pairs)
 
 
 def is_flushed_in_time(sample: Sample, limit: Span) -> bool:
@@ -418,8 +439,13 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "corosync on @ has no active link to @": lambda _, named, peers: (
         not any(list_active_links(named[0], peer.nodeid) for peer in peers)
     ),
-    r"(?:The links to and from @|(All|Some) links) have (up to )?([\d.]+)% packet loss": has_packet_loss,
-    "(?:The links to and from @|(All|Some) links) have a delay of (up to )?#": has_delay,
+    "(?:The links (to and from|from|to) @ have|The link from @ to @ has|(All|Some) links have) "
+    r"(?:a delay of )?(up to )?(?:([\d.]+)% packet loss|#)": has_degraded_links,
+    "The NICs? on @ (?:is|are) flapping": lambda sample, named: (
+        {node.nodeid for node in named} == list_outages(sample, FlapLink)
+    ),
+    "The switch is down": is_switch_down,
+    "The switch ports? for @ (?:is|are) down": is_switch_down,
     r"Link (\d) from @ to @ is down, and corosync uses link (\d)": lambda _, failed, named, peers, used: (
         uses_other_link(named[0], peers[0].nodeid, failed, used)
     ),

@@ -143,3 +143,34 @@ def test_partitions_are_numbered_before_their_rows_are_sorted() -> None:
     cuts = do.CutLinks(at=at(3), nodes=(4,)), do.CutLinks(at=at(3), nodes=(6, 7))
     picture = draw(simulate(4, *cuts, nodes=7), 80, 20)
     assert [picture.count(label) for label in ("partition 1", "✕ isolated", "partition 2")] == [4, 1, 2]
+
+
+FLAP = do.FlapLink(at=at(20), node=2, duration=at(90), interval=at(15), downtime=at(9))
+
+
+@pytest.mark.parametrize(
+    ("fault", "time_s", "expected"),
+    [
+        (FLAP, 22, "The NIC on B is flapping."),
+        (FLAP, 25, "The NIC on B is flapping."),
+        (FLAP, 42, "The NIC on B is flapping."),
+        (do.FailSwitch(at=at(6), duration=at(20)), 11, "The switch is down."),
+        (do.FailSwitch(at=at(6), duration=at(20), node=3), 11, "The switch port for C is down."),
+        (do.SetPacketLoss(at=at(6), source=4, percent=100), 26, "The links from D have 100% packet loss."),
+        (do.SetPacketLoss(at=at(6), target=4, percent=100), 8, "The links to D have 100% packet loss."),
+        (do.SetPacketLoss(at=at(6), source=1, target=2, percent=5), 8, "The link from A to B has 5% packet loss."),
+        (do.SetLinkDelay(at=at(6), source=4, delay=at(2)), 8, "The links from D have a delay of 2"),
+    ],
+)
+def test_headline_names_the_network_fault(fault: Any, time_s: int, expected: str) -> None:
+    assert expected in read_headline(simulate(time_s, fault, nodes=5, ha=True))
+
+
+def test_repaired_switch_is_not_named() -> None:
+    faults = do.FailSwitch(at=at(6), duration=at(60)), do.RestoreLinks(at=at(8))
+    assert "The switch" not in read_headline(simulate(9, *faults), 400)
+
+
+def test_majority_is_not_warned_along_with_an_isolated_node() -> None:
+    headline = read_headline(simulate(42, FLAP, nodes=5, ha=True, seed=1))
+    assert "will fence B in" in headline and "unless B renews its HA lock" in headline

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import permutations
+from itertools import permutations, product
 
 from totemviz.narration.formatting import format_node
 from totemviz.narration.message_text import describe_message
@@ -468,45 +468,63 @@ def is_corosync_running(node: NodeSnapshot) -> bool:
     return node.state not in ("DOWN", "")
 
 
-class PacketLoss(Statement, frozen=True):
-    """A statement that simulated links between nodes lose packets at random.
+class LinksDegraded(Statement, frozen=True):
+    """A statement that simulated links between nodes lose packets at random, or are slow enough to stall the ring.
 
     Attributes:
-        nodes: The IDs of the nodes whose links all lose packets. It is empty if every link in the cluster loses
-            packets, or if these nodes don't account for all affected links.
-        percent: The highest percentage of packets that a link loses.
-        is_maximum: Whether some affected links lose a lower percentage than `percent`.
-        is_everywhere: Whether all links lose packets.
+        percent: The highest percentage of packets that a link loses, or 0 if the statement is about a delay.
+        delay_ns: The longest delay of a link, or 0 if the statement is about packet loss.
+        is_maximum: Whether some affected links have a lower value.
+        is_everywhere: Whether all links are affected.
+        nodes: The IDs of the nodes whose links are affected in both directions, if they account for all affected links.
+        sources: The IDs of the nodes whose outgoing links are the affected ones. A single link also has `targets`.
+        targets: The IDs of the nodes whose incoming links are the affected ones. A single link also has `sources`.
     """
 
-    nodes: tuple[int, ...]
     percent: float
-    is_maximum: bool
-    is_everywhere: bool
-
-
-class LinksDelayed(Statement, frozen=True):
-    """A statement that simulated links are slow enough to stall the ring. The fields are like those of `PacketLoss`."""
-
-    nodes: tuple[int, ...]
     delay_ns: int
     is_maximum: bool
     is_everywhere: bool
+    nodes: tuple[int, ...]
+    sources: tuple[int, ...] = ()
+    targets: tuple[int, ...] = ()
 
 
-def report_degraded_links(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement if an intervention makes links between nodes lose packets, and one if it makes them slow."""
+class NicsFlapping(Statement, frozen=True):
+    """A statement that the simulated NICs of the nodes with the IDs `nodes` keep going down and coming back up."""
+
+    nodes: tuple[int, ...]
+
+
+class SwitchFailed(Statement, frozen=True):
+    """A statement that a simulated switch is down, or only its ports for the nodes with the IDs `nodes`, if any."""
+
+    nodes: tuple[int, ...]
+
+
+def report_network_faults(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement each for a failed switch, flapping NICs, packet loss, and delays that last at `now_ns`."""
+    if ports := sorted(nodeid for nodeid, end_ns in state.switch_down_until_ns.items() if now_ns < end_ns):
+        yield SwitchFailed(() if 0 in ports else tuple(ports))
+    if flapping := sorted(nodeid for nodeid, end_ns in state.flapping_until_ns.items() if now_ns < end_ns):
+        yield NicsFlapping(tuple(flapping))
     links = {pair: link for pair, link in state.links.items() if state.nodes.keys() >= {*pair}}
     if losses := {pair: link.loss_percent for pair, link in links.items() if link.loss_percent}:
-        nodeids, is_everywhere = _locate_links(state, {*losses})
-        yield PacketLoss(nodeids, max(losses.values()), len({*losses.values()}) > 1, is_everywhere)
+        yield LinksDegraded(max(losses.values()), 0, len({*losses.values()}) > 1, *_locate_links(state, {*losses}))
     if delays := {pair: link.delay_ns for pair, link in links.items() if link.delay_ns > STALL_NS}:
-        nodeids, is_everywhere = _locate_links(state, {*delays})
-        yield LinksDelayed(nodeids, max(delays.values()), len({*delays.values()}) > 1, is_everywhere)
+        yield LinksDegraded(0, max(delays.values()), len({*delays.values()}) > 1, *_locate_links(state, {*delays}))
 
 
-def _locate_links(state: ClusterState, pairs: set[tuple[int, int]]) -> tuple[tuple[int, ...], bool]:
-    """Return the values of `PacketLoss.nodes` and `PacketLoss.is_everywhere` for the links between these `pairs`."""
-    spared = {nodeid for pair in permutations(state.nodes, 2) if pair not in pairs for nodeid in pair}
-    is_described = spared and not any(spared.issuperset(pair) for pair in pairs)
-    return tuple(nodeid for nodeid in state.nodes if is_described and nodeid not in spared), not spared
+def _locate_links(
+    state: ClusterState, pairs: set[tuple[int, int]]
+) -> tuple[bool, tuple[int, ...], tuple[int, ...], tuple[int, ...]]:
+    """Return the last four fields of `LinksDegraded` for the (source, target) links in `pairs`."""
+    all_pairs = {*permutations(state.nodes, 2)}
+    spared = {nodeid for pair in all_pairs - pairs for nodeid in pair}
+    if not any(spared.issuperset(pair) for pair in pairs):
+        return not spared, tuple(nodeid for nodeid in state.nodes if spared and nodeid not in spared), (), ()
+    sources, targets = (tuple(sorted({*ends})) for ends in zip(*pairs, strict=True))
+    for senders, receivers in ((sources, targets),) if len(pairs) == 1 else ((sources, ()), ((), targets)):
+        if pairs == all_pairs.intersection(product(senders or state.nodes, receivers or state.nodes)):
+            return False, (), senders, receivers
+    return False, (), (), ()
