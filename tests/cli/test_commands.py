@@ -42,6 +42,7 @@ def test_headless_run_prints_statistics_as_json(tmp_path: Path) -> None:
     assert rings == {(ring.ring_id, ring.node, *ring.members) for ring in captured}
 
 
+@pytest.mark.slow
 def test_conf_option_sets_nodes_votes_and_timeouts(tmp_path: Path) -> None:
     out = tmp_path / "run.jsonl"
     result = run_totemviz("run", "--conf", CONF, "--headless", "--for", "30s", "--json", "--out", out)
@@ -96,6 +97,7 @@ def test_nodes_option_sets_the_cluster_size(count: int) -> None:
     assert len(scenario.ha.get_placement(conf)) == count
 
 
+@pytest.mark.slow
 def test_ha_option_decides_whether_an_isolated_node_is_fenced(tmp_path: Path) -> None:
     cut = '[[interventions]]\nat = "20s"\naction = "partition"\nnodes = [3]\n'
     (tmp_path / "plain.toml").write_text(cut)
@@ -133,6 +135,7 @@ def test_help_lists_the_commands_and_every_disk_type() -> None:
     assert all(profile in run_help for profile in DISK_PROFILES)
 
 
+@pytest.mark.slow
 def test_lint_reports_timeouts_and_repeats_the_summary_in_a_short_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     result = run_totemviz("lint", CONF)
     assert (result.returncode, result.stderr) == (0, "")

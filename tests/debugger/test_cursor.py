@@ -51,6 +51,7 @@ def timeline() -> Timeline:
     return world.timeline
 
 
+@pytest.mark.slow
 def test_anywhere_as_from_the_beginning(timeline: Timeline, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cursor_module, "COARSE_CHECKPOINT_INTERVAL", 400)
     monkeypatch.setattr(cursor_module, "FINE_CHECKPOINT_INTERVAL", 50)

@@ -39,6 +39,7 @@ def _collect_results(file: Path) -> tuple[Any, ...]:
         return findings, data.get("verdict"), files.diagnosis.health
 
 
+@pytest.mark.slow
 def test_results_do_not_depend_on_wording(monkeypatch: pytest.MonkeyPatch) -> None:
     files = [file for file in USER_INPUTS if has_logs_or_output(file)]
     before = {file: _collect_results(file) for file in files}

@@ -21,6 +21,7 @@ from totemviz.trace import events as ev
 GUEST_ON_EACH_NODE = HaSpec((1, 2, 3))
 
 
+@pytest.mark.slow
 def test_broken_watchdog_lets_guest_run_on_two_nodes():
     world = run_cluster(
         175, do.BreakWatchdog(at=seconds(10), node=3), do.CutLinks(at=seconds(20), nodes=(3,)), ha=GUEST_ON_EACH_NODE
@@ -63,6 +64,7 @@ def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_update
     )
 
 
+@pytest.mark.slow
 def test_guest_downtime_is_predicted_and_recovery_is_reported():
     """The failed node is the HA master, which causes the longest downtime."""
     world = run_cluster(520, do.CutPower(at=seconds(5), node=1), ha=GUEST_ON_EACH_NODE)
@@ -90,6 +92,7 @@ def causal_chain_at(cursor):
     return list(narrate_chain(chain, cursor))
 
 
+@pytest.mark.slow
 def test_maintenance_moves_guests_and_daemon_failures_fence_nodes():
     world = run_cluster(
         320,

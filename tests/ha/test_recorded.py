@@ -18,6 +18,7 @@ def test_simulation_matches_recording(name):
     assert set(recorded.format_table_rows(name, rows)) <= set(TABLE_PATH.read_text(encoding="utf-8").splitlines())
 
 
+@pytest.mark.slow
 def test_skipping_futile_lock_attempts_does_not_change_failover():
     """Failed lock attempts by standby CRMs make up two thirds of all messages."""
     recording = recorded.load_recording(recorded.RECORDINGS_DIRECTORY / "c-master-power-cut")

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from totemviz.debugger.conditions import compile_condition
 from totemviz.lessons.draft_generator import generate_lesson_draft
 from totemviz.lessons.playthrough_validator import validate_lesson
@@ -18,6 +20,7 @@ from totemviz.trace.events import get_event_kind
 from totemviz.units import SECOND, Duration
 
 
+@pytest.mark.slow
 def test_interventions_become_solvable_tasks():
     scenario = make_default_scenario()
     conf = build_cluster_conf(scenario)

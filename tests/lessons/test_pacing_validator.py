@@ -55,6 +55,7 @@ def test_task_that_stays_unchecked_is_reported() -> None:
     assert "The task “Press {key:write}.” stays unchecked" in problems[0]
 
 
+@pytest.mark.slow
 def test_skipped_event_is_reported_unless_the_prediction_is_about_another_check() -> None:
     runs_on = ("# More checks", LATER_CHECK)
     (problem,) = validate(runs_on)
@@ -69,6 +70,7 @@ def test_unsuitable_speed_is_reported_with_a_better_one(speed: str, fragment: st
     assert "Set speed = 1 " in problem
 
 
+@pytest.mark.slow
 def test_order_dependent_dead_end_is_reported() -> None:
     """Check a task that waits for a scripted write, which can finish before the learner's write."""
     problems = validate(("node = 1 },\n", 'node = 1, name = "mine" },\n'), ('name = "first"', 'after = "mine"'))

@@ -15,6 +15,8 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
+import pytest
+
 from totemviz.pmxcfs.database import Database, DatabaseError, TreeLoadError
 from totemviz.pmxcfs.log_escape import escape_to_ascii
 from totemviz.pmxcfs.memdb import Memdb, OperationResult
@@ -69,6 +71,7 @@ def apply_operation(
     return getattr(memdb, "set_mtime" if operation == "mtime" else operation)(path, writer, mtime)
 
 
+@pytest.mark.slow
 def test_operations_match_recorded_results_and_index():
     disk = make_disk()
     database = make_database(disk)

@@ -155,6 +155,7 @@ def test_reload_in_a_capture_makes_the_token_timeout_unknown() -> None:
 
 
 @needs_lab_recordings
+@pytest.mark.slow
 def test_quorum_is_lost_only_after_the_qdevice_has_been_polled() -> None:
     def find_loss_ns(name: str) -> int:
         timeline = open_files(TRACES / "n-quorum-device" / name).timeline

@@ -120,12 +120,14 @@ def test_trial_that_ends_early_has_the_result_of_the_full_run(monkeypatch) -> No
     assert run_job(run_trial_job(trial)) == early
 
 
+@pytest.mark.slow
 def test_slow_disk_delays_neither_the_token_nor_writes_when_it_is_idle() -> None:
     result = run_job(run_trial_job(DiskTrial("usb-stick", HostModel.MEASURED, backup=False)))
     assert result.outcome is TrialOutcome.HEALTHY
     assert result.blocked_ns > 10 * MS, "the trial includes a checkpoint"
 
 
+@pytest.mark.slow
 def test_saturated_disk_blocks_writes_almost_long_enough_to_fence_the_node() -> None:
     result = run_job(run_trial_job(DiskTrial("usb-stick", HostModel.MEASURED, backup=True)))
     assert result.outcome is TrialOutcome.WATCHDOG_WARNING

@@ -43,6 +43,7 @@ def list_findings(text: str) -> list[tuple[str, ...]]:
     return [(finding["kind"], *finding["nodes"]) for finding in findings]
 
 
+@pytest.mark.slow
 def test_reports_match_golden_file_and_can_be_anonymized():
     assert explain_all_posts() == EXPECTED_REPORTS.read_text(encoding="utf-8")
     for post in sorted(POSTS.glob("*.txt")):

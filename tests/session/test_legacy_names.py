@@ -35,6 +35,7 @@ FIXTURES = Path(__file__).with_name("legacy")
 LESSONS = Path(__file__).parents[2] / "lessons"
 
 
+@pytest.mark.slow
 def test_a_saved_session_is_replayed_by_time():
     scenario, conf = load_scenario(FIXTURES / "saved.toml")
     session = restore_session(scenario, conf)
@@ -56,6 +57,7 @@ def test_a_saved_session_is_replayed_by_time():
     assert not restore_session(serialize_session(session), conf).warning, "saving it again makes it exact"
 
 
+@pytest.mark.slow
 def test_interventions_keep_their_times_if_the_event_numbers_have_changed():
     scenario, conf = load_scenario(FIXTURES / "saved.toml")
     # A later start of pmxcfs shifts all event and step numbers, as another version of the simulator would.

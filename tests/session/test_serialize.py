@@ -90,6 +90,7 @@ def test_the_nodes_of_a_conf_keep_their_letters(options: dict[str, Any], tmp_pat
         assert [node.name for node in conf.nodes] == ["zeus", "pve2"]
 
 
+@pytest.mark.slow
 def test_session_survives_share_string_and_file(session: Simulation, tmp_path: Path) -> None:
     text = encode_share_string(serialize_session(session))
     assert len(text) < 2000

@@ -60,6 +60,7 @@ def test_lrm_renews_its_lock_and_feeds_the_watchdog_every_ten_seconds() -> None:
     assert b'"state":"active"' in pmxcfs.memdb.read("nodes/pve3/lrm_status")
 
 
+@pytest.mark.slow
 def test_quorum_loss_loses_the_lock_and_fences_the_node(partitioned: World) -> None:
     fed, warned = get_event_times(partitioned, ev.WatchdogFed), get_event_times(partitioned, ev.WatchdogWarned)
     expired, fenced = get_event_times(partitioned, ev.WatchdogExpired), get_event_times(partitioned, ev.NodeFenced)

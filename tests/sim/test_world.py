@@ -44,6 +44,7 @@ def run_in_subprocess(name: str, cwd: Path, hash_seed: str) -> str:
     return str(json.loads(result.stdout)["digest"])
 
 
+@pytest.mark.slow
 def test_run_is_independent_of_hash_seed_and_working_directory(tmp_path: Path) -> None:
     first = run_in_subprocess("domino-article", Path.cwd(), "0")
     assert run_in_subprocess("domino-article", tmp_path, "4711") == first

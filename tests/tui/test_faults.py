@@ -154,6 +154,7 @@ async def test_packet_in_flight_and_links_can_be_changed() -> None:
         assert [type(each) for each in list_applied(session)] == [do.DropPacket, do.SetPacketLoss]
 
 
+@pytest.mark.slow
 async def test_change_in_the_past_creates_a_branch_that_can_be_compared_and_left() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         main = session.branch
@@ -180,6 +181,7 @@ async def test_a_branch_is_simulated_up_to_the_time_at_which_it_is_compared() ->
         assert (main.world.now_ns, main.world.hosts[1].ring.members) == (session.cursor_time_ns, (1, 2))
 
 
+@pytest.mark.slow
 async def test_what_if_and_host_model_rerun_the_simulation() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("x", "enter", "g", *"+8s", "enter")

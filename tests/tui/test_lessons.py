@@ -222,6 +222,7 @@ async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> Non
         assert not user.workspace.clock.playing
 
 
+@pytest.mark.slow
 async def test_reaching_the_card_that_the_task_names_completes_it() -> None:
     async with drive(open_lesson("real-recording")) as user:
         await finish_phase(user)
@@ -308,6 +309,7 @@ async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
         assert user.workspace.session.cursor.position == position
 
 
+@pytest.mark.slow
 async def test_finished_lesson_opens_the_first_unsolved_level_that_it_names() -> None:
     ProgressStore().save_solution("break-resend", 1)
     async with drive(open_lesson("lost-packet"), (80, 24)) as user:
@@ -318,6 +320,7 @@ async def test_finished_lesson_opens_the_first_unsolved_level_that_it_names() ->
         assert user.app.screen.game.level.name == "break-lost-token"
 
 
+@pytest.mark.slow
 async def test_nodes_disagree_before_the_token_appears() -> None:
     async with drive(open_lesson(FIRST_TRACK[0]), (80, 24)) as user:
         while not user.workspace.lesson.finished:

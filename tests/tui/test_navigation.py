@@ -116,6 +116,7 @@ def test_clock_reports_lag_instead_of_blocking_a_frame() -> None:
     assert clock.is_lagging
 
 
+@pytest.mark.slow
 async def test_go_to_accepts_times_offsets_numbers_and_words() -> None:
     async with drive(TotemvizApp(session := started())) as user:
 

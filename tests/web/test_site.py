@@ -121,6 +121,7 @@ async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
         assert user.workspace.simulation.world.applied[0].intervention.nodes == (3,)
 
 
+@pytest.mark.slow
 async def test_command_palette_is_mirrored_as_buttons_that_work() -> None:
     async with drive(TotemvizApp(started()), (50, 40)) as user:
         driver = BrowserDriver(user.app)

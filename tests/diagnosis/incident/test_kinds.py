@@ -99,6 +99,7 @@ def test_pacemaker_cluster_gets_no_advice(tmp_path):
     assert not build_incident_report(diagnosis).get_texts("advice")
 
 
+@pytest.mark.slow
 def test_only_harmless_lines_are_called_harmless(tmp_path):
     path = tmp_path / "log"
     headlines = {}

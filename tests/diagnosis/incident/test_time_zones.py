@@ -81,6 +81,7 @@ def list_findings(diagnosis: Diagnosis) -> list[tuple[Any, ...]]:
 
 @settings(max_examples=60, deadline=None, derandomize=True, database=None)
 @given(st.data(), st.integers(-48, 56), st.sampled_from(sorted(STAMP_FORMATS)), st.booleans())
+@pytest.mark.slow
 def test_moving_one_log_to_another_time_zone_changes_no_finding(tmp_path_factory, data, quarters, style, is_one_file):
     incident = data.draw(st.sampled_from(INCIDENTS))
     moved = data.draw(st.sampled_from(sorted({node for _, node, _ in incident})))

@@ -123,6 +123,7 @@ def list_lab_arrows(name: str) -> list[str]:
 
 
 @needs_lab_recordings
+@pytest.mark.slow
 def test_packet_loss_causes_a_token_timeout_long_after_it_began() -> None:
     assert {"packet_loss > token_lost", "token_lost > token_timeout"} <= {*list_lab_arrows("f-loss")}
 

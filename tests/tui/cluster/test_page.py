@@ -16,6 +16,7 @@ from totemviz.tui.app import TotemvizApp
 
 
 @pytest.mark.parametrize("size", [(120, 40), (80, 24)], ids=["120x40", "80x24"])
+@pytest.mark.slow
 async def test_write_in_the_sandbox_is_visible_at_once_and_ends_with_a_safe_headline(size) -> None:
     async with drive(TotemvizApp(started(make_default_scenario())), size) as user:
         await user.press("w", "enter")

@@ -120,6 +120,7 @@ def test_removal_during_a_gap_is_not_dated_by_the_next_membership() -> None:
 
 
 @needs_lab_recordings
+@pytest.mark.slow
 def test_retransmit_list_that_is_stuck_again_after_a_rejoin_gets_another_card() -> None:
     history = read_files([TRACES / "n-mtu-hole" / "pve1.pcap.gz"])
     assert [history.describe(step)[1] for step in history.steps][-2:] == ["rejoined", "is stuck"]
