@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from functools import cache
 
 from tests.oracle.actual import Actual
 from tests.oracle.checks.labels import is_not_updated, was_clock_set_back
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
+from totemviz.analysis.history.state_lanes import SpecialLaneState
 from totemviz.corosync.effects import QdeviceVoteRequested, QuorumChanged, SyncCompleted
 from totemviz.narration.formatting import format_guest
 from totemviz.state.facts import NODE_COMPONENTS, OFFLINE_STATUSES, Component, Fact, FactKey, Status
@@ -16,7 +18,8 @@ from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.node import MAX_STARTUP_NS, STARTUP_NS
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace.events import HostLinkChanged, Intervened, ProcessBlocked
-from totemviz.tui.views.timeline import scene_renderer
+from totemviz.tui.drawing.canvas import Hotspot
+from totemviz.tui.views.timeline import lane_rows, scene_renderer
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.tui.views.timeline.time_axis import fit_axis_to_whole_run
 from totemviz.units import MS, SECOND
@@ -243,6 +246,43 @@ def check_qdevice_lane(sample: Sample) -> Iterator[str]:
         yield f"the QDevice lane says {fact.status} {fact.nodes}, but the nodes {supported} have its vote"
 
 
+def find_misleading_labels(picture: scene_renderer.RenderedTimeline, y: int) -> Iterator[str]:
+    """Check that each label outside of its period says when it applies, and describes the stretch next to it."""
+    row = re.sub(r"[─╌┄┊▏█▒░]", " ", picture.canvas.get_text(y))
+    stretches = [spot for spot in picture.canvas.hotspots if spot.region.y == y and "\nsince " in spot.tooltip]
+
+    def describes(text: str, stretch: Hotspot) -> bool:
+        longest = stretch.tooltip.splitlines()[0].partition(": ")[2]
+        alternatives = [labels for labels in list_label_patterns() if any(one.fullmatch(longest) for one in labels)]
+        return text == longest or any(one.fullmatch(text) for labels in alternatives for one in labels)
+
+    for match in re.finditer(r"◂ (?:(earlier|was): )?(?:≈ )?([^\s│]+(?: [^\s│]+)*)", row):
+        bars = [spot for spot in stretches if 0 <= match.start() - spot.region.right <= 3]
+        is_after_end = stretches[-1] in bars
+        if not ((match[1] or is_after_end) and any(describes(match[2], bar) for bar in bars)):
+            yield f"“{match[0]}” doesn't describe the previous stretch as over in “{row}”"
+    for match in re.finditer(r"\b(?:now|then): (?:≈ )?([^\s│▸]+(?: [^\s│▸]+)*)", row):
+        if not describes(match[1], stretches[-1]):
+            yield f"“{match[0]}” doesn't describe the last stretch in “{row}”"
+    if row.count("▸") > len(re.findall(r"(?:now|then): [^▸]*▸", row)):
+        yield f"a label in front of its stretch doesn't say when it applies in “{row}”"
+    unmarked = re.sub(r"◂ \S+(?: \S+)*", lambda match: " " * len(match[0]), row)
+    if re.match(r"[\W\d]*(?!now: |then: )[a-z]{2}", unmarked[stretches[-1].region.right :]):
+        yield f"a label after the last stretch doesn't say when it applies in “{row}”"
+
+
+@cache
+def list_label_patterns() -> list[list[re.Pattern[str]]]:
+    """Return a pattern for each label of each status. A field matches any text."""
+    states = [*LANE_TEMPLATES.values(), lane_rows._PARTLY_COUNTING]
+    alternatives = [[*state.labels, *["running"] * (state.mark is SpecialLaneState.RUNNING)] for state in states]
+    return [
+        [re.compile("(?:node )?" + re.sub(r"\\\{\w+\\\}", ".+", re.escape(label))) for label in labels]
+        for labels in alternatives
+        if labels != ["{name}"]
+    ]
+
+
 @sometimes(0.06)
 def check_drawn_lanes(sample: Sample) -> Iterator[str]:
     """Check that the last stretch of each drawn lane has the label of the latest state of the nodes in its row."""
@@ -260,6 +300,7 @@ def check_drawn_lanes(sample: Sample) -> Iterator[str]:
         owners = [nodeid for nodeid, owner in data.names.items() if owner in heading] if heading else owners
         words = re.sub(r"[─╌┄┊│▏█▒░]", " ", row[stretch.region.x : stretch.region.right])
         words = re.sub(r"◂ \S+(?: \S+)*", "", words)  # This label belongs to the previous stretch.
+        yield from find_misleading_labels(picture, y)
         keys = [FactKey(nodeid, Component(name)) for nodeid in owners] if name in NODE_COMPONENTS else []
         keys += [key for key in data.lanes if name == (key.component if key.owner == 0 else None)]
         keys += [key for key in data.lanes if key.component is Component.GUEST and name == format_guest(key.owner)]

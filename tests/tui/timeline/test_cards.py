@@ -136,7 +136,7 @@ def test_arrows_lead_through_a_fold_only_from_a_cause_to_its_effect():
 
 def test_a_healthy_stretch_has_only_its_own_label():
     text = get_text(draw_timeline(show(lower_the_token_timeout()), 200, 54).canvas)
-    assert {*re.findall(r"(?:network|quorum|membership) .*─ ([^─▏]+) ─*│$", text, re.MULTILINE)} == {
+    assert {*re.findall(r"(?:network|quorum|membership) .*─ ([^─▏\n]+) ─*│$", text, re.MULTILINE)} == {
         "working",
         "quorate",
         "3/3",

@@ -35,6 +35,8 @@ SYMBOLS = (
     ("Green", "Success. A finished step is marked with ✓."),
     ("▲", "An action that you took."),
     ("✖", "A failure, such as a lost packet or a node that is offline."),
+    ("◂", "In the Timeline view, a label for the short bar on its left. “Earlier” or “was” means that it is over."),
+    ("now:", "In the Timeline view, the state at the cursor. A state that begins after the cursor has “then:”."),
     ("?", "A value that the recording doesn't contain."),
 )
 KEY_COLUMN_WIDTH = 36

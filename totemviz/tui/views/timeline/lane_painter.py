@@ -1,4 +1,8 @@
-"""The drawing of state lanes."""
+"""The drawing of state lanes.
+
+A plain label lies only over the period that it describes. A label that doesn't fit there goes next to that period, and
+starts with a word that says when it applies, such as `earlier:` or `now:`.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from totemviz.tui.views.timeline.run_canvas import RunCanvas
 _FLAT_FILLS = {LaneSeverity.FAULT: "█", LaneSeverity.WARNING: "▒"}
 """The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
 
-_MAX_LEFT_LABEL_WIDTH = 24
+_MAX_LEFT_LABEL_WIDTH = 30
 
 _GLOSSARY_TERMS = {Component.HOST: "fencing", Component.GUEST: "guests"}
 """The glossary entries of the lanes whose entry doesn't have the same name."""
@@ -143,59 +147,85 @@ class LanePainter:
 
         The text avoids other text, so call this after the numbers of the incident's steps have been drawn.
         """
-        surface, known = self._surface, len(self._surface.edges_ns) - 1
         unlabeled: _Label | None = None
         for previous, label in zip([None, *self._labels], self._labels, strict=False):
-            span, y, choices, color = label
-            if unlabeled and (unlabeled.y, unlabeled.span.end) == (y, span.start) and _is_plain(span.state):
+            span = label.span
+            if unlabeled and (unlabeled.y, unlabeled.span.end) == (label.y, span.start) and _is_plain(span.state):
                 span = self._label_from_right(unlabeled, span)
-            is_line = span.state.severity is LaneSeverity.HEALTHY
-            room = surface.find_room(y, span.start + 1, span.end - 1)
-            text = choose_label(choices, len(room) - is_line)
-            while earlier_text := choose_label(
-                choices, len(earlier := surface.find_room(y, span.start + 1, room.start)) - is_line
-            ):
-                # A label after a step number would suggest that the state began with that step.
-                room, text = earlier, earlier_text
-            if not text and span.is_current and span.end == known < surface.axis.width:
-                # The state has only just begun, so use the empty future.
-                room, is_line = surface.find_room(y, known + 1, surface.axis.width), False
-                text = choose_label(choices[-2:], len(room))
-            if not text and span.is_current and span.state.is_problem and (y, span.start) not in self._offline_ends:
+            rest = label._replace(span=span)
+            is_drawn = self._label_inside(rest)
+            if not is_drawn and self._is_latest(span) and not self._label_after_end(rest):
                 self._label_from_left(label, previous)
-            unlabeled = label if span.state.is_problem and not text else None
-            if not text:
-                continue
+            unlabeled = label if span.state.is_problem and not is_drawn else None
+
+    def _is_latest(self, span: LaneSegment) -> bool:
+        return span.is_current and span.end == len(self._surface.edges_ns) - 1
+
+    def _label_inside(self, label: _Label) -> bool:
+        """Draw the longest text that fits on the label's own span, and return whether any text fits."""
+        surface, (span, y, choices, color) = self._surface, label
+        is_line = span.state.severity is LaneSeverity.HEALTHY
+        is_padded = is_line or surface.canvas.flat
+        room = surface.find_room(y, span.start + 1, span.end - 1)
+        text = choose_label(choices, len(room) - is_line)
+        while earlier_text := choose_label(
+            choices, len(earlier := surface.find_room(y, span.start + 1, room.start)) - is_line
+        ):
+            # A label after a step number would suggest that the state began with that step.
+            room, text = earlier, earlier_text
+        if not text and not is_padded:  # Give up the right margin.
+            room = surface.find_room(y, span.start + 1, span.end)
+            text = choose_label(choices, len(room))
+        if text:
             # A label keeps one more column of distance from the start of its span.
             column = room.start + (room.start == span.start + 1 and len(room) > cell_len(text))
-            if is_line or surface.canvas.flat:
-                surface.put(column - 1, y, f" {text} ", color)
-            else:
-                surface.put(column, y, text, color)
+            surface.put(column - is_padded, y, f" {text} " if is_padded else text, color)
+        return bool(text)
+
+    def _list_latest_labels(self, label: _Label) -> list[str]:
+        """Return the texts for a lane's last state outside of its span. They say `now` only if the cursor is in it."""
+        surface, span = self._surface, label.span
+        is_now = span.since_ns <= surface.cursor_ns and surface.cursor_column <= span.end
+        return [f"{'now' if is_now else 'then'}: {choice}" for choice in label.choices[-2:]]
+
+    def _label_after_end(self, label: _Label) -> bool:
+        """Draw the label of a lane's last state in the columns after the end of the run, and return whether it fits."""
+        surface, span = self._surface, label.span
+        room = surface.find_room(label.y, max(span.start, span.end + 1), surface.axis.width)
+        text = choose_label(self._list_latest_labels(label), len(room))
+        if not text and span.start < span.end:  # No period is here, so an arrow is enough.
+            room = surface.find_room(label.y, span.end, surface.axis.width)
+            text = choose_label((f"◂ {choice}" for choice in label.choices[-2:]), len(room))
+        surface.put(room.start, label.y, text, label.color)
+        return bool(text)
 
     def _label_from_left(self, bar: _Label, previous: _Label | None) -> None:
         """Draw a label to the left of a short bar at the end of a lane, unless the label would cover another bar."""
+        if not bar.span.state.is_problem or (bar.y, bar.span.start) in self._offline_ends:
+            return
         start = previous.span.start if previous is not None and previous.y == bar.y else 0
         if previous is not None and previous.y == bar.y and previous.span.state.is_problem:
             start = previous.span.end
         room = self._surface.find_room(bar.y, max(start + 1, bar.span.start - _MAX_LEFT_LABEL_WIDTH), bar.span.start)
-        text = choose_label((f" {choice} ▸" for choice in bar.choices[-2:]), len(room))
+        text = choose_label((f" {choice} ▸" for choice in self._list_latest_labels(bar)), len(room))
         if text and room.stop >= bar.span.start - 3:  # A step's number can be in between.
             self._surface.put(room.stop - cell_len(text), bar.y, text, bar.color)
 
     def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
         """Draw the label of a short bar at the start of the following span, and return the rest of that span.
 
-        An arrow points from the label to the bar. The label is omitted if it leaves no room for the span's own label.
+        The label points to the bar and says that its state is over. If the span's own label doesn't fit as well, it
+        gives way, because a line needs less explanation than a bar. The members matter more than their change, though.
         """
-        room = self._surface.find_room(bar.y, following.start, following.end)
-        reserved = min(map(cell_len, following.state.labels), default=0) + 7
-        # The long label of a membership change would seem to describe the healthy period that it covers.
-        choices = bar.choices[-1:] if bar.span.state.mark is SpecialLaneState.FORMING else bar.choices[-2:]
-        # An unknown state has no label of its own, so the label would seem to be the latest state.
-        arrow = "◂ earlier:" if following.state.severity is LaneSeverity.UNKNOWN else "◂"
-        text = choose_label((f"{arrow} {choice} " for choice in choices), len(room) - reserved)
-        if not text or room.start > following.start + 1:
+        surface = self._surface
+        end = surface.axis.width if self._is_latest(following) else following.end
+        room = surface.find_room(bar.y, following.start, end)
+        spare = min(room.stop, following.end) - room.start - min(map(cell_len, following.state.labels), default=0) - 7
+        is_forming = bar.span.state.mark is SpecialLaneState.FORMING
+        choices = bar.choices[-1:] if is_forming else bar.choices[-2:]
+        texts = [f"◂ {word}: {choice} " for word in ("earlier", "was") for choice in choices]
+        text = choose_label(texts, spare) or choose_label(texts[-1:], 0 if is_forming else len(room))
+        if not text or room.start > following.start + 3:  # A step's number can be in between.
             return following
-        self._surface.put(room.start, bar.y, text, bar.color)
+        surface.put(room.start, bar.y, text, bar.color)
         return following._replace(start=room.start + cell_len(text) + 1)

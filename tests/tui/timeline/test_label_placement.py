@@ -1,0 +1,37 @@
+"""Tests that a label in a lane can't be read as a statement about another period."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from tests.analysis.histories import simulate
+from tests.oracle.checks.lanes import find_misleading_labels
+from tests.sim.runs import seconds
+from tests.tui.timeline.situations import HA, show
+from tests.tui.timeline.test_pictures import get_text
+from totemviz.sim import interventions as do
+from totemviz.tui.views.timeline.scene import TimelineScene
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+
+
+def draw_lane(scene: TimelineScene, name: str, width: int = 80) -> str:
+    """Return the first row of a lane, after checking the labels that lie outside of their periods."""
+    picture = draw_timeline(scene, width, 30)
+    rows = get_text(picture.canvas).splitlines()
+    y = next(y for y, row in enumerate(rows) if row[: picture.left].endswith(f" {name} ") and "─" in row)
+    assert not [*find_misleading_labels(picture, y)]
+    return rows[y]
+
+
+def test_a_short_outage_is_explained_as_a_state_that_is_over():
+    restart = do.RestartService(at=seconds(20), node=2, process="corosync", downtime=seconds(5))
+    scene = show(simulate(45, restart, ha=HA), can_grow=True)
+    assert re.search(r"◂ (earlier|was): stopped", draw_lane(scene, "corosync"))
+    assert re.search(r"◂ (earlier|was): disconnected", draw_lane(scene, "pmxcfs"))
+
+
+def test_a_state_that_has_just_begun_is_called_the_present_only_while_the_cursor_is_in_it():
+    scene = show(simulate(20.2, do.CutPower(at=seconds(20), node=2)), can_grow=True)
+    assert "now: powered off" in draw_lane(scene, "host", 120)
+    assert "then: powered off" in draw_lane(replace(scene, cursor_ns=seconds(19)), "host", 120)
