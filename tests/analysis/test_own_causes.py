@@ -111,3 +111,18 @@ def test_a_migration_is_not_traced_to_the_first_start_or_to_a_restored_configura
 def test_the_deletion_of_another_file_has_no_action_card():
     history = simulate(5, do.DeleteFile(at=LATER, node=1, path="qemu-server/999.conf"), ha=HaSpec((2,)))
     assert [step.kind for step in history.steps] == ["write_failed"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "fault",
+    [
+        do.SetPacketLoss(at=LATER, nodes=(5,), percent=90),
+        do.SetPacketLoss(at=LATER, target=5, percent=100),
+        do.SetLinkDelay(at=LATER, nodes=(5,), delay=seconds(5)),
+    ],
+)
+def test_a_node_with_bad_links_is_not_removed_because_another_node_loses_power(fault):
+    history = simulate(12, do.CutPower(at=START, node=2), fault, cluster=ClusterSpec(nodes=6))
+    removals = [step for step in history.steps if step.kind == "removed" and 5 in step.nodes]
+    assert {cause.root.kind for step in removals for cause in step.causes} in ({"loss"}, {"delay"})

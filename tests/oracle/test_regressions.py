@@ -5,7 +5,13 @@ from __future__ import annotations
 import pytest
 
 from tests.oracle.checks.card_words import check_card_words, check_last_recovery, check_order_of_cards
-from tests.oracle.checks.cards import check_arrows_of_shared_cards, check_causes, check_explain_why, check_removed_nodes
+from tests.oracle.checks.cards import (
+    check_arrows_of_shared_cards,
+    check_causes,
+    check_explain_why,
+    check_removal_is_blamed_on_own_fault,
+    check_removed_nodes,
+)
 from tests.oracle.checks.cluster_screen import check_drawn_cluster
 from tests.oracle.checks.data import check_guarantees_are_true
 from tests.oracle.checks.details import find_false_fields
@@ -363,6 +369,12 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         f"the headline names {fault}": (make_run(22, (5, "Run any", 3, f"action={fault}")), check_ring_sentences)
         for fault in ("flap_link duration=12s", "fail_switch duration=12s", "loss source=3 percent=30")
     },
+    "a lossy node is removed along with a node without power": (
+        make_run(
+            20, (8, "Run any", 5, "action=loss nodes=5 percent=60"), (10, "Run any", 3, "action=power_loss"), nodes=6
+        ),
+        check_removal_is_blamed_on_own_fault,
+    ),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

@@ -88,19 +88,18 @@ class CausalGraph(HaRules):
         """Return the IDs of the events that explain why a given node left or joined a simulated membership.
 
         `event` is a `MembershipInstalled` event. Unlike `find_causes`, the result omits what happened to other nodes.
-        It is empty if there is no distinct reason, such as during packet loss.
+        It is empty if there is no distinct reason, such as during light packet loss.
         """
         self._catch_up()
         body = event.body
         assert isinstance(body, totem.MembershipInstalled)
         failed = set(body.unannounced) - set(body.members)
         if node in failed:
-            pairs = [(member, node) for member in body.members]
-            reasons = self._find_failures(node, event) or [self._find_main_outage(pairs, event)]
+            reasons = self._find_failures(node, event) or self._find_link_problems(node, body.members, event)
         elif node not in body.members:
             reasons = [self._find_stop({node}, event)]
         elif failed and node not in body.joined:  # The node is in a minority.
-            reasons = [self._find_main_outage([(node, peer) for peer in failed], event)]
+            reasons = self._find_link_problems(node, failed, event)
         else:
             reasons = [self._find_reconnection(event, node)]
         return [reason for reason in reasons if reason >= 0]

@@ -5,11 +5,13 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 
+from tests.oracle.checks.ring_sentences import list_outages
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.step_graph import trace_ancestors
+from totemviz.sim.interventions import FlapLink
 from totemviz.trace import events as ev
 
 _EVENTS_BY_KIND = {"fenced": ev.NodeFenced, "watchdog_expired": ev.WatchdogExpired, "boot_stalled": ev.BootStalled}
@@ -32,6 +34,26 @@ def check_removed_nodes(sample: Sample) -> Iterator[str]:
             is_same_change = node.is_operational and node.ring.ring_id.seq == ring_id.seq
             if is_same_change and 2 * sum(votes[member] for member in node.ring.members) > sum(votes.values()):
                 yield f"a card says that node {node.nodeid} was removed, but it is in {node.ring.members}"
+
+
+def list_blamed_steps(step: IncidentStep) -> Iterator[IncidentStep]:
+    """Yield the direct causes of a step, with each token or packet problem replaced by its own causes."""
+    for cause in step.causes:
+        is_symptom = cause.kind.startswith("token_") or cause.kind in ("packets_lost", "link_down")
+        yield from list_blamed_steps(cause) if is_symptom else [cause]
+
+
+def check_removal_is_blamed_on_own_fault(sample: Sample) -> Iterator[str]:
+    """Check that the removal of a node with a flapping NIC or heavy packet loss isn't blamed on another node."""
+    flapping = list_outages(sample, FlapLink)
+    for step in list_new_steps(sample, "blamed removals"):
+        for node in (sample.actual[nodeid] for nodeid in step.nodes if step.kind == "removed"):
+            directions = (node.list_links(outgoing=outgoing).values() for outgoing in (True, False))
+            is_lossy = any(all(link.loss_percent >= 50 for link in links) for links in directions)
+            for cause in list_blamed_steps(step) if is_lossy or node.nodeid in flapping else ():
+                if cause.kind in ("power_loss", "kill", "flap_link") and node.nodeid not in cause.nodes:
+                    blamed = " ".join(sample.history.describe(cause))
+                    yield f"the removal of node {node.nodeid} at {step.time_ns} ns is blamed on “{blamed}”"
 
 
 def check_forecast_card(sample: Sample) -> Iterator[str]:

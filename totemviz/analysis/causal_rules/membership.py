@@ -13,6 +13,7 @@ from totemviz.analysis.causal_rules.network import NetworkRules, loses_everythin
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
+from totemviz.state.stall_detection import STALL_NS
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -22,6 +23,9 @@ from totemviz.units import MS, SECOND
 MEMBERSHIP_REASONS = (corosync.ConfchgReason.NODEDOWN, corosync.ConfchgReason.NODEUP)
 DAEMONS = ("pmxcfs", "corosync")
 _ABSENCES = "gone", "ended", "silent"
+MIN_DISRUPTIVE_LOSS_PERCENT = 10
+"""Lighter packet loss isn't assumed to be the reason for a removal, because retransmits usually make up for it."""
+
 MAX_EXPLAINED_GATHERS = 50
 """After this many restarts of the gather state, further ones are attributed to the first. There can be thousands."""
 
@@ -127,16 +131,34 @@ class MembershipRules(NetworkRules):
         has_formed = installed > timeout.id and later.time_ns - self.timeline[installed].time_ns > 2 * SECOND
         return has_formed or later.time_ns - timeout.time_ns > 60 * SECOND  # An excerpt can omit that membership.
 
-    def _find_main_outage(self, pairs: Collection[tuple[int, int]], event: Event) -> int:
-        """Return the ID of the fault that cut the most links in `pairs` since the previous membership, or -1."""
+    def _find_link_problems(self, node: int, peers: Collection[int], event: Event) -> list[int]:
+        """Return the IDs of the faults that disrupt the most links between a node and its peers, in either direction.
+
+        One is an outage since the previous membership, and one is heavy packet loss or a long delay. Each is -1 if
+        there is none. The NIC or switch port of a peer doesn't count, because that is the peer's problem.
+        """
         since = self._find_previous(totem.MembershipInstalled, event.node, event)
-        faults: list[int] = []
-        for pair in pairs:
+        outages, degradations = [], []
+        for pair in (pair for peer in peers for pair in ((node, peer), (peer, node))):
             outage = self._find_outage(pair, event)
             if outage < 0 and (repair := self._find_last_repair(pair, event)) > since:
                 outage = self._find_outage(pair, self.timeline[repair])
-            faults += [self.timeline[outage].cause] if outage >= 0 else []
-        return max(faults, key=lambda fault: (faults.count(fault), fault), default=-1)
+            outages.append(outage)
+            degradations.append(self._find_degradation(pair, event) if outage < 0 else -1)
+        return [self._find_main_fault(node, changes) for changes in (outages, degradations)]
+
+    def _find_degradation(self, pair: tuple[int, int], before: Event) -> int:
+        """Return the ID of the change that made a link lossy or slow enough to break up a membership, or -1."""
+        limits = {"loss_percent": MIN_DISRUPTIVE_LOSS_PERCENT, "delay_ns": STALL_NS}
+        starts = ((field, self._find_start_of(field, pair, before)) for field in limits)
+        severe = (one for field, one in starts if one >= 0 and getattr(self.timeline[one].body, field) >= limits[field])
+        return next(severe, -1)
+
+    def _find_main_fault(self, node: int, changes: list[int]) -> int:
+        """Return the ID of the fault of a node or the network that is behind the most `changes` of links, or -1."""
+        faults = [self.timeline[change].cause for change in changes if change >= 0]
+        own = (fault for fault in faults if self.timeline[fault].node in (node, ev.WORLD))
+        return max(own, key=lambda fault: (faults.count(fault), fault), default=-1)
 
     def _find_failures(self, peer: int, event: Event) -> list[int]:
         """Return the IDs of the faults that keep a simulated node from hearing a peer, oldest first.
