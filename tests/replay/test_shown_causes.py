@@ -300,7 +300,7 @@ def test_card_of_a_recording_counts_all_repeats() -> None:
     counts = set()
     for cursor_ns in range(0, timeline[-1].time_ns, 3 * SECOND):
         canvas = draw_timeline(replace(scene, cursor_ns=cursor_ns), 120, None, flat=True).canvas
-        counts.update(re.findall(r"lost ×\d+", "".join(map(canvas.get_text, range(canvas.height)))))
+        counts.update(re.findall(r"lost at least \d+ times", "".join(map(canvas.get_text, range(canvas.height)))))
     assert len(counts) == 1
 
 

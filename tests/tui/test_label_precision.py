@@ -84,13 +84,13 @@ def test_rows_of_several_guests_have_different_names() -> None:
     cuts = (do.CutPower(at=at(5 if node < 3 else 9), node=node) for node in range(1, 5))
     history = histories.simulate(12, *cuts, cluster=ClusterSpec(nodes=4), ha=HaSpec((1, 2, 3, 4)))
     text = draw_history(history)
-    assert "VM 110 +1" in text and "VM 130 +1" in text
+    assert "VM 110, VM 120" in text and "VM 130, VM 140" in text
 
 
 def test_token_timeouts_in_quick_succession_are_all_counted() -> None:
     pauses = (do.PauseProcess(at=at(second), node=3, process="corosync", duration=at(0.9)) for second in (5, 7, 9))
     history = histories.simulate(12, do.SetTimeout(at=at(3), key="token", value=500), *pauses)
-    assert "timeout ×3" in draw_history(history)
+    assert "timeout at least 3 times" in draw_history(history)
 
 
 def test_the_narrow_cards_of_a_lesson_show_whole_words() -> None:

@@ -425,10 +425,17 @@ def read_period(card: StepCard, first: StepCard) -> tuple[int, int]:
     return time_ns - rounding_ns, time_ns + rounding_ns + spread_ns
 
 
+def split_count(card: StepCard) -> tuple[str, int, bool]:
+    """Return a card's words without its count, the least number of times that it claims, and whether that is exact."""
+    pattern = r"(.*?)(?: ×(\d+)| at least (\d+) times|( at least twice| \(repeated\)))?"
+    match = re.fullmatch(pattern, f"{card.subject} {card.verb}")
+    assert match is not None
+    return match[1], int(match[2] or match[3] or (2 if match[4] else 1)), bool(match[2])
+
+
 def find_false_parts(sample: Sample, card: StepCard, first: StepCard, cursor_ns: int) -> Iterator[str]:
-    """Yield what is wrong with a card. A count without `+` must include everything that belongs to it."""
-    text, _, count = f"{card.subject} {card.verb}".partition(" ×")
-    minimum = int(count.removesuffix("+") or 1)
+    """Yield what is wrong with a card. An exact count must include everything that belongs to it."""
+    text, minimum, is_exact = split_count(card)
     if (found := find_reports(sample, text)) is None:
         yield "has no entry"
         return
@@ -442,7 +449,7 @@ def find_false_parts(sample: Sample, card: StepCard, first: StepCard, cursor_ns:
             yield f"didn't happen to {owner} then, but next at {times_ns[:1]}"
         elif len(reports if text.startswith("write on") else times_ns) < minimum:  # That counts the writes.
             yield f"happened less often to {owner}: at {times_ns[:5]}"
-        elif count.isdigit():
+        elif is_exact:
             counted = card.step.nodes if text.startswith("write on") else [owner]
             least, most = map(
                 sum, zip(*(count_reports(sample, card, reports, each, cursor_ns) for each in counted), strict=True)
@@ -515,7 +522,7 @@ def check_last_recovery(sample: Sample) -> Iterator[str]:
     """Check that a node's last card about quorum, membership, or power is no recovery that has since been undone."""
     cards = list_cards(sample, sample.now_ns)
     for (index, card), verb in product(enumerate(cards), ("quorate", "rejoined", "boots?")):
-        if not match_words(f"NODES {verb}", text := f"{card.subject} {card.verb}".partition(" ×")[0]):
+        if not match_words(f"NODES {verb}", text := split_count(card)[0]):
             continue
         later = [other.step for other in cards[index + 1 :] if other.step.type.place == card.step.type.place]
         for nodeid in set(card.step.nodes).difference(*(step.nodes for step in later)):

@@ -229,7 +229,7 @@ def test_repetitions_are_not_counted_while_events_are_unread():
     scene = show(simulate(25, cut, cluster=ClusterSpec(nodes=4), ha=HA))
     for is_behind in (False, True):
         text = get_text(draw_timeline(replace(scene, is_behind=is_behind), 120, 35).canvas)
-        assert ("resent ×" in text) != is_behind
+        assert bool(re.search("resent (×|at least)", text)) != is_behind
 
 
 def test_a_watchdog_warning_is_attributed_to_the_stall_that_stopped_the_updates():
@@ -314,7 +314,7 @@ def test_a_delay_names_the_node_whose_links_it_affects():
 
 def test_the_summary_counts_repeated_removals():
     flap = do.FlapLink(at=START, node=2, duration=seconds(40), interval=seconds(20), downtime=seconds(10))
-    assert "B removed ×2+ from" in draw(simulate(40, flap))
+    assert "B removed at least twice from" in draw(simulate(40, flap))
 
 
 def test_a_run_without_the_first_fault_does_not_count_from_that_fault():

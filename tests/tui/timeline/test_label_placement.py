@@ -9,8 +9,11 @@ from tests.analysis.histories import simulate
 from tests.oracle.checks.lanes import find_misleading_labels
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import HA, show
+from tests.tui.timeline.test_lanes_and_plots import get_lane
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.sim import interventions as do
+from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.state.facts import Component
 from totemviz.tui.views.timeline.scene import TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
@@ -24,14 +27,27 @@ def draw_lane(scene: TimelineScene, name: str, width: int = 80) -> str:
     return rows[y]
 
 
-def test_a_short_outage_is_explained_as_a_state_that_is_over():
+def test_a_short_outage_is_explained_as_a_state_that_is_over() -> None:
     restart = do.RestartService(at=seconds(20), node=2, process="corosync", downtime=seconds(5))
     scene = show(simulate(45, restart, ha=HA), can_grow=True)
     assert re.search(r"◂ (earlier|was): stopped", draw_lane(scene, "corosync"))
     assert re.search(r"◂ (earlier|was): disconnected", draw_lane(scene, "pmxcfs"))
 
 
-def test_a_state_that_has_just_begun_is_called_the_present_only_while_the_cursor_is_in_it():
+def test_a_state_that_has_just_begun_is_called_the_present_only_while_the_cursor_is_in_it() -> None:
     scene = show(simulate(20.2, do.CutPower(at=seconds(20), node=2)), can_grow=True)
     assert "now: powered off" in draw_lane(scene, "host", 120)
-    assert "then: powered off" in draw_lane(replace(scene, cursor_ns=seconds(19)), "host", 120)
+    assert "latest: powered off" in draw_lane(replace(scene, cursor_ns=seconds(19)), "host", 120)
+
+
+def test_a_clean_shutdown_has_its_own_bar_before_the_node_is_powered_off() -> None:
+    history = simulate(130, do.ShutDownNode(at=seconds(20), node=2), cluster=ClusterSpec(nodes=2), ha=HaSpec((1, 2)))
+    scene = show(history, can_grow=True)
+    assert "▏ powered off" in draw_lane(scene, "host")
+    assert re.search(r"(stopping|stops) *▏ powered off", draw_lane(scene, "host", 120))
+
+
+def test_a_complete_split_is_not_called_partial() -> None:
+    cut = do.CutLinks(at=seconds(3), nodes=(1, 3, 5, 7, 9, 11))
+    labels = get_lane(simulate(4, cut, cluster=ClusterSpec(nodes=12)), 1, Component.NETWORK).current.labels
+    assert labels[-2:] == ("no link to 6 nodes", "links cut")

@@ -66,7 +66,7 @@ def test_nodes_share_their_lanes_although_each_lrm_reacts_at_its_own_time():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "names"),
-    [((2, 4, 6, 8), ("A C E G I", "B D F H")), ((2, 5), ("A C D F–I", "B E")), ((3, 5, 7), ("A B D +3", "C E G"))],
+    [((2, 4, 6, 8), ("A C E G I", "B D F H")), ((2, 5), ("A C D F–I", "B E")), ((3, 5, 7), ("A B D F …", "C E G"))],
 )
 def test_every_group_of_lanes_names_its_nodes(nodes, names):
     text = draw(simulate(4, do.CutLinks(at=seconds(3), nodes=nodes), cluster=ClusterSpec(nodes=9)))

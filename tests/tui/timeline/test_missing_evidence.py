@@ -92,6 +92,7 @@ def test_recording_has_no_total_of_resent_messages() -> None:
     text = get_text(draw_timeline(show(read_capture("packet-loss")), 200, 54).canvas)
     assert "resent" in text
     assert "resent ×" not in text
+    assert "resent at least" not in text
     assert "/s seen" in text
 
 

@@ -43,7 +43,9 @@ def _format_fields(
         amounts = {"percent": f"{fact.amount:g}%", "duration": format_duration(int(fact.amount))} if fact.amount else {}
         if fact.is_maximum:
             amounts = {field: f"up to {text}" for field, text in amounts.items()}
-        return {"nodes": nodes, "name": fact.name.replace("{node}", nodes), **amounts}
+        count = format_count(len(fact.nodes), "node")
+        node_count = count if len(count) < len(nodes) and len(fact.nodes) > 1 else ""
+        return {"nodes": nodes, "node_count": node_count, "name": fact.name.replace("{node}", nodes), **amounts}
     size = len(fact.memberships[0])
     are_few_missing = len(fact.nodes) <= min(2, size) or not fact.is_size_known
     members = "" if are_few_missing else format_nodes(fact.memberships[0])

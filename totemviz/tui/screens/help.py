@@ -36,7 +36,7 @@ SYMBOLS = (
     ("▲", "An action that you took."),
     ("✖", "A failure, such as a lost packet or a node that is offline."),
     ("◂", "In the Timeline view, a label for the short bar on its left. “Earlier” or “was” means that it is over."),
-    ("now:", "In the Timeline view, the state at the cursor. A state that begins after the cursor has “then:”."),
+    ("now:", "In the Timeline view, the state at the cursor. “Latest:” marks the last known state."),
     ("?", "A value that the recording doesn't contain."),
 )
 KEY_COLUMN_WIDTH = 36

@@ -33,6 +33,9 @@ _TOKEN_THREATS = frozenset(
 _FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
 """The kinds of steps that count every repetition in a simulation. Other kinds skip rapid repetitions."""
 
+_MIN_WIDTH_FOR_LOWER_BOUNDS = 100
+"""In a narrower picture, a card omits a count that isn't exact, because the words would displace other cards."""
+
 _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed", "corosync_restarted"})
 """The steps, other than silences and findings, whose time might have to be inferred from a capture."""
 
@@ -304,13 +307,16 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
 
 
 def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:
-    """Return a suffix such as ` ×3` for a repeated step, or "". It ends with `+` if the count is a lower bound."""
+    """Return a suffix for a repeated step, such as ` ×3`, or ` at least 3 times` for a lower bound, or else ""."""
     # Unread events might increase the count.
     if surface.scene.is_behind or not (repeats := _count_repeats(surface, step)):
         return ""
     is_one_guest = step.kind == "guest_start_failed" and len(step.guests) == len(step.nodes) == 1
-    is_exact = surface.data.is_simulation and (step.kind in _FULLY_COUNTED_KINDS or is_one_guest)
-    return f" ×{repeats + 1}{'' if is_exact else '+'}"
+    if surface.data.is_simulation and (step.kind in _FULLY_COUNTED_KINDS or is_one_guest):
+        return f" ×{repeats + 1}"
+    if surface.canvas.width < _MIN_WIDTH_FOR_LOWER_BOUNDS:
+        return " (repeated)"
+    return " at least twice" if repeats == 1 else f" at least {repeats + 1} times"
 
 
 def _count_repeats(surface: RunCanvas, step: IncidentStep) -> int:

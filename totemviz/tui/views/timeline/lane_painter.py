@@ -82,10 +82,13 @@ class LanePainter:
             canvas.explain(0, y, surface.left, _GLOSSARY_TERMS.get(component, component))
         self.positions |= dict.fromkeys(row.keys, y)
         self._row_count += 1
-        for span in row.spans:
+        for before, span in zip([None, *row.spans], row.spans, strict=False):
             state = span.state
             if state.is_problem or state.mark is SpecialLaneState.HOST_OFFLINE:
                 self._draw_bar(y, row, span)
+                if before is not None and before.state.severity is state.severity is LaneSeverity.OFFLINE:
+                    # Without a boundary, the label of one gray bar would seem to describe both.
+                    surface.put(span.start, y, "▏", surface.shade(Tone.DIM, 1, span.start))
                 if state.mark is SpecialLaneState.HOST_OFFLINE:
                     self._offline_ends |= {(y, span.end + gap) for gap in range(3)}
                 if fill_above and state.mark is SpecialLaneState.HOST_OFFLINE:
@@ -186,7 +189,7 @@ class LanePainter:
         """Return the texts for a lane's last state outside of its span. They say `now` only if the cursor is in it."""
         surface, span = self._surface, label.span
         is_now = span.since_ns <= surface.cursor_ns and surface.cursor_column <= span.end
-        return [f"{'now' if is_now else 'then'}: {choice}" for choice in label.choices[-2:]]
+        return [f"{'now' if is_now else 'latest'}: {choice}" for choice in label.choices[-2:]]
 
     def _label_after_end(self, label: _Label) -> bool:
         """Draw the label of a lane's last state in the columns after the end of the run, and return whether it fits."""
@@ -227,5 +230,5 @@ class LanePainter:
         text = choose_label(texts, spare) or choose_label(texts[-1:], 0 if is_forming else len(room))
         if not text or room.start > following.start + 3:  # A step's number can be in between.
             return following
-        surface.put(room.start, bar.y, text, bar.color)
+        surface.put(room.start, bar.y, text, Tone.FAINT if bar.color is Tone.FAINT else Tone.DIM)
         return following._replace(start=room.start + cell_len(text) + 1)

@@ -266,7 +266,7 @@ class LaneRows:
             text = text if others else choose_label([stem + numbers], width) or text  # For example, `pve2,3,5`.
         elif is_count:
             starts = (sorted(nodes)[:-rest] for rest in range(1, len(nodes)))
-            partial = (f"{self._data.format_nodes(start, 10 * width)} +{len(nodes) - len(start)}" for start in starts)
+            partial = (f"{self._data.format_nodes(start, 10 * width)} …" for start in starts)
             text = choose_label(partial, width) or text
         if cell_len(text) <= width:
             return text
@@ -335,9 +335,11 @@ class LaneRows:
         groups = [group for group in self._guest_groups if show_guests and group.shapes]
         is_count_ambiguous = sum(len(group.owners) > 1 for group in groups) > 1
         for group in groups:
-            name, count = format_guest(str(group.owners[0])), len(group.owners)
-            if count > 1:
-                name = f"{name} +{count - 1}" if is_count_ambiguous else f"{count} guests"
+            name, *others = (format_guest(str(owner)) for owner in group.owners)
+            if others:
+                names = ", ".join([name, *others]), f"{name} and {len(others)} more", f"{name}, …"
+                name = choose_label(names if is_count_ambiguous else (), self._owner_width + 9)
+                name = name or f"{len(group.owners)} guests"
             rows.append(replace(group.rows[Component.GUEST], name=name))
         return rows
 
