@@ -129,8 +129,8 @@ def verify_write_safe(statement: writes.WriteBecameDurable, truth: GroundTruth) 
 
 def verify_write_pending(statement: writes.WritePending, truth: GroundTruth) -> bool:
     """Check that the send queue isn't empty, or that some disk has data that isn't durable."""
-    if statement.queued_on:
-        machine = truth[statement.queued_on]
+    if statement.is_queued:
+        machine = truth[statement.node]
         return bool(machine.packer.staged or machine.get_active_send_queue()) or machine.state is not OPERATIONAL
     return any(host.disk.get_next_writeback_ns(truth.world.now_ns) is not None for host in truth.world.hosts.values())
 

@@ -342,7 +342,11 @@ def is_switch_down(sample: Sample, named: Nodes | None = None) -> bool:
     return all(world.network.links[pair].cut for pair in pairs)
 
 
-def is_flushed_in_time(sample: Sample, limit: Span) -> bool:
+def is_flushed_in_time(sample: Sample, named: Nodes, limit: Span) -> bool:
+    """Return whether the named node made the latest write, and some disk flushes its data within the limit."""
+    write = next(reversed(sample.state.writes))
+    if {event.node for event in sample.list_events(ev.WriteStarted) if event.body.write == write} != {named[0].nodeid}:
+        return False
     disks = [node for node in sample.actual.values() if node.has_dirty_data and not node.is_disk_hung]
     return any(node.host.disk.get_next_writeback_ns(sample.now_ns) - sample.now_ns <= limit.value_ns for node in disks)
 
@@ -512,7 +516,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     ),
     r"The \w+ isn't on any disk yet": lambda sample: not all(list_durable(sample)),
     "The .* is now safe on every node": lambda sample: all(list_durable(sample)),
-    ".* stays in RAM for up to #, until Linux flushes it": is_flushed_in_time,
+    ".* on @ stays in RAM until Linux flushes it within #": is_flushed_in_time,
     ".* on @ was aborted, because the node went offline": lambda sample, named: any(
         event.node == named[0].nodeid and event.body.result is None for event in sample.list_events(ev.WriteFinished)
     ),

@@ -37,8 +37,8 @@ def test_lost_write_is_not_confused_with_an_unflushed_write_of_the_same_name() -
     commands = [do.SetExpectedVotes(at=at(13 + node), node=node, votes=1) for node in (1, 2)]
     writes = [do.WriteFile(at=at(15 + 2 * node), node=node, content=f"memory: {node}") for node in (1, 2)]
     session = simulate(40, do.CutLinks(at=at(4), nodes=(1,)), *commands, *writes, do.RestoreLinks(at=at(25)), nodes=2)
-    assert "lost on every node" in read_narration(session)
-    assert "stays in RAM" not in read_narration(session)
+    assert "100.conf on A is lost on every node" in read_narration(session)
+    assert "100.conf on B stays in RAM" in read_narration(session)
 
 
 def test_node_first_lowers_the_aru_and_then_keeps_it_low() -> None:

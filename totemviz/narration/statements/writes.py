@@ -136,15 +136,16 @@ class WritePending(RoutineActivityStatement, frozen=True):
     Attributes:
         file: The name of the file, without its directory.
         subject: The name of the write, such as `The deletion of 100.conf`.
-        queued_on: The ID of the node in whose send queue the write waits, or 0 if the write is complete but not on
-            disk.
+        node: The ID of the node on which the write was made.
+        is_queued: Whether the write waits in that node's send queue. If not, it is complete but not on disk.
         version: The version of /etc/pve after the write, or -1 if it hasn't been applied yet.
         has_advice: Whether to tell the user how to see the write reach the disks.
     """
 
     file: str
     subject: str
-    queued_on: int
+    node: int
+    is_queued: bool
     version: int
     has_advice: bool = False
 
@@ -216,19 +217,13 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
         return
     change = write.changes[-1]
     if write.finished_ns < 0 and change.seq < 0 <= change.submitted_ns and state.nodes[write.node].queue > 0:
-        yield WritePending(_get_file_name(write), _name_write(write), write.node, change.version)
+        yield WritePending(_get_file_name(write), _name_write(write), write.node, True, change.version)
     elif write.finished_ns < 0 and change.queued_ns < 0 and "pmxcfs" in state.nodes[write.node].waits:
         yield WriteBlocked(write.node, _get_file_name(write))
-    elif write.finished_ns >= 0 and not change.durable and not _has_lost_namesake(state, write):
+    elif write.finished_ns >= 0 and not change.durable:
         nodes = (state.nodes[nodeid] for nodeid in _list_unflushed_nodes(state, write, change))
         if any(node.disk_fault != "io_error" and not node.is_disk_hung(state.time_ns) for node in nodes):
-            yield WritePending(_get_file_name(write), _name_write(write), 0, change.version, has_advice)
-
-
-def _has_lost_namesake(state: ClusterState, write: WriteProgress) -> bool:
-    """Return whether another write to a file with the same name was lost, so that the two could be confused."""
-    same = (each for each in state.writes.values() if _get_file_name(each) == _get_file_name(write))
-    return any(change.lost for each in same if each is not write for change in each.changes)
+            yield WritePending(_get_file_name(write), _name_write(write), write.node, False, change.version, has_advice)
 
 
 def _find_surviving_seq(state: ClusterState, write: WriteProgress) -> int | None:
