@@ -124,7 +124,12 @@ def find_removed_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
         if find_process_stall(node, "corosync", now_ns)
         and any(has_removed(state.nodes[peer], nodeid) for peer in node.members if peer in state.nodes)
     }
-    return nodeids and nodeids.difference(*(group.nodeids for group in find_rings(state, now_ns)))
+    if not nodeids:
+        return nodeids
+    # A node that hangs during a membership change keeps its own proposal, even if no other running node is left in it.
+    running = {nodeid for nodeid, node in state.nodes.items() if node.state != "DOWN"}
+    rings = (running.intersection(group.nodeids) for group in find_rings(state, now_ns))
+    return nodeids.difference(*(ring for ring in rings if len(ring) > 1))
 
 
 def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
