@@ -290,13 +290,15 @@ class TokenPlot:
         # Go backward, so that a wait that turns out to be late is marked from its beginning.
         for wait_ns, (start_ns, end_ns) in zip(self._waits_ns[::-1], self._columns[::-1], strict=True):
             # A wait can begin before a reload and end after it.
-            times_ns = end_ns - 1, start_ns - wait_ns
+            times_ns = end_ns - 1, start_ns - wait_ns, end_ns - 1 - wait_ns
             if wait_ns > max(map(self._get_normal_wait_ns, times_ns)):
                 late_since_ns = min(late_since_ns, end_ns - wait_ns)
-            timeout_ns = min(map(self._get_timeout_ns, times_ns))
-            if wait_ns >= timeout_ns and data.token_timeouts.get_count(start_ns - wait_ns, end_ns):
+            timeouts_ns = [*map(self._get_timeout_ns, times_ns)]
+            # A node that has a longer timeout than the others, or had one when its timer started, is only waiting.
+            is_overdue = wait_ns >= max(timeouts_ns) and not any(map(data.do_token_timeouts_differ, times_ns))
+            if wait_ns >= min(timeouts_ns) and data.token_timeouts.get_count(start_ns - wait_ns, end_ns):
                 verdicts.append(_Wait.TIMED_OUT)
-            elif can_time_out and wait_ns >= timeout_ns and _has_problem(membership, start_ns, end_ns):
+            elif can_time_out and is_overdue and _has_problem(membership, start_ns, end_ns):
                 verdicts.append(_Wait.FORMING)  # A node in the gather state has no token and no token timer.
             else:
                 verdicts.append(_Wait.LATE if wait_ns and end_ns > late_since_ns else _Wait.NORMAL)
