@@ -24,6 +24,7 @@ from tests.oracle.checks.lanes import check_guest_lanes, check_node_lanes, check
 from tests.oracle.checks.ring_sentences import check_ring_sentences
 from tests.oracle.checks.sequence import check_sequence_notes
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
+from tests.oracle.checks.strip import check_token_plot
 from tests.oracle.runner import find_mismatches, take_samples
 from tests.oracle.runs import Run, make_busy_run, make_random_run, make_run, make_varied_run
 from tests.oracle.sample import Check
@@ -374,6 +375,14 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
             20, (8, "Run any", 5, "action=loss nodes=5 percent=60"), (10, "Run any", 3, "action=power_loss"), nodes=6
         ),
         check_removal_is_blamed_on_own_fault,
+    ),
+    "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
+    "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),
+    "a node with a longer token timeout waits": (
+        make_run(
+            32, (2, "Isolate", 3), (10, "Edit corosync", 1, "totem.token=20000"), (22, "Cut the power to {", 2), nodes=4
+        ),
+        check_token_plot,
     ),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),

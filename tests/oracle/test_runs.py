@@ -9,6 +9,7 @@ from functools import wraps
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from tests.oracle import runner
@@ -21,23 +22,28 @@ from tests.oracle.checks import (
     headline,
     labels,
     lanes,
+    ring_sentences,
     state,
     strip,
 )
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import Run, list_runs, make_busy_run, make_run
+from totemviz.analysis.history.history_data import HistoryData
 from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.time_series import LongestWaitSeries
 from totemviz.narration import statements
-from totemviz.narration.statements import ring
+from totemviz.narration.statements import ring, writes
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.state import fact_log, guest_recovery
 from totemviz.state import forecasts as state_forecasts
-from totemviz.state import guest_recovery
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.watchdog import FenceCause
 from totemviz.tui.views import cluster
 from totemviz.tui.views.cluster import scene_renderer
 from totemviz.tui.views.cluster.host_labels import HostLabels
+from totemviz.tui.views.timeline import plots
 from totemviz.tui.views.timeline.lane_painter import LanePainter
+from totemviz.units import SECOND
 
 QUICK_RUNS = ("menu: Kill corosync and pmxcfs on C",)
 
@@ -99,6 +105,19 @@ def end_lanes_in_the_previous_label(patch: pytest.MonkeyPatch) -> None:
         draw_labels(painter)
 
     patch.setattr(LanePainter, "draw_labels", draw_old_labels)
+
+
+def promise_early_repairs(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(state_forecasts, "_is_repair_early", lambda *_: True)
+
+
+def blame_the_name_for_failed_writes(patch: pytest.MonkeyPatch) -> None:
+    render = writes.WriteFailed.render_sentences
+    patch.setattr(
+        writes.WriteFailed,
+        "render_sentences",
+        lambda failure, state: render(msgspec.structs.replace(failure, result=-Errno.EEXIST, has_quorum=True), state),
+    )
 
 
 MUTATIONS = {
@@ -171,6 +190,56 @@ MUTATIONS = {
         make_run(14, (5, "Cut the power to {node}", 3)),
         strip.check_token_plot,
         "the token plot says",
+    ),
+    "a card isolates the wrong node": (
+        lambda patch: change_result(patch, HistoryData, "format_nodes", lambda text: text.replace("C", "B")),
+        make_run(7, (5, "Isolate", 3)),
+        card_words.check_card_words,
+        "“node B isolated”",
+    ),
+    "a card splits off the wrong nodes": (
+        lambda patch: change_result(patch, HistoryData, "format_nodes", lambda text: text.replace("B", "C")),
+        make_run(7, (5, "Partition", 1), nodes=4),
+        card_words.check_card_words,
+        "“A C split off”",
+    ),
+    "a long stall is called harmless": (
+        promise_early_repairs,
+        make_run(35, (5, "Stall the disk", 3, "90s")),
+        ha_sentences.check_ha_sentences_are_true,
+        "the stall ends before the deadline” is false",
+    ),
+    "a long restart is called harmless": (
+        promise_early_repairs,
+        make_run(35, (5, "Restart a service", 3, "pmxcfs downtime=90s")),
+        ha_sentences.check_ha_sentences_are_true,
+        "the restart ends before the deadline” is false",
+    ),
+    "the only token timeout is called the shortest": (
+        lambda patch: patch.setattr(HistoryData, "do_token_timeouts_differ", lambda _, time_ns: time_ns > 3 * SECOND),
+        make_run(60, (2, "Override a timeout", 1, "token=1000")),
+        strip.check_token_plot,
+        "the token plot says “shortest",
+    ),
+    "the wait before a token timeout is called forming": (
+        lambda patch: change_result(
+            patch, plots.TokenPlot, "_judge_waits", lambda waits: [plots._Wait.FORMING for _ in waits]
+        ),
+        make_run(14, (5, "Cut the power to {node}", 3)),
+        strip.check_token_plot,
+        "form",
+    ),
+    "a write without quorum is blamed on its name": (
+        blame_the_name_for_failed_writes,
+        make_run(18, (2, "Isolate", 3), (15, "Run any", 3, "action=write")),
+        ring_sentences.check_ring_sentences,
+        "“The name is already in use.”: a sentence is false",
+    ),
+    "a hung node stays quorate after its removal": (
+        lambda patch: patch.setattr(fact_log, "find_removed_stalled_nodes", lambda *_: set()),
+        make_run(16, (5, "Pause corosync", 3, "30s")),
+        lanes.check_node_lanes,
+        "the quorum lane says quorate",
     ),
     "a lane ends in an old label": (
         end_lanes_in_the_previous_label,

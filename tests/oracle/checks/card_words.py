@@ -138,6 +138,26 @@ def list_link_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
     return [Report(time_ns, tuple(nodeids)) for time_ns, nodeids in sorted(owners.items())]
 
 
+def list_partitions(sample: Sample, words: re.Match[str]) -> list[Report]:
+    """List the partitions that separated exactly the named side, and left all of its links to the other nodes cut."""
+    names, reports = words["others"] or "", []
+    named = parse_nodes(sample, names)
+    for event in (event for event in sample.list_events(ev.Intervened) if event.body.action == "partition"):
+        side = {*event.body.arguments["nodes"]}
+        nodeids = side - {"qnetd"}
+        is_named = len(nodeids) == int(re.search(r"\d+", names)[0]) if named is None else nodeids == named
+        if is_named and ("qnetd" in side) == bool(words["qdevice"]) and (len(side) == 1) == ("isolated" in words[0]):
+            changes = (
+                each for each in sample.list_events(ev.LinkChanged) if each.id < event.id or each.cause == event.id
+            )
+            is_cut = {(each.body.source, each.body.target): each.body.cut for each in changes}
+            later = {each.node for each in sample.list_events(ev.NodeAdded) if each.id > event.id}
+            border = product(nodeids, sample.actual.keys() - nodeids - later)
+            if all(is_cut.get(link) and is_cut.get(link[::-1]) for link in border):
+                reports.append(Report(event.time_ns, ()))
+    return reports
+
+
 def list_lock_expiries(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List when an HA lock was found expired. It “expires” only if that is at most a few rounds after 120 s."""
     paths = {f"priv/lock/ha_agent_{node.host.info.name}_lock": nodeid for nodeid, node in sample.actual.items()}
@@ -272,6 +292,7 @@ REPORTS: dict[str, Reporter] = {
     "(?:cut links restored|network has no cut link)": list_link_repairs,
     "NODES can't boot": reported(ev.BootStalled),
     "(?:switch|(?:NIC on|switch port for) NODES) (?:works again|had recovered)": list_link_changes,
+    "(?:OTHERS)?(?P<qdevice>(?: and | )?QDevice)? (?:isolated|split off)": list_partitions,
     "NIC on NODES flaps": list_link_changes,
     r"link \d down, knet uses link (?P<link>\d)": reported(ev.HostLinkChanged, uses_link),
     r"link (?P<link>\d) up again": reported(
@@ -359,7 +380,6 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "NODES clock .+": {"action": "skew_clock"},
     "new node added": {"action": "add_node"},
     "(?:NODES )?watchdog breaks": {"action": "break_watchdog"},
-    ".+ (?:isolated|split off)": {"action": "partition"},
     ".+ → .+ cut one way": {"action": "partition_one_way"},
     "switch fails": {"action": "fail_switch", "node": 0},
     "switch port for NODES fails": {"action": "fail_switch"},

@@ -186,13 +186,32 @@ def ends_pause_in_time(claim: Claim) -> bool:
     return claim.seconds < 0 or (max(ends_ns, default=0) - claim.sample.now_ns) // SECOND == claim.seconds
 
 
-def ends_pause_before_expiry(claim: Claim) -> bool:
-    """Return whether the node's paused threads continue within 60 s of the oldest update of its watchdog."""
+def is_before_expiry(claim: Claim, end_ns: float) -> bool:
+    """Return whether a virtual time is within 60 s of the oldest update of the node's watchdog."""
     processes, mux = claim.node.host.processes, claim.node.host.ha._daemons[MUX]
     clients = mux.tasks[0].program.gi_frame.f_locals["self"]._clients.values()
-    end_ns = max(thread.paused_until_ns for thread in processes.threads.values() if thread.paused)
     end_s = processes.wall_s + (end_ns - claim.sample.now_ns) / SECOND
     return all(end_s - client.last_keepalive_s < 60 for client in clients)
+
+
+def ends_pause_before_expiry(claim: Claim) -> bool:
+    threads = claim.node.host.processes.threads.values()
+    return is_before_expiry(claim, max(thread.paused_until_ns for thread in threads if thread.paused))
+
+
+def ends_stall_before_expiry(claim: Claim) -> bool:
+    device = claim.node.host.disk.device
+    is_stalled = claim.node.is_disk_hung and not device.stuck
+    return is_update_late(claim) and is_stalled and is_before_expiry(claim, device.stalled_until_ns)
+
+
+def ends_restart_before_expiry(claim: Claim) -> bool:
+    """Return whether corosync or pmxcfs is stopped, and each stopped one is scheduled to start in time."""
+    host = claim.node.host
+    starts = (call for call in claim.sample.world.scheduler.iter_pending() if call.action == host.start_service)
+    in_time = {call.args[0] for call in starts if is_before_expiry(claim, call.time_ns)}
+    stopped = {process for process in ("corosync", "pmxcfs") if not host.processes.is_alive(process)}
+    return is_update_late(claim) and bool(stopped) and stopped <= in_time
 
 
 def ends_stall_in_time(claim: Claim) -> bool:
@@ -373,7 +392,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         "idle" in claim.node.watchdog_states
     ),
     "The watchdog on <nodes> is counting down, but the pause ends before the deadline": ends_pause_before_expiry,
-    "The watchdog on <nodes> is counting down, but the (?:stall|restart) ends before the deadline": is_update_late,
+    "The watchdog on <nodes> is counting down, but the stall ends before the deadline": ends_stall_before_expiry,
+    "The watchdog on <nodes> is counting down, but the restart ends before the deadline": ends_restart_before_expiry,
     "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))

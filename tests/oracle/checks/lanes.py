@@ -16,7 +16,7 @@ from totemviz.narration.formatting import format_guest
 from totemviz.state.facts import NODE_COMPONENTS, OFFLINE_STATUSES, Component, Fact, FactKey, Status
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.node import MAX_STARTUP_NS, STARTUP_NS
-from totemviz.totem.effects import MembershipInstalled
+from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace.events import HostLinkChanged, Intervened, ProcessBlocked
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.views.timeline import lane_rows, scene_renderer
@@ -86,9 +86,30 @@ def was_removed_since_last_count(sample: Sample, node: Actual) -> bool:
     )
 
 
+def is_hung_and_removed(sample: Sample, node: Actual) -> bool:
+    """Return whether corosync hangs, and all nodes that don't hang with it have moved on to memberships without it."""
+    if node.measure_block_ns("corosync") <= BRIEF_NS or not was_removed_since_last_count(sample, node):
+        return False
+    installs = (event for event in sample.list_events(MembershipInstalled) if event.body.members)
+    members = {event.node: event.body.members for event in installs}
+    states = {event.node: event.body.state for event in sample.list_events(StateEntered)}
+    running = [peer for peer in sample.actual.values() if peer.ring is not None]
+    hung = {peer.nodeid for peer in running if peer.measure_block_ns("corosync") > BRIEF_NS}
+    others = [peer for peer in running if peer.nodeid not in hung]
+    # Several nodes that hang during a membership change can still complete it together.
+    views = {(states.get(nodeid), members.get(nodeid)) for nodeid in hung}
+    return (
+        all(peer.is_operational and node.nodeid not in peer.ring.members for peer in others)
+        and any(peer.nodeid in members[node.nodeid] for peer in others)
+        and (len(hung) == 1 or views == {("OPERATIONAL", members[node.nodeid])})
+    )
+
+
 def is_quorum_fact_true(sample: Sample, node: Actual, fact: Fact) -> bool:
     if fact.status is Status.QUORUM_OUTDATED:
         return was_removed_since_last_count(sample, node)
+    if fact.status is Status.QUORATE and is_hung_and_removed(sample, node):
+        return False
     return fact.status in list_quorum_statuses(node)
 
 

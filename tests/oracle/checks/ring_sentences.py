@@ -21,6 +21,7 @@ from totemviz.corosync.effects import DaemonExited
 from totemviz.corosync.vote_table import NodeFlag
 from totemviz.narration.formatting import format_node
 from totemviz.narration.statements import nodes, ring, writes
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.interventions import FailSwitch, FlapLink
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.totem.effects import StateEntered, TotemTimer
@@ -342,6 +343,17 @@ def is_switch_down(sample: Sample, named: Nodes | None = None) -> bool:
     return all(world.network.links[pair].cut for pair in pairs)
 
 
+def was_name_in_use(sample: Sample) -> bool:
+    """Return whether the node's client got EEXIST for the write that has just ended, or else for the latest write."""
+    results = [event for event in sample.list_events(ev.WriteFinished) if event.body.write > 0]
+    nodeid, latest = find_statement(sample, writes.WriteFailed).node, max(event.body.write for event in results)
+    return any(
+        (event.node, event.body.result) == (nodeid, -Errno.EEXIST)
+        for event in results
+        if event.time_ns == sample.now_ns or event.body.write == latest
+    )
+
+
 def is_flushed_in_time(sample: Sample, named: Nodes, limit: Span) -> bool:
     """Return whether the named node made the latest write, and some disk flushes its data within the limit."""
     write = next(reversed(sample.state.writes))
@@ -517,6 +529,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     r"The \w+ isn't on any disk yet": lambda sample: not all(list_durable(sample)),
     "The .* is now safe on every node": lambda sample: all(list_durable(sample)),
     ".* on @ stays in RAM until Linux flushes it within #": is_flushed_in_time,
+    "The name is already in use": was_name_in_use,
     ".* on @ was aborted, because the node went offline": lambda sample, named: any(
         event.node == named[0].nodeid and event.body.result is None for event in sample.list_events(ev.WriteFinished)
     ),
@@ -542,7 +555,6 @@ CHECKED_ELSEWHERE = (
     "The token (?:carries a retransmit request for|hasn't confirmed yet that) .*",
     "The client on @ (?:gets its OK after #|can't change .* until pmxcfs responds)|.* on @ failed: .*",
     "The last disk, on @, stored it after #|The change to .* waits in the send queue on @|.* lost on every node",
-    "The name is already in use",
     r"The change is still in the send queue, so .*|Message \d+ had already been sent, and the failure doesn't undo it",
     "pmxcfs replies once it has applied the change. It doesn't wait for @",
     "@ receives the token(?:, so only @ can send| and sees that it is missing a message)|The token's seq is .*",

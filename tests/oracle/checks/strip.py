@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator
-from itertools import pairwise
+from itertools import pairwise, starmap
 
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.causal_rules.membership import DAEMONS
@@ -20,6 +20,7 @@ from totemviz.tui.views.timeline.time_axis import fit_axis_to_incident
 from totemviz.units import MS, SECOND, US
 
 _DURATION = r"([\d.]+) (µs|ms|s)\b"
+_STARTS_AND_EXITS = ev.ProcessStarted, DaemonExited, ev.ProcessKilled
 
 
 def read_duration_ns(words: re.Match[str]) -> float:
@@ -56,16 +57,30 @@ def lacks_quorum(sample: Sample, period: range) -> bool:
     return not quorate
 
 
-def is_configured(sample: Sample, timeout_ns: float) -> bool:
-    changes = sample.list_events(ev.RunStarted, ev.TimeoutsChanged)
-    return any(abs(change.body.timeouts_ms["token"] * MS - timeout_ns) < MS for change in changes)
+def list_token_timeouts_ns(sample: Sample, time_ns: int) -> list[int]:
+    """Return the different token timeouts of the corosync processes that were running at a time, in ascending order."""
+    timeouts_ms: dict[int, int] = {}
+    running: set[int] = set()
+    for event in sample.list_events(ev.RunStarted, ev.TimeoutsChanged, *_STARTS_AND_EXITS):
+        if event.time_ns > max(time_ns, 0):
+            break
+        if isinstance(event.body, (ev.RunStarted, ev.TimeoutsChanged)):
+            nodeids = sample.actual if event.node == ev.WORLD else [event.node]
+            timeouts_ms |= dict.fromkeys(nodeids, event.body.timeouts_ms["token"])
+        elif "corosync" in list_processes(event):
+            (running.add if isinstance(event.body, ev.ProcessStarted) else running.discard)(event.node)
+    return sorted({timeouts_ms[nodeid] * MS for nodeid in running})
 
 
-def is_shortest(sample: Sample, period: range, timeout_ns: float) -> bool:
-    """Return whether a timeout had been configured by the end of a period, and a longer one too."""
-    changes = (event for event in sample.list_events(ev.RunStarted, ev.TimeoutsChanged) if event.time_ns <= period.stop)
-    longest_ns = MS * max(change.body.timeouts_ms["token"] for change in changes)
-    return is_configured(sample, timeout_ns) and timeout_ns + MS / 2 < longest_ns
+def list_configured_ns(sample: Sample) -> list[int]:
+    return [event.body.timeouts_ms["token"] * MS for event in sample.list_events(ev.RunStarted, ev.TimeoutsChanged)]
+
+
+def is_timeout(sample: Sample, words: re.Match[str], column: range) -> bool:
+    """Return whether a timeout is the only one at the end of a column, or the shortest of several, as the words say."""
+    timeouts_ns, is_shortest = list_token_timeouts_ns(sample, column.stop - 1), "shortest" in words[0]
+    allowed_ns = timeouts_ns[:1] or list_configured_ns(sample)  # While no corosync runs, the line continues.
+    return is_shortest == (len(timeouts_ns) > 1) and any(abs(ns - read_duration_ns(words)) < MS for ns in allowed_ns)
 
 
 def is_upper_bound(sample: Sample, period: range, wait_ns: float) -> bool:
@@ -80,12 +95,19 @@ def is_longest_wait(sample: Sample, wait_ns: float) -> bool:
     return max(list_waits_ns(sample, range(sample.now_ns), sample.actual)) >= 0.99 * wait_ns - 50 * MS
 
 
-def is_forming(sample: Sample, period: range) -> bool:
-    """Return whether a node is forming a membership at some time in a period."""
-    events = [event for event in sample.list_events(StateEntered) if event.time_ns <= period.stop]
-    before = {event.node: event for event in events if event.time_ns <= period.start}
-    during = (event for event in events if event.time_ns > period.start)
-    return any(event.body.state != "OPERATIONAL" for event in (*before.values(), *during))
+def is_forming(sample: Sample, _words: re.Match[str], column: range) -> bool:
+    """Return whether a running node forms a membership in a column, and has no token for at least a token timeout."""
+    forming: set[int] = set()
+    for event in sample.list_events(StateEntered, DaemonExited, ev.ProcessKilled):
+        if event.time_ns > column.stop:
+            break
+        if getattr(event.body, "state", "OPERATIONAL") != "OPERATIONAL":
+            forming.add(event.node)
+        elif event.time_ns < column.start and "corosync" in list_processes(event):
+            forming.discard(event.node)
+    timeout_ns = min(list_configured_ns(sample))
+    served = {event.node for event in sample.list_events(TokenReceived) if event.time_ns < column.start}
+    return bool(forming - served) or max(list_waits_ns(sample, column, forming), default=0) >= timeout_ns
 
 
 NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
@@ -98,18 +120,15 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     "a token circulates, but no node has quorum|no quorum": lambda sample, _, period: (
         has_token(sample, period) and lacks_quorum(sample, period)
     ),
-    f"shortest(?: token timeout| timeout|) {_DURATION}": lambda sample, words, period: is_shortest(
-        sample, period, read_duration_ns(words)
-    ),
-    f"(?:token timeout|timeout|limit) {_DURATION}": lambda sample, words, _: is_configured(
-        sample, read_duration_ns(words)
-    ),
-    "no token while a membership forms|membership forms|forming": lambda sample, _, period: is_forming(sample, period),
+    f"(?:shortest(?: token timeout| timeout|)|token timeout|timeout|limit) {_DURATION}": is_timeout,
+    "no token while a membership forms|membership forms|forming": is_forming,
     "timeout": lambda *_: True,  # This only names the line of the threshold.
     f"longest wait {_DURATION}": lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
     _DURATION: lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
 }
 """For each note in the token plot, a function that says whether it is true of the period that it is written over."""
+
+_TRUE_OF_EACH_COLUMN = is_timeout, is_forming
 
 
 @sometimes(0.02)
@@ -125,8 +144,10 @@ def check_token_plot(sample: Sample) -> Iterator[str]:
         row = surface.canvas.get_text(y)[surface.left :]
         for pattern, is_true in NOTES.items():
             for words in re.finditer(pattern, row):
-                period = range(axis.edges_ns[words.start()], axis.edges_ns[words.end()])
-                if not is_true(sample, words, period):
+                edges_ns = axis.edges_ns[words.start() : words.end() + 1]
+                period = range(edges_ns[0], edges_ns[-1])
+                parts = starmap(range, pairwise(edges_ns)) if is_true in _TRUE_OF_EACH_COLUMN else [period]
+                if not all(is_true(sample, words, part) for part in parts):
                     yield f"the token plot says “{words[0]}” from {period.start} ns to {period.stop} ns"
             row = re.sub(pattern, lambda words: " " * len(words[0]), row)
         if re.search(r"\w", row):
