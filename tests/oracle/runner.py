@@ -27,6 +27,9 @@ CALM_INTERVAL_S = 4
 MAX_EVENTS = 400_000
 """Nodes that keep restarting each other's membership protocol produce about this many events in each second."""
 
+MAX_SAMPLED_STEPS = 300
+"""The limit for one virtual second. Only a storm of join messages reaches it, whose samples would take many minutes."""
+
 
 class EventLimitError(Exception):
     """A run was checked only up to the point at which it had `MAX_EVENTS` events. The message says when that was."""
@@ -78,6 +81,7 @@ def take_samples(run: Run) -> Iterator[Sample]:
     world = session.world
 
     def run_until(end_ns: int) -> Iterator[Sample]:
+        sampled_steps = 0
         while (next_ns := world.next_ns) is not None and next_ns <= end_ns:
             first = len(world.timeline)
             if not world.step():
@@ -87,9 +91,10 @@ def take_samples(run: Run) -> Iterator[Sample]:
                 yield Sample(session, rng, notes)
                 raise EventLimitError(f"checked only up to {world.now_ns / SECOND:.3f} s, after {MAX_EVENTS} events")
             last, draw = len(world.timeline) - 1, rng.random()
-            if first > last or draw > run.step_share:
+            if first > last or draw > run.step_share or sampled_steps >= MAX_SAMPLED_STEPS:
                 continue
             if draw < run.step_share / 10 or not is_idle_rotation_event(world.timeline[last]):
+                sampled_steps += 1
                 for position in sorted({rng.randint(first, last), last}):
                     session.seek(position, world.now_ns)
                     yield Sample(session, rng, notes, is_mid_step=position < last)
