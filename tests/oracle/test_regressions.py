@@ -20,7 +20,7 @@ from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.ha_sentences import check_ha_sentences_are_true
 from tests.oracle.checks.headline import check_visible_headline
 from tests.oracle.checks.labels import check_labels_are_true
-from tests.oracle.checks.lanes import check_guest_lanes, check_node_lanes, check_sound_network
+from tests.oracle.checks.lanes import check_drawn_lanes, check_guest_lanes, check_node_lanes, check_sound_network
 from tests.oracle.checks.ring_sentences import check_ring_sentences
 from tests.oracle.checks.sequence import check_sequence_notes
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
@@ -384,6 +384,7 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         ),
         check_token_plot,
     ),
+    "an arrow is too far from its bar": (make_random_run(185053)._replace(duration_s=98), check_drawn_lanes),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

@@ -24,6 +24,8 @@ _FLAT_FILLS = {LaneSeverity.FAULT: "█", LaneSeverity.WARNING: "▒"}
 """The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
 
 _MAX_LEFT_LABEL_WIDTH = 30
+_MAX_ARROW_GAP = 3
+"""The number of columns between a bar and a label that points to it, which leaves room for a step's number."""
 
 _GLOSSARY_TERMS = {Component.HOST: "fencing", Component.GUEST: "guests"}
 """The glossary entries of the lanes whose entry doesn't have the same name."""
@@ -198,7 +200,8 @@ class LanePainter:
         text = choose_label(self._list_latest_labels(label), len(room))
         if not text and span.start < span.end:  # No period is here, so an arrow is enough.
             room = surface.find_room(label.y, span.end, surface.axis.width)
-            text = choose_label((f"◂ {choice}" for choice in label.choices[-2:]), len(room))
+            width = len(room) if room.start <= span.end + _MAX_ARROW_GAP else 0
+            text = choose_label((f"◂ {choice}" for choice in label.choices[-2:]), width)
         surface.put(room.start, label.y, text, label.color)
         return bool(text)
 
@@ -211,7 +214,7 @@ class LanePainter:
             start = previous.span.end
         room = self._surface.find_room(bar.y, max(start + 1, bar.span.start - _MAX_LEFT_LABEL_WIDTH), bar.span.start)
         text = choose_label((f" {choice} ▸" for choice in self._list_latest_labels(bar)), len(room))
-        if text and room.stop >= bar.span.start - 3:  # A step's number can be in between.
+        if text and room.stop >= bar.span.start - _MAX_ARROW_GAP:
             self._surface.put(room.stop - cell_len(text), bar.y, text, bar.color)
 
     def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
@@ -228,7 +231,7 @@ class LanePainter:
         choices = bar.choices[-1:] if is_forming else bar.choices[-2:]
         texts = [f"◂ {word}: {choice} " for word in ("earlier", "was") for choice in choices]
         text = choose_label(texts, spare) or choose_label(texts[-1:], 0 if is_forming else len(room))
-        if not text or room.start > following.start + 3:  # A step's number can be in between.
+        if not text or room.start > following.start + _MAX_ARROW_GAP:
             return following
         surface.put(room.start, bar.y, text, Tone.FAINT if bar.color is Tone.FAINT else Tone.DIM)
         return following._replace(start=room.start + cell_len(text) + 1)
