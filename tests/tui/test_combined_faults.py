@@ -142,6 +142,20 @@ def test_token_on_a_slow_link_has_not_stopped() -> None:
     assert not any("token stopped" in text for text in texts)
 
 
+def test_headline_says_that_a_restart_ends_too_late_although_it_ends_before_the_reset() -> None:
+    session = simulate(40, "restart_service node=1 process=corosync downtime=65s at=10s", nodes=2)
+    assert "for another 35 s. That is too long for the watchdog on A." in read_headline(session)
+
+
+@pytest.mark.slow
+def test_a_failed_migration_is_no_longer_pending_before_the_master_notices() -> None:
+    faults = "kill node=4 process=corosync at=10s", "migrate_guest node=2 vmid=120 target=4 at=12s"
+    session = simulate(35, *faults, nodes=5)
+    assert session.cursor.state.guests["vm:120"].state == "migrate"
+    assert "requested the migration" not in read_headline(session)
+    assert "120 ▸" not in read_cluster(session)
+
+
 def test_headline_warns_that_quorum_can_return_too_late() -> None:
     session = simulate(59, "fail_switch duration=52s at=8s", nodes=5)
     assert "unless they regain quorum in time. The reset can't be prevented in the last 11 s." in read_headline(session)

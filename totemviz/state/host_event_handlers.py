@@ -434,6 +434,11 @@ def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped)
     )
 
 
+def on_guest_migration_failed(state: ClusterData, event: ev.Event, body: ev.GuestMigrationFailed) -> None:
+    """Record that a migration has failed. The HA master learns of that only in a later round."""
+    _update_guest(state, body.guest, migration_failed_ns=event.time_ns)
+
+
 def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:
     """Record the new HA state of a guest, of a node, or of the cluster resource manager (CRM) on the event's node.
 

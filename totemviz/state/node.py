@@ -579,7 +579,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         problem_node: The ID of the node on which that problem occurred.
         failed_start_node: The ID of the node on which the last start of a simulated guest failed, or 0.
         migration_source: The ID of the node that HA is moving a simulated guest away from, or 0.
-        migration_failed_ns: When HA found that its latest attempt to move the guest had failed, or -1.
+        migration_failed_ns: When the latest attempt to move the guest failed, or when HA then noticed that, or -1.
     """
 
     name: str
@@ -605,6 +605,11 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     def get_downtime_ns(self, now_ns: int) -> int:
         """Return the total time that the guest hasn't been running up to `now_ns`, including an ongoing outage."""
         return self.total_downtime_ns + (now_ns - self.down_since_ns if self.down_since_ns >= 0 else 0)
+
+    @property
+    def is_migration_pending(self) -> bool:
+        """Whether HA wants to move the guest away from `migration_source`, and the attempt hasn't failed."""
+        return bool(self.migration_source) and self.migration_failed_ns < 0
 
     @property
     def vmid(self) -> str:

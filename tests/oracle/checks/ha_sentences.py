@@ -120,6 +120,8 @@ def has_last_start_failed(claim: Claim) -> bool:
 
 
 def has_migration_failed(claim: Claim) -> bool:
+    if any(event.body.guest == claim.guest for event in claim.sample.list_events(ev.GuestMigrationFailed)):
+        return True
     logged = f"service '{claim.guest}' - migration failed"
     return any(event.body.text.startswith(logged) for event in claim.sample.list_events(Log))
 
@@ -212,6 +214,16 @@ def ends_restart_before_expiry(claim: Claim) -> bool:
     in_time = {call.args[0] for call in starts if is_before_expiry(claim, call.time_ns)}
     stopped = {process for process in ("corosync", "pmxcfs") if not host.processes.is_alive(process)}
     return is_update_late(claim) and bool(stopped) and stopped <= in_time
+
+
+def ends_fault_too_late(claim: Claim) -> bool:
+    """Return whether a pause, a stall, or a restart is scheduled to end only after the watchdog has expired."""
+    host = claim.node.host
+    ends_ns = [
+        call.time_ns for call in claim.sample.world.scheduler.iter_pending() if call.action == host.start_service
+    ]
+    ends_ns += [thread.paused_until_ns for thread in host.processes.threads.values() if thread.paused]
+    return not is_before_expiry(claim, max([host.disk.device.stalled_until_ns, *ends_ns]))
 
 
 def ends_stall_in_time(claim: Claim) -> bool:
@@ -314,6 +326,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     f"<nodes> is frozen{_REST}, so the reset can't happen before the pause ends": lambda claim: (
         claim.node.is_frozen and ends_pause_in_time(claim)
     ),
+    "That is too long for the watchdog on <nodes>": ends_fault_too_late,
     "The pause on <nodes> ends in <seconds>": ends_pause_in_time,
     "If <nodes> stays? frozen for more than about 10 s, nothing can prevent the reset": lambda claim: (
         is_paused(claim.node, MUX) and claim.sample.now_ns <= claim.node.host.processes._frozen_until_ns

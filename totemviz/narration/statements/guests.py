@@ -126,7 +126,8 @@ def report_ha_failures(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 
 def report_migrations(state: ClusterState) -> Iterator[Statement]:
     """Yield a statement about the running guests that HA wants to move, if there are any."""
-    if names := tuple(name for name, guest in state.guests.items() if guest.migration_source in guest.runs_on):
+    pending = (guest for guest in state.guests.values() if guest.is_migration_pending)
+    if names := tuple(guest.name for guest in pending if guest.migration_source in guest.runs_on):
         yield MigrationsRequested(names)
 
 

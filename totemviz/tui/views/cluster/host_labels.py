@@ -179,7 +179,8 @@ class HostLabels:
         if running and self._node.is_frozen:
             wordings = [f"{names} frozen" for names in _format_guests(guests)]
             return create_label("guests_frozen", Tone.PROBLEM, *wordings, "frozen", value=running)
-        if leaving := next((guest for guest in guests if guest.migration_source == self._nodeid), None):
+        pending = (guest for guest in guests if guest.is_migration_pending)
+        if leaving := next((guest for guest in pending if guest.migration_source == self._nodeid), None):
             long, short = _format_guests([*(guest for guest in guests if guest is not leaving), leaving])
             wordings = [
                 f"{long} is to be moved",
@@ -189,7 +190,7 @@ class HostLabels:
                 f"{leaving.vmid} ▸",
             ]
             return create_label("guest_leaves", Tone.DATA, *wordings, value=leaving.name)
-        wordings = [*_format_guests(guests), f"{len(running)} running", f"● {len(running)}"]
+        wordings = [*_format_guests(guests), f"{len(running)} running", f"{len(running)} ●"]
         return create_label("guests", Tone.TEXT, *wordings, value=running)
 
     def _label_troubled_guest(self, guest: GuestSnapshot, others: list[GuestSnapshot]) -> Label:
