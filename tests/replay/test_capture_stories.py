@@ -55,7 +55,7 @@ def simulate(name: str) -> Timeline:
 
 
 def capture(name: str, node: int, tmp_path: Path) -> Inputs:
-    return open_files(write_node_capture(simulate(name), node, tmp_path / "node.pcap"))
+    return open_files(write_node_capture(simulate(name), node, tmp_path / f"node{node}.pcap"))
 
 
 def list_steps(inputs: Inputs) -> list[str]:
@@ -154,7 +154,7 @@ def test_a_node_that_gives_up_has_not_left_cleanly_even_if_its_joins_are_lost(tm
         for time_s, packet in frames
         if time_s < frames[0][0] + 4 or (packet[SOURCE_NODE_OFFSET], packet[UDP_PAYLOAD_OFFSET + 3]) != (3, wire.JOIN)
     ]
-    assert list_steps(open_files(write_frames(path, remaining, link_type=101)))[0] == "removed 3"
+    assert list_steps(open_files(write_frames(path, remaining, link_type=101)))[:2] == ["messages_resent", "removed 3"]
 
 
 def test_a_pause_without_knet_is_not_a_partition(tmp_path: Path) -> None:
@@ -208,3 +208,26 @@ def test_heavy_packet_loss_is_not_blamed_on_a_node(nodes: str) -> None:
     steps = list_steps(open_files(*(TRACES / "f-loss" / f"pve{node}.pcap.gz" for node in nodes)))
     assert [step for step in steps if "node_silent" in step or "token_held" in step] == []
     assert nodes != "123" or "token_lost > token_timeout" in steps
+
+
+def count_plotted_retransmits(inputs: Inputs) -> int:
+    history = History(inputs.timeline)
+    history.update()
+    return history.data.messages_resent.get_count(0, history.end_ns + SECOND)
+
+
+def test_every_capture_counts_the_same_retransmits(tmp_path: Path) -> None:
+    """Node 1 answers the requests of node 3, so node 2 sees only that the multicasts repeat."""
+    at_sender, at_bystander, at_requester = (
+        count_plotted_retransmits(capture("one way", node, tmp_path)) for node in (1, 2, 3)
+    )
+    assert at_sender > 20
+    assert [at_bystander, at_requester] == pytest.approx([at_sender] * 2, rel=0.1)
+
+
+@pytest.mark.parametrize("interval", [1, 3])
+def test_duplicated_frames_are_not_retransmits(interval: int, tmp_path: Path) -> None:
+    frames = read_frames(COLDBOOT[1])
+    frames += [(time_s + 1e-5, frame) for time_s, frame in frames[::interval]]
+    doubled = open_files(write_frames(tmp_path / "doubled.pcap", sorted(frames, key=lambda frame: frame[0])))
+    assert count_plotted_retransmits(doubled) == 0

@@ -6,6 +6,7 @@ from operator import itemgetter
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS, IncidentStep
+from totemviz.analysis.history.repeated_multicasts import RepeatedMulticasts
 from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.state.fact_log import FactChange
@@ -42,6 +43,7 @@ class PlotBuilder:
         self._highest_seqs: dict[totem.RingId, int] = {}
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
+        self._repeats = RepeatedMulticasts()
         self.handlers: Handlers = {
             totem.TokenReceived: self._on_token_received if data.is_simulation else self._on_token_captured,
             totem.TokenReleased: self._on_token_released,
@@ -61,6 +63,8 @@ class PlotBuilder:
             ev.FsyncFinished: lambda event, body: data.fsync_waits.stop(event.node, event.time_ns),
             ev.WriteFinished: self._on_write_finished,
         }
+        if not data.is_simulation:
+            self.handlers[ev.DatagramSent] = self._on_packet_captured
 
     def add_change(self, change: FactChange) -> None:
         """End the waits of a node that is offline. A corosync that is blocked doesn't wait for the token either."""
@@ -90,6 +94,11 @@ class PlotBuilder:
             self._data.messages_sent.add(event.time_ns, count)
             self._highest_seqs[body.ring_id] = body.seq
 
+    def _on_packet_captured(self, event: ev.Event, body: ev.DatagramSent) -> None:
+        if body.kind == "mcast":  # If the sender's token visits are captured, they list its retransmits.
+            is_sender_unseen = event.inferred and event.node not in self._data.token_waits.open_waits
+            self._repeats.add(body.data, can_count=is_sender_unseen)
+
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
         if body.reason == ev.RANDOM_LOSS_REASON:
             self._data.chain.count("packets_lost", event)
@@ -108,19 +117,27 @@ class PlotBuilder:
         if kind == "packets_lost" or (kind in ("drop_token", "drop_packet") and was_dropped):
             self._data.chain.count("token_resent", event, causes)
 
-    def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
-        if not (body.resent or body.requested) and (self._data.is_simulation or event.inferred):
-            return  # This is almost every token visit.
-        data, chain = self._data, self._data.chain
-        is_logged = not (data.is_simulation or event.inferred)  # A log shows only the requests.
-        count = max(1, len(body.requested)) if is_logged else len(body.resent)  # A quotation can omit the numbers.
-        if event.inferred and body.requested and len(data.token_waits.open_waits) == 1:
+    def _count_recorded_retransmits(self, event: ev.Event, body: totem.RetransmitChecked) -> int:
+        """Return the number of retransmits that a token visit in a recording adds to those that are already counted."""
+        repeats = self._repeats
+        if not event.inferred:  # A log shows only the requests, and the capture might have shown them already.
+            if any(seq in self._captured_requests or seq in repeats.repeated for seq in body.requested):
+                return 0
+            repeats.requested.update(body.requested)
+            return max(1, len(body.requested))  # A quotation can omit the numbers.
+        count = len(body.resent) + repeats.count_at_visit()
+        if body.requested and len(self._data.token_waits.open_waits) == 1:
             count += len(body.requested)  # The capture of a single node doesn't show the visits that answer these.
             self._captured_requests = body.requested
-        if is_logged and not set(self._captured_requests).isdisjoint(body.requested):
-            return  # The next node logs the request that the capture has just shown.
+            repeats.requested.update(body.requested)
+        return count
+
+    def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
+        data = self._data
+        count = len(body.resent) if data.is_simulation else self._count_recorded_retransmits(event, body)
         if not count:
-            return
+            return  # This is almost every token visit.
+        chain, is_logged = data.chain, not event.inferred
         data.messages_resent.add(event.time_ns, count)
         if not data.is_simulation:
             causes = [cause for cause in chain.find_causes(event, max_steps=1) if cause.kind.startswith("finding:")]
@@ -198,7 +215,7 @@ class PlotBuilder:
         return is_timer and not data.chain.find_recent(["removed"], recent[0].time_ns)
 
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        self._captured_requests = ()  # Sequence numbers restart in each membership.
+        self._captured_requests, self._repeats = (), RepeatedMulticasts()  # Each membership has new sequence numbers.
         if body.joined:
             self._settled_ns = event.time_ns + JOIN_SETTLING_NS
         waits = self._data.token_waits
