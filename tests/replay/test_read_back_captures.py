@@ -223,3 +223,16 @@ def test_advice_does_not_blame_a_node_that_was_removed_during_packet_loss_elsewh
     text = " ".join(" ".join(render_text(inputs.build_report())).split())
     assert "node 1 split off" in text
     assert "switch port used by" not in text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("seed", "view"),
+    [
+        pytest.param(4136, Viewpoint((1,), 28.4, 40.9), id="resent token that is lost"),
+        pytest.param(145012, Viewpoint((2, 3), 30.5, 44.9), id="pongs after the ping timeout"),
+        pytest.param(145012, Viewpoint(EXPORT, 0, 74.9), id="crash in a single-node ring"),
+    ],
+)
+def test_ambiguous_packets_prove_nothing(seed: int, view: Viewpoint) -> None:
+    assert find_false_claims(capture_run(choose_captured_options(seed)), view) == []

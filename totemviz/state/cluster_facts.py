@@ -264,9 +264,16 @@ class _Network:
         running = {peer for peer, other in state.nodes.items() if other is not node and other.state != "DOWN"}
         reported = {peer for witness, peer, _ in state.host_links if witness == nodeid}
         is_shown = not state.is_from_logs or running <= {*reported, *fact.nodes, *node.members}
+        is_shown &= not self._has_late_pongs(nodeid)
         if down := self._unanswered[nodeid] | (state.nodes.keys() - running - {nodeid}):
             fact = Fact(Status.OTHER_LINKS_UP, tuple(sorted({*fact.nodes, *down})))
         return fact if running - {*fact.nodes} and is_shown and not _is_absent(node) else UNKNOWN_FACT
+
+    def _has_late_pongs(self, nodeid: int) -> bool:
+        """Return whether a recorded node gets pongs after the ping timeout, which doesn't show that a link is up."""
+        token_ms = self._state.run.timeouts_ms.get("token", 0) if self._state.run else 0
+        reports = (event.body for key, event in self._state.host_links.items() if key[0] == nodeid)
+        return any(0 < token_ms * MS // 2 < getattr(report, "latency_ns", 0) for report in reports)
 
     def _read_links(self, nodeid: int) -> Fact:
         if not (self._cuts[nodeid] or self._losses[nodeid] or self._delays[nodeid] or self._reports[nodeid]):

@@ -65,6 +65,8 @@ class PlotBuilder:
         }
         if not data.is_simulation:
             self.handlers[ev.DatagramSent] = self._on_packet_captured
+        if data.source is TimelineSource.CAPTURE:
+            self.handlers[totem.TokenPassed] = self._on_token_forwarded
 
     def add_change(self, change: FactChange) -> None:
         """End the waits of a node that is offline. A corosync that is blocked doesn't wait for the token either."""
@@ -93,6 +95,10 @@ class PlotBuilder:
         if count > 0:
             self._data.messages_sent.add(event.time_ns, count)
             self._highest_seqs[body.ring_id] = body.seq
+
+    def _on_token_forwarded(self, event: ev.Event, body: totem.TokenPassed) -> None:
+        if event.cause == ev.NO_CAUSE and event.node in self._data.token_waits.open_waits:
+            self._data.token_waits.restart(event.node, event.time_ns)  # The capture doesn't show the token's arrival.
 
     def _on_packet_captured(self, event: ev.Event, body: ev.DatagramSent) -> None:
         if body.kind == "mcast":  # If the sender's token visits are captured, they list its retransmits.

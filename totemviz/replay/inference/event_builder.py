@@ -151,6 +151,8 @@ class EventBuilder:
         self._forming_deadlines: deque[tuple[int, int]] = deque()
         """The (Unix time, node ID) deadlines until which a node counts as forming a membership, in time order."""
         self._last_packets: list[tuple[int, int]] = []
+        self._alone_until_ns: dict[int, int] = {}
+        """The Unix time by which each node that is alone in its ring must be heard again."""
         self.pmxcfs = PmxcfsObserver()
         self._scanned_events: list[tuple[int, int, Body]] = []
         """The (Unix time, node, body) of the pmxcfs blocks, reloads, and restarts to be added, in time order."""
@@ -200,6 +202,11 @@ class EventBuilder:
             if self._observers[node := self._last_packets.pop(0)[1]].can_fail_unnoticed:
                 self._observers[node].handle_gap()
                 self._end_capture(quiet_ns, node)
+        for node, until_ns in [*self._alone_until_ns.items()]:
+            if until_ns < now_ns:
+                del self._alone_until_ns[node]
+                if self._observers[node].is_alone:
+                    self.pending.add(max(until_ns, self._complete_until_ns), node, CaptureEnded())
         # A node keeps sending while it forms a membership. If it goes silent, it has failed or knet drops its messages.
         while self._forming_deadlines and self._forming_deadlines[0][0] < now_ns:
             until_ns, node = self._forming_deadlines.popleft()
@@ -365,13 +372,15 @@ class EventBuilder:
             return
         if data[0] == knet.VERSION:
             self._handle_heartbeat(time_ns, data, route)
-            return
-        messages.data[index] = b""
-        key, message = (route.source, messages.seqs[index], data), _decode_cached(data)
-        if route.shows_departure:
-            self._handle_departure(time_ns, key, message, route)
-        for node in route.reached:
-            self._handle_arrival(time_ns, key, message, route, node)
+        else:
+            messages.data[index] = b""
+            key, message = (route.source, messages.seqs[index], data), _decode_cached(data)
+            if route.shows_departure:
+                self._handle_departure(time_ns, key, message, route)
+            for node in route.reached:
+                self._handle_arrival(time_ns, key, message, route, node)
+        if self._observers[route.source].is_alone:  # knet sends two pings in half of the token timeout.
+            self._alone_until_ns[route.source] = time_ns + max(MAX_UNSEEN_NS, self._token_ms * MS // 2)
 
     def _process_token_run(self, messages: MessageTable, index: int, end: int) -> int:
         """Store the uneventful token visits that start at `index` as one `CompactTokenRun`.
@@ -520,7 +529,7 @@ class EventBuilder:
             sent = self._add_send(time_ns, key, message, route, set(), inferred=True)
         sent.reached.add(node)
         observer = self._observers[node]
-        if route.inferred and not self._is_arrival_evident(time_ns, message, node):
+        if route.inferred and not self._is_arrival_evident(time_ns, message, route.source, node):
             if not isinstance(message, wire.Token):
                 observer.handle_received(message, sent.event)  # It counts as a cause only if the node reacts.
             return
@@ -529,7 +538,7 @@ class EventBuilder:
         if observer.is_captured:
             observer.handle_received(message, event)
 
-    def _is_arrival_evident(self, time_ns: int, message: wire.TotemMessage, node: int) -> bool:
+    def _is_arrival_evident(self, time_ns: int, message: wire.TotemMessage, source: int, node: int) -> bool:
         """Return whether a message that was seen only on the wire counts as received, because its ring works."""
         if isinstance(message, wire.Join | wire.MergeDetect | wire.HoldCancel):
             return False
@@ -537,6 +546,8 @@ class EventBuilder:
             return False
         if isinstance(message, wire.Mcast) and self.retransmit_requests.is_requested_after(message, time_ns):
             return False  # The token doesn't say which nodes have missed it.
+        if isinstance(message, wire.Token) and self._observers[source].is_resending:
+            return False  # The node might have accepted an earlier copy, and its answer might have been lost.
         delay = self._last_delay
         if delay is None or not isinstance(delay.body, NodeSilent):
             return True

@@ -391,7 +391,18 @@ class NodeObserver:
     @property
     def can_fail_unnoticed(self) -> bool:
         """Whether the node is gathering or alone in its ring, so that no late token would reveal its failure."""
-        return self._state == GATHER or (self._state == OPERATIONAL and self._members == (self.nodeid,))
+        return self._state == GATHER or self.is_alone
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether the node is operational in a single-node ring."""
+        return self._state == OPERATIONAL and self._members == (self.nodeid,)
+
+    @property
+    def is_resending(self) -> bool:
+        """Whether the last token that the node sent was a retransmission."""
+        body = self._passed and self._passed.body
+        return isinstance(body, TokenReleased) and body.reason == RETRANSMIT_TIMEOUT
 
     def is_expecting(self, token: wire.Token) -> bool:
         """Return whether the node would accept `token` if it arrived now.
