@@ -31,7 +31,7 @@ from tests.replay.exported_runs import (
 from tests.replay.read_back import collect_facts
 from totemviz.analysis.history import History
 from totemviz.narration.headline import select_statements
-from totemviz.narration.statements import EventOccurred, Statement, guests, nodes, ring, watchdog
+from totemviz.narration.statements import EventOccurred, EventRecalled, Statement, guests, nodes, ring, watchdog
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import Component, Status
@@ -190,7 +190,7 @@ def _list_statement_claims(statement: Statement, state: ClusterState, ids: dict[
         before_s = inf if isinstance(statement, nodes.QdeviceLossLogged) else DETECTION_S
         return [Claim(node, conditions, before_s) for node in named]
     match statement:
-        case EventOccurred() | ring.TokenLocated() | watchdog.WatchdogTimingExplained():
+        case EventOccurred() | EventRecalled() | ring.TokenLocated() | watchdog.WatchdogTimingExplained():
             return []  # The facts and cards that follow from an event are checked, and the timeouts are constants.
         case ring.RingFormed(node=node) if state.nodes[node].are_members_assumed:
             missing = (ids[other] for other in state.nodes if other not in statement.members)

@@ -235,3 +235,14 @@ def test_node_in_its_own_membership_is_not_in_the_ring_that_another_node_forms()
     state = fold(timeline, 20 * SECOND)
     rings = {(state.nodes[ring.witness].info.name, ring.status) for ring in find_rings(state, 20 * SECOND)}
     assert rings == {("pve1", RingStatus.FORMING), ("pve2", RingStatus.OPERATIONAL)}
+
+
+def test_headline_names_the_latest_event_if_the_members_are_unknown() -> None:
+    state = fold(replay("00:00 pve1 kernel: INFO: task tar:5583 blocked for more than 120 seconds."))
+    assert render_headline(state).startswith("The kernel on pve1 began to report")
+    assert render_headline(state, state.time_ns + SECOND).startswith("Latest notable event: The kernel on pve1")
+
+
+def test_headline_keeps_reporting_disk_errors_if_the_members_are_unknown() -> None:
+    state = fold(replay("00:00 pve1 kernel: I/O error, dev nvme0n1, sector 2048 op 0x1:(WRITE)"))
+    assert render_headline(state, state.time_ns + SECOND) == "pve1 has reported I/O errors on a disk."

@@ -15,6 +15,7 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.event_text import EVENT_TEXTS, is_milestone
 from totemviz.narration.statements import (
     EventOccurred,
+    EventRecalled,
     RunNotStarted,
     Statement,
     guests,
@@ -319,8 +320,8 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
     """Return statements about a ring that works. With `is_brief`, leave out where the token is."""
     if membership := [*ring.report_new_ring(state, now_ns), *ring.report_logged_membership(state, is_brief=is_brief)]:
         return membership
-    if state.is_from_logs and is_brief:
-        return []
+    if state.is_from_logs and (recalled := _recall_logged_event(state, now_ns, is_brief=is_brief)) is not None:
+        return recalled
     down = {nodeid for nodeid, node in state.nodes.items() if node.state == "DOWN"}
     rings = {tuple(sorted(node.members)) for node in state.nodes.values()}
     hops = {hop for members in rings for hop in pairwise(members + members[:1])}
@@ -335,6 +336,17 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
         *ring.report_token_position(state),
         *ring.report_token_hold(state, now_ns),
     ]
+
+
+def _recall_logged_event(state: ClusterState, now_ns: int, *, is_brief: bool) -> list[Statement] | None:
+    """Return what to say about logs that don't list the members, or None if they haven't shown anything notable."""
+    event = state.last_notable_event
+    if is_brief:
+        return []
+    if event is None or not (is_milestone(event) or is_headline_event(event)):
+        return None
+    occurred = EventOccurred(event)
+    return [occurred if event.time_ns == now_ns else EventRecalled(occurred.render(state))]
 
 
 def is_headline_event(event: ev.Event) -> bool:

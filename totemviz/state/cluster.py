@@ -24,6 +24,7 @@ from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.watchdog import keep_countdown
 from totemviz.state.writes import WriteTracker
+from totemviz.totem.effects import Log
 from totemviz.trace import events as ev
 
 
@@ -48,11 +49,15 @@ class ClusterState(ClusterData):
         self.time_ns = event.time_ns
         self.event_id = event.id
         self.last_event = event
+        if not self.is_simulated and self.is_from_logs and type(event.body) not in _ROUTINE_EVENTS:
+            self.last_notable_event = event
         for handler in _HANDLERS.get(type(event.body), ()):
             handler(self, event, event.body)
 
 
 EventHandler = Callable[[ClusterState, ev.Event, Any], None]
+
+_ROUTINE_EVENTS = frozenset({Log, ev.RunStarted, ev.NodeAdded, ev.HostLinkChanged, ev.LrmStateChanged})
 
 _RECOVERY_EVENTS = ev.ProcessStarted, ev.ProcessResumed, ev.DiskRepaired, QuorumChanged, DfsmModeChanged
 """The events that can remove the reason why a node doesn't update its watchdog."""

@@ -101,6 +101,8 @@ class ClusterData:
         self.files = FileTracker()
         self.guests: dict[str, GuestSnapshot] = {}
         self.last_event: ev.Event | None = None
+        self.last_notable_event: ev.Event | None = None
+        """In logs, the latest event that isn't merely a log line or a routine report."""
         self.silence_event: ev.Event | None = None
         """In a recording, the `NodeSilent` event that shows where the token stopped. A new membership clears it."""
         self.last_intervention: ev.Event | None = None

@@ -12,6 +12,7 @@ from tests.oracle.checks.ring_sentences import count_spare_votes, list_outages, 
 from tests.oracle.sample import Sample, also_mid_step, sometimes
 from totemviz.narration.statements import (
     EventOccurred,
+    EventRecalled,
     RunNotStarted,
     Statement,
     guests,
@@ -261,6 +262,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
             ring.NodesSilent,
             ring.TokenOverdue,
             ring.MembershipLogged,
+            EventRecalled,
             nodes.HalfOfNodesRemain,
             nodes.NicsFailed,
             nodes.QdeviceLossLogged,

@@ -85,3 +85,9 @@ class EventOccurred(Statement, frozen=True):
     def render_sentences(self, state: ClusterState) -> list[str]:
         labels = [format_node(state, nodeid) for nodeid in state.nodes]
         return [format_sentence(describe_event(self.event, state), labels)]
+
+
+class EventRecalled(Statement, frozen=True):
+    """A statement with the `description` of the latest notable event in logs, whose effect might have ended."""
+
+    description: str

@@ -604,11 +604,13 @@ def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Lat
     """Yield a statement about the first operational node whose disk hangs, is faulty, or is busy, if there is one.
 
     The statement includes all other nodes with the same problem. Nodes that already have a blocked process are skipped.
+    I/O errors in a log also count if the log doesn't show the state of corosync.
     `now_ns` is the current virtual time.
     """
     by_problem: dict[tuple[str, int], list[int]] = {}
     for nodeid, node in state.nodes.items():
-        if node.is_blocked or node.state != "OPERATIONAL":
+        is_logged_error = state.is_from_logs and not node.state and node.disk_fault == "io_error"
+        if node.is_blocked or not (node.state == "OPERATIONAL" or is_logged_error):
             continue
         if fault := "hangs" if node.is_disk_hung(now_ns) else node.disk_fault:
             by_problem.setdefault((fault, 0), []).append(nodeid)
