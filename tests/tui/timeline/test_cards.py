@@ -239,6 +239,17 @@ def test_the_key_has_the_text_of_each_folded_card():
         assert str(number) in opened or re.search(f" {number} (node )?{words}", key)
 
 
+def test_each_number_in_a_lane_has_its_text_on_the_screen():
+    history = simulate(100, do.CutLinks(at=seconds(20), nodes=(3,)), ha=HA)
+    canvas = draw_timeline(show(history), 80, 13).canvas
+    opened = {text for _, text in list_cards(canvas) if text}
+    badges = [spot for spot in canvas.hotspots if spot.time_ns is not None and spot.region.height == 1]
+    assert badges and len(opened) < len(history.steps)
+    for spot in badges:
+        text = spot.tooltip.split("\n")[0]
+        assert text in opened or text in get_text(canvas)
+
+
 @pytest.mark.slow
 def test_a_process_that_blocks_again_at_the_instant_of_resuming_has_not_recovered():
     scenario = DiskTrial("sd-card", HostModel.MEASURED, backup=True).create_scenario()

@@ -178,7 +178,7 @@ class PanelRenderer:
         draw_cards(surface, cards_top, card_height, cards)
         if surface.scene.is_compact and surface.scene.is_behind:  # In the full layout, the title shows this notice.
             surface.canvas.put_right(surface.canvas.width, top, f" {_READING_NOTICES[0]} ", Tone.HEAD, bold=True)
-        connectors = self._draw_badges(cards)
+        connectors = self._draw_badges(cards, key)
         self._draw_labels(detail)
         if connector_height:
             draw_connectors(surface, cards_top + card_height, connector_height, connectors)
@@ -357,10 +357,13 @@ class PanelRenderer:
         host = self.surface.data.lanes.get(FactKey(owner, Component.HOST))
         return host is not None and host.get_state(time_ns).is_problem
 
-    def _draw_badges(self, cards: list[StepCard]) -> list[Connector]:
-        """Put the number of each step in its lane, and return the lines that connect the open cards with theirs."""
+    def _draw_badges(self, cards: list[StepCard], key: list[list[StepCard]]) -> list[Connector]:
+        """Put the number of each step in its lane, and return the lines that connect the open cards with theirs.
+
+        A folded card that isn't in the key gets no number there, because nothing on the screen would explain it.
+        """
         surface, connectors = self.surface, []
-        parts = [part for card in cards for part in card.folded or [card]]
+        parts = [*(card for card in cards if not card.folded), *(entry for row in key for entry in row)]
         for card in sorted((*parts, *make_shared_cards(surface, self._panel)), key=lambda card: card.step.order):
             column = surface.to_column(card.step.time_ns)
             if not 0 <= column < surface.axis.width or card.step.kind == "no_timeout":
