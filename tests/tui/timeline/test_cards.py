@@ -134,6 +134,15 @@ def test_arrows_lead_through_a_fold_only_from_a_cause_to_its_effect():
     assert re.search(r"fenced +▸ +▸ +fenced", text)  # The last node is fenced because the others were.
 
 
+@pytest.mark.slow
+def test_no_arrow_leads_into_a_fold_that_hides_another_fault():
+    freeze = do.PauseProcess(at=seconds(3), node=10, process="host", duration=seconds(30))
+    stop, start = do.StopClusterServices(at=seconds(6), node=4), do.StartNode(at=seconds(36), node=4)
+    history = simulate(52, freeze, stop, start, cluster=ClusterSpec(nodes=11))
+    text = get_text(draw_timeline(show(history), 80, 19).canvas)
+    assert re.search(r"frozen +▸ +stop requested +start requested", text), text
+
+
 def test_a_healthy_stretch_has_only_its_own_label():
     text = get_text(draw_timeline(show(lower_the_token_timeout()), 200, 54).canvas)
     assert {*re.findall(r"(?:network|quorum|membership) .*─ ([^─▏\n]+) ─*│$", text, re.MULTILINE)} == {

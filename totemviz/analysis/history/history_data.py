@@ -46,7 +46,8 @@ class HistoryData:
         lanes: The same changes in words, for each component.
         chain: The steps of all incidents.
         token_waits: The time since the last token on the nodes whose corosync is running, in nanoseconds.
-        token_timeouts: The expiries of the token timeout.
+        token_timeouts: The expiries of the token timeout that have a step.
+        token_losses: The times at which a node gave up on a token, including the routine ones while nodes start.
         queue_depth: The number of messages that wait for the token, on all nodes together.
         log_event_ids: The event IDs of the log lines of a recording.
         logged_nodes: The IDs of the nodes that wrote these lines.
@@ -72,7 +73,7 @@ class HistoryData:
         self.fsync_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)
         self.write_latency = PeakSeries()
         self.queue_depth = LevelSeries()
-        self.token_timeouts, self.tokens_resent = CountSeries(), CountSeries()
+        self.token_timeouts, self.token_losses, self.tokens_resent = CountSeries(), CountSeries(), CountSeries()
         self.messages_sent, self.messages_resent = CountSeries(), CountSeries()
         self.gap_ends_ns: list[int] = []
         """The virtual times at which a capture continues after a gap."""

@@ -170,9 +170,10 @@ class PlotBuilder:
 
     def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
         data = self._data
-        if body.state != "GATHER" or not (
-            body.reason == GatherReason.TOKEN_LOST_OPERATIONAL or self._is_timeout_while_forming(event, body)
-        ):
+        if body.state != "GATHER" or body.reason not in TOKEN_LOSS_REASONS:
+            return
+        data.token_losses.add(event.time_ns)
+        if body.reason != GatherReason.TOKEN_LOST_OPERATIONAL and not self._is_timeout_while_forming(event):
             return
         data.token_timeouts.add(event.time_ns)
         step = data.chain.add("token_timeout", event)
@@ -204,13 +205,13 @@ class PlotBuilder:
                 self._nodes_in_split.setdefault(cause, set()).update(ring)
                 cause.detail = f"for {data.format_nodes(self._nodes_in_split[cause])}"
 
-    def _is_timeout_while_forming(self, event: ev.Event, body: totem.StateEntered) -> bool:
+    def _is_timeout_while_forming(self, event: ev.Event) -> bool:
         """Return whether a simulated token has timed out during a membership change, in a way that deserves a step.
 
         The first timeout of an incident deserves one, and so does a repeated timeout before any node was removed.
         """
         data = self._data
-        if not data.is_simulation or body.reason not in TOKEN_LOSS_REASONS:
+        if not data.is_simulation:
             return False
         recent = data.chain.find_recent(["token_timeout"], event.time_ns - RECURRENCE_WINDOW_NS)
         # A join message can produce the same `reason`.

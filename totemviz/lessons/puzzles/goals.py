@@ -74,7 +74,7 @@ def _check_files_differ(cluster: PuzzleCluster) -> Verdict:
         return Verdict(True, f"{_describe_values(values)}.")
     if len(set(values.values())) > 1:
         return Verdict(False, "The nodes that differ aren't in the same membership.")
-    return Verdict(False, f"The nodes agree: {_describe_values(values)}.")
+    return Verdict(False, f"The nodes agree in the end: {_describe_values(values)}.")
 
 
 def _check_new_membership(cluster: PuzzleCluster) -> Verdict:
@@ -108,7 +108,7 @@ def _check_guest_runs_twice(cluster: PuzzleCluster) -> Verdict:
     nodes = join_with_and(cluster.guest_hosts, if_empty="")
     if cluster.guest_ran_twice:
         return Verdict(True, f"VM {VMID} ran on two nodes at once, with the same disk.")
-    return Verdict(False, f"VM {VMID} runs only on {nodes}." if nodes else f"VM {VMID} isn't running on any node.")
+    return Verdict(False, f"VM {VMID} ended up only on {nodes}." if nodes else f"VM {VMID} never ran on two nodes.")
 
 
 def _check_acknowledged_write_lost(cluster: PuzzleCluster) -> Verdict:

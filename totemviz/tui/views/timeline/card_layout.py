@@ -251,8 +251,8 @@ def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:
     has_gone_wrong = kinds & {"token_timeout", "removed", "split", "watchdog_due", "fenced"}
     if not is_known or not kinds & _TOKEN_THREATS or has_gone_wrong:
         return []
-    if surface.data.token_timeouts.get_count(steps[0].time_ns, surface.edges_ns[-1]):
-        return []  # Its card belongs to another incident.
+    if surface.data.token_losses.get_count(steps[0].time_ns, surface.edges_ns[-1]):
+        return []  # The timeout has no card, or its card belongs to another incident.
     ended = {step.ends for step in steps}
     if any(step.kind == "corosync_blocked" and step not in ended for step in steps):
         return []  # The token is still stuck, so it can still time out.
@@ -381,7 +381,7 @@ def _link_cards(
             is_alone = start >= 0 and len(row[start].folded) <= 1
             has_room = has_arrow_row and all(other == start or end <= start for other, end in arrows)
             if start >= 0 and start == index - 1:
-                if not _hides_break(row[index : index + 2], cause, panel):
+                if _explains_all(cause, card, panel) and not _hides_break(row[index : index + 2], cause, panel):
                     card.causes.append(row[start])
             elif is_alone and has_room and len(card.folded) <= 1:
                 arrows.append((start, index))
@@ -390,6 +390,16 @@ def _link_cards(
                 card.named_causes.append(originals[cause])
         if card.named_causes:  # The names take the place of the short arrow.
             card.named_causes += [originals[cause] for cause in causes if positions.get(cause, -2) == index - 1]
+
+
+def _explains_all(cause: IncidentStep, card: StepCard, panel: Panel) -> bool:
+    """Return whether each step that a folded card stands for follows from `cause`, directly or through the others."""
+    explained = {cause}
+    for part in card.folded:
+        if explained.isdisjoint(panel.causes.get(part.step, ())):
+            return False
+        explained.add(part.step)
+    return True
 
 
 def _hides_break(cards: list[StepCard], cause: IncidentStep, panel: Panel) -> bool:
