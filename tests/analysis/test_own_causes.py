@@ -24,6 +24,12 @@ def test_nodes_that_one_membership_removes_for_different_reasons_have_their_own_
     assert {"B removed > A D no quorum", "C removed > A D no quorum"} <= set(arrows)
 
 
+def test_a_partial_repair_does_not_claim_to_restore_all_cut_links():
+    cuts = (do.CutLinks(at=START, nodes=(node,)) for node in (2, 3))
+    history = simulate(12, *cuts, do.RestoreLinks(at=seconds(11), nodes=(2,)), cluster=FIVE_NODES)
+    assert "selected links restored" in list_arrows(history)
+
+
 def test_nodes_that_rejoin_together_for_different_reasons_have_their_own_cards():
     faults = do.CutPower(at=START, node=2), do.CutLinks(at=START, nodes=(3,))
     repairs = do.StartNode(at=seconds(11), node=2), do.RestoreLinks(at=seconds(11.5))

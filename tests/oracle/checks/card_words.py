@@ -234,9 +234,11 @@ def list_link_repairs(sample: Sample, words: re.Match[str]) -> list[Report]:
         elif body.action == "fail_switch":
             switch_back_ns = max(switch_back_ns, event.time_ns + body.arguments["duration"])
         elif body.action == "heal":
-            if (any(is_cut.values()) or event.time_ns < switch_back_ns) == ("restored" in words[0]):
+            is_partial = any(map(body.arguments.get, ("nodes", "source", "target")))
+            has_cut = any(is_cut.values()) or event.time_ns < switch_back_ns
+            if words[0].startswith("network" if not has_cut else "selected" if is_partial else "cut"):
                 reports.append(Report(event.time_ns, ()))
-            switch_back_ns *= any(map(body.arguments.get, ("nodes", "source", "target")))
+            switch_back_ns *= is_partial
     return reports
 
 
@@ -289,7 +291,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES pmxcfs fails": reported(pmxcfs.DfsmModeChanged, lambda body, _: body.mode == "ERROR"),
     "NODES (?:boots?|had booted)": reported(ev.NodeBooted),
     "NODES disk (?:repaired|needs no repair)": list_disk_repairs,
-    "(?:cut links restored|network has no cut link)": list_link_repairs,
+    "(?:(?:cut|selected) links restored|network has no cut link)": list_link_repairs,
     "NODES can't boot": reported(ev.BootStalled),
     "(?:switch|(?:NIC on|switch port for) NODES) (?:works again|had recovered)": list_link_changes,
     "(?:OTHERS)?(?P<qdevice>(?: and | )?QDevice)? (?:isolated|split off)": list_partitions,
