@@ -187,6 +187,7 @@ def _are_offline(judge: Judge, said: node_statements.NodesOffline) -> bool:
 
 STATEMENTS: dict[str, Check] = {
     "EventOccurred": _is_event_true,
+    "TokenDelayAhead": _is_event_true,
     "NodesSilent": lambda judge, said: judge.is_silence_true("cut off" if said.are_isolated else "silent", said.nodes),
     "NodeGathering": _is_gather_true,
     "MembershipForming": lambda judge, said: judge.each([said.node], "is forming: True"),

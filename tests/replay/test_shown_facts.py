@@ -377,7 +377,7 @@ def test_late_token_gets_no_duration_that_contradicts_the_ring(tmp_path: Path) -
     world = simulate(4, 15, act.CutLinks(at=seconds(5), nodes=(3, 4)))
     timeline = open_capture(world, tmp_path).timeline
     late = next(event for event in timeline if isinstance(event.body, ev.NodeSilent))
-    assert render_headline(fold(timeline, late.time_ns)).startswith("The token stops, either because")
+    assert render_headline(fold(timeline, late.time_ns)).startswith("The token is about to stop, either")
 
 
 def test_watchdog_that_warns_and_expires_at_once_has_no_countdown(tmp_path: Path) -> None:

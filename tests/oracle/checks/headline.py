@@ -260,6 +260,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         (
             RunNotStarted,
             ring.NodesSilent,
+            ring.TokenDelayAhead,
             ring.TokenOverdue,
             ring.MembershipLogged,
             EventRecalled,

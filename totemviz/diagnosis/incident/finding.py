@@ -234,6 +234,7 @@ class FindingTemplates(NamedTuple):
         next_lines: What the next lines of the log would show if the finding mattered.
         more_evidence: The log or file that would give more information.
         source: The upstream code or documentation that the text is based on.
+        onset: What is true at the finding's first line, if `template` also describes later lines.
     """
 
     template: str = ""
@@ -243,6 +244,7 @@ class FindingTemplates(NamedTuple):
     next_lines: str = ""
     more_evidence: str = ""
     source: str = ""
+    onset: str = ""
 
 
 FINDING_TABLES: defaultdict[str, dict[str, Any]] = defaultdict(dict)

@@ -363,7 +363,8 @@ class EpisodeBuilder:
         nodes, cards = self.find_node_ids(finding) or (ev.WORLD,), []
         guests = _get_guests(finding) if "{guest}" in card.subject else []
         subject = card.subject if guests else card.subject.replace("{guest}", "a guest")
-        text = render_finding(get_finding_templates(finding).template, finding, self.history)
+        templates = get_finding_templates(finding)
+        text = render_finding(templates.onset or templates.template, finding, self.history)
         description = text.partition(". ")[0].removesuffix(".").replace("`", "")
         for guest in guests or [""]:
             body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, guest, description)

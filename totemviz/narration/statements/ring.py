@@ -119,6 +119,12 @@ class NodesSilent(Statement, frozen=True):
     are_isolated: bool = False
 
 
+class TokenDelayAhead(Statement, frozen=True):
+    """A statement that the token is about to be late in a recording. `event` is the `NodeSilent` event."""
+
+    event: ev.Event
+
+
 def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> Iterator[Statement]:
     """Yield a statement about a node's phase in a membership change, or about the membership that it has installed.
 
@@ -203,7 +209,9 @@ def report_silent_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]
     if silent := tuple(nodeid for nodeid, node in state.nodes.items() if measure_silence_ns(state, node, now_ns)):
         yield NodesSilent(silent, all(state.nodes[nodeid].get_silence(now_ns) == "cut off" for nodeid in silent))
     elif event is not None and isinstance(event.body, ev.NodeSilent) and event.body.is_ongoing_at(now_ns):
-        yield EventOccurred(event)
+        # A delay is dated back to the last token that was on time.
+        is_ahead = not event.body.is_attributed and now_ns - event.time_ns < STALL_NS
+        yield TokenDelayAhead(event) if is_ahead else EventOccurred(event)
 
 
 def report_new_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
