@@ -463,6 +463,8 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
                 peer.crm_state = "" if peer.crm_state == "master" else peer.crm_state
         node = state.get_or_add_node(event)
         node.crm_state, node.crm_since_ns = body.new, event.time_ns
+        if body.new == "master" and node.first_master_ns < 0:
+            node.first_master_ns = event.time_ns
     elif body.subject == "node" and {body.old, body.new} & {*_MEMBER_STATES}:
         for node in state.nodes.values():
             if node.info.name == body.name:

@@ -183,6 +183,8 @@ class NodeSnapshot(msgspec.Struct):
     lrm_state: str = ""
     crm_state: str = ""
     crm_since_ns: int = 0
+    first_master_ns: int = -1
+    """The time at which the node first became the HA master, or -1."""
     watchdog: ev.WatchdogChanged | None = None
     announced_reset_ns: int = -1
     is_watchdog_inferred: bool = False

@@ -95,9 +95,9 @@ def find_watched_line(state: ClusterData) -> WatchedLine | None:
     return WatchedLine(DEFAULT_FILE if guest is None else f"{guest.vmid}.conf")
 
 
-def find_watched_path(state: ClusterData, nodeid: int) -> str:
+def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> str:
     """Return the path under which a node has the watched file, or "" if the node isn't known to have it."""
-    watched, replica = find_watched_line(state), state.files.replicas.get(nodeid)
+    watched, replica = line or find_watched_line(state), state.files.replicas.get(nodeid)
     if watched is None or replica is None:
         return ""
     if watched.path in replica.entries:
@@ -107,14 +107,14 @@ def find_watched_path(state: ClusterData, nodeid: int) -> str:
     return next((path for path in paths if path in replica.entries and watched.matches(path)), "")
 
 
-def read_watched_value(state: ClusterData, nodeid: int) -> WatchedValue:
-    """Return what a node has in the watched line.
+def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> WatchedValue:
+    """Return what a node has in `line`, or by default in the watched line.
 
     In a capture, this is inferred from the writes that the node has received, because pmxcfs could have rejected them.
     """
-    watched, replica = find_watched_line(state), state.files.replicas.get(nodeid)
+    watched, replica = line or find_watched_line(state), state.files.replicas.get(nodeid)
     if watched is not None and replica is not None:
-        entry = replica.entries.get(find_watched_path(state, nodeid))
+        entry = replica.entries.get(find_watched_path(state, nodeid, watched))
         if entry is None or entry.is_directory:
             return WatchedValue(Presence.NO_FILE)
         content, writer = entry.data, entry.writer

@@ -11,7 +11,7 @@ from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.state.deliveries import Message
 from totemviz.state.guarantees import Guarantee, Status
 from totemviz.state.order_table import Absence, OrderTable, list_order_blocks
-from totemviz.state.watched_line import Presence, WatchedValue, find_watched_line
+from totemviz.state.watched_line import Presence, WatchedValue
 from totemviz.state.write_checklist import Mark
 from totemviz.totem.effects import MembershipInstalled, PacketDelivered
 from totemviz.totem.wire import RingId
@@ -19,7 +19,7 @@ from totemviz.totem.wire import RingId
 
 def find_file(sample: Sample, node: Actual) -> TreeEntry | None:
     """Return the watched file as a node's pmxcfs really has it."""
-    watched = find_watched_line(sample.state)
+    watched = sample.scene.watched
     return next((entry for path, entry in node.host.pmxcfs.memdb.walk() if watched.matches(path)), None)
 
 

@@ -37,7 +37,8 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
-_FENCE_DELAY = "(?:HA|The new HA master) gives <nodes> a minute to return"
+_FENCE_DELAY = "gives <nodes> a minute to return"
+_AND_LOCKS = " and waits for (?:its HA lock|their HA locks) to expire"
 
 
 class Claim(NamedTuple):
@@ -153,6 +154,13 @@ def is_in_fence_delay(claim: Claim) -> bool:
     masters = [node.get_ha_daemon(CRM) for node in claim.quorate if node.is_ha_master]
     seen_s = [(crm, crm.manager.nodes._last_online_s.get(name) if crm.manager else None) for crm in masters]
     return any(time_s is None or crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
+
+
+def has_new_master(claim: Claim) -> bool:
+    """Return whether the master has taken over from another node, and wasn't the first master."""
+    changes = claim.sample.list_events(ev.HaStateChanged)
+    first = next(event.node for event in changes if (event.body.subject, event.body.new) == ("crm", "master"))
+    return any(node.is_ha_master and node.nodeid != first for node in claim.quorate)
 
 
 def is_listed_as_member(claim: Claim) -> bool:
@@ -480,9 +488,11 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     ),
     "HA is waiting for a node to take over as master|To start <guests>, HA needs a new master": is_master_missing,
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
-    _FENCE_DELAY: is_in_fence_delay,
-    _FENCE_DELAY + " and waits for (?:its HA lock|their HA locks) to expire": (
-        lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh
+    f"HA {_FENCE_DELAY}": is_in_fence_delay,
+    f"HA {_FENCE_DELAY}{_AND_LOCKS}": lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh,
+    f"The new HA master {_FENCE_DELAY}": lambda claim: is_in_fence_delay(claim) and has_new_master(claim),
+    f"The new HA master {_FENCE_DELAY}{_AND_LOCKS}": (
+        lambda claim: is_in_fence_delay(claim) and has_new_master(claim) and claim.is_lock_fresh
     ),
     "The HA master hasn't marked <nodes> as missing yet": is_listed_as_member,
     r"The HA master waits until <locks> <is> more than 2 minutes old(?: \(now (?:<seconds>|\d+ to \d+ s)\))?": (

@@ -94,6 +94,10 @@ def is_isolated(shown: Shown) -> bool:
     return is_cut and False in node.quorum_verdicts and len(node.ring.members) == 1
 
 
+def is_in_maintenance(shown: Shown) -> bool:
+    return shown.node.host.ha._daemons["pve-ha-lrm"].manager.state == "maintenance"
+
+
 def lists_guests(shown: Shown) -> bool:
     """Return whether the label marks exactly the guests that run on the node as running."""
     return {*re.findall(r"● \w+ (\d+)", shown.text)} == {guest.partition(":")[2] for guest in shown.node.guests}
@@ -325,7 +329,8 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "isolated": is_isolated,
     "removed": is_removed,
     "shutting_down": lambda shown: shown.sample.is_shutting_down(shown.node.nodeid),
-    "maintenance": lambda shown: shown.node.host.ha._daemons["pve-ha-lrm"].manager.state == "maintenance",
+    "maintenance": is_in_maintenance,
+    "master_in_maintenance": lambda shown: is_in_maintenance(shown) and shown.node.is_ha_master,
     "ha_master": lambda shown: shown.node.is_ha_master,
     "guests": lists_guests,
     "guests_frozen": lambda shown: shown.sample.now_ns <= shown.node.host.processes._frozen_until_ns,
@@ -477,6 +482,15 @@ IS_TRUE_BY_KIND = {kind: is_true for kinds, is_true in LABELS.items() for kind i
 VALID_MID_STEP = {"has_token", "passes", "pmxcfs_applies", "reads_token", "resends", "sees_gap", "sends", "window_full"}
 """Labels that appear only in the middle of a scheduler step, and stay true until its end."""
 
+WRITE_STATUS_KINDS = {"applied", "pmxcfs_applies", "durable", "not_durable", "disk_caches", "disk_flushed"}
+
+
+def shows_written_file(sample: Sample) -> bool:
+    """Return whether the cards show the file of the write that they follow."""
+    scene = sample.scene
+    started = (event.body for event in sample.list_events(ev.WriteStarted) if event.body.write == scene.write.value)
+    return any(scene.watched.matches(body.path) for body in started)
+
 
 @also_mid_step
 def check_labels_are_true(sample: Sample) -> Iterator[str]:
@@ -487,6 +501,8 @@ def check_labels_are_true(sample: Sample) -> Iterator[str]:
             shown = Shown(label, [sample.actual[nodeid] for nodeid in nodeids], sample)
             if not IS_TRUE_BY_KIND[label.kind](shown):
                 yield f"{label.kind} is false: “{shown.text}” on {nodeids}"
+            elif label.kind in WRITE_STATUS_KINDS and not shows_written_file(sample):
+                yield f"{label.kind} is below the content of another file: “{shown.text}” on {nodeids}"
 
 
 def check_no_problem_is_left_out(sample: Sample) -> Iterator[str]:

@@ -355,9 +355,16 @@ def was_name_in_use(sample: Sample) -> bool:
 
 
 def is_flushed_in_time(sample: Sample, named: Nodes, limit: Span) -> bool:
-    """Return whether the named node made the latest write, and some disk flushes its data within the limit."""
+    """Return whether the named node made the latest write, and some disk flushes its data within the limit.
+
+    The limit must count down from the time at which the last node stored the write.
+    """
     write = next(reversed(sample.state.writes))
     if {event.node for event in sample.list_events(ev.WriteStarted) if event.body.write == write} != {named[0].nodeid}:
+        return False
+    progress = sample.state.writes[write]
+    age_ns = sample.state.time_ns - max(progress.finished_ns, *progress.changes[-1].applied.values())
+    if limit.value_ns > max(36 * SECOND - age_ns, 5 * SECOND):
         return False
     disks = [node for node in sample.actual.values() if node.has_dirty_data and not node.is_disk_hung]
     return any(node.host.disk.get_next_writeback_ns(sample.now_ns) - sample.now_ns <= limit.value_ns for node in disks)

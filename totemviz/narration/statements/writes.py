@@ -12,8 +12,12 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.write_checklist import Mark, is_safe_everywhere, mark_message
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.trace import events as ev
+from totemviz.units import SECOND
 
 _NOUNS = {"write": "write", "delete": "deletion", "rename": "renaming", "mkdir": "creation"}
+
+_DIRTY_EXPIRE_S, _FLUSHER_INTERVAL_S = 30, 5
+"""The age at which Linux flushes data from the page cache, and how often it looks for such data."""
 
 
 class WriteStageReached(Statement, frozen=True):
@@ -140,6 +144,7 @@ class WritePending(RoutineActivityStatement, frozen=True):
         is_queued: Whether the write waits in that node's send queue. If not, it is complete but not on disk.
         version: The version of /etc/pve after the write, or -1 if it hasn't been applied yet.
         has_advice: Whether to tell the user how to see the write reach the disks.
+        flush_within_s: The longest time from now until the first disk has the write, in seconds.
     """
 
     file: str
@@ -148,6 +153,7 @@ class WritePending(RoutineActivityStatement, frozen=True):
     is_queued: bool
     version: int
     has_advice: bool = False
+    flush_within_s: int = 0
 
 
 def report_write_step(state: ClusterState) -> Iterator[Statement]:
@@ -222,8 +228,12 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
         yield WriteBlocked(write.node, _get_file_name(write))
     elif write.finished_ns >= 0 and not change.durable:
         nodes = (state.nodes[nodeid] for nodeid in _list_unflushed_nodes(state, write, change))
-        if any(node.disk_fault != "io_error" and not node.is_disk_hung(state.time_ns) for node in nodes):
-            yield WritePending(_get_file_name(write), _name_write(write), write.node, False, change.version, has_advice)
+        working = (node for node in nodes if node.disk_fault != "io_error" and not node.is_disk_hung(state.time_ns))
+        if applied_ns := [change.applied[node.info.nodeid] for node in working]:
+            age_s = (state.time_ns - max(write.finished_ns, min(applied_ns))) // SECOND
+            within_s = max(_DIRTY_EXPIRE_S - age_s, 0) + _FLUSHER_INTERVAL_S
+            file, subject = _get_file_name(write), _name_write(write)
+            yield WritePending(file, subject, write.node, False, change.version, has_advice, within_s)
 
 
 def _find_surviving_seq(state: ClusterState, write: WriteProgress) -> int | None:

@@ -36,6 +36,7 @@ from totemviz.tui.views.cluster.ring import (
     fit_labels,
     list_loop_cells,
 )
+from totemviz.tui.views.cluster.rows.value import VALUE
 from totemviz.tui.views.cluster.scene import (
     NO_LABEL,
     ClusterScene,
@@ -182,7 +183,8 @@ class _RowPainter:
                 x = self._canvas.put(x, y, text, label.tone) + 3
             y += 1
         for column, x, width, _ in self._columns:
-            self._canvas.put(x, y, column.name, Tone.FAINT)
+            file_name = scene.watched.file_name if scene.watched and column is VALUE.column else ""
+            self._canvas.put(x, y, choose_fitting_wording(width, file_name or column.name), Tone.FAINT)
             self._canvas.explain(x, y, width, column.term or column.name)
         # If there are too many rings, a node that is alone gives up its loop, so that every node keeps a row.
         min_size = 2 if 3 * len(scene.rings) > height - y else 1

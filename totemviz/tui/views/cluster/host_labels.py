@@ -24,7 +24,7 @@ from totemviz.state.host_status import (
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.watchdog import FULL_COUNTDOWN_NS, FenceCause, WatchdogState, explain_late_update, read_watchdog
-from totemviz.state.watched_line import select_line
+from totemviz.state.watched_line import WatchedLine, select_line
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.scene import (
@@ -84,6 +84,8 @@ _DURABILITY_LABELS = {
     Durability.WRITE_FAILED: create_label("not_durable", Tone.PROBLEM, "✕ not written", "✕"),
 }
 
+_STORING_STAGES = (WriteStage.APPLIED, WriteStage.CACHED, WriteStage.DURABLE)
+
 _FUSE = create_label("fuse_idle", Tone.FAINT, "│ FUSE")
 _CPG = create_label("cpg_idle", Tone.FAINT, "│ CPG")
 
@@ -111,20 +113,32 @@ class HostLabels:
         node: The node to describe.
         now_ns: The current virtual time.
         write: The write to /etc/pve whose progress the Cluster view shows, or None.
+        watched: The line that the cards show. If it is in another file, the cards leave out the write's progress.
         is_threatened: Whether a forecast says that the node will be fenced.
     """
 
     def __init__(
-        self, state: ClusterState, node: NodeSnapshot, now_ns: int, write: WriteProgress | None, is_threatened: bool
+        self,
+        state: ClusterState,
+        node: NodeSnapshot,
+        now_ns: int,
+        write: WriteProgress | None,
+        watched: WatchedLine | None,
+        is_threatened: bool,
     ) -> None:
         self._state, self._node, self._now_ns, self._write = state, node, now_ns, write
-        self._nodeid = node.info.nodeid
+        self._nodeid, self._watched = node.info.nodeid, watched
         self._watchdog = read_watchdog(node, now_ns)
         self._threat = explain_late_update(node, now_ns) if is_threatened else self._watchdog.cause
         self._pmxcfs_stall = find_process_stall(node, "pmxcfs", now_ns)
         step = state.write_step
         self._step = step if step and step.node == self._nodeid and now_ns == state.time_ns else None
         self._stage = self._step.stage if self._step else None
+        if self._step and self._stage in _STORING_STAGES and not self._shows_file_of(state.writes[self._step.write]):
+            self._stage = None
+
+    def _shows_file_of(self, write: WriteProgress) -> bool:
+        return self._watched is not None and self._watched.matches(write.path)
 
     @cached_property
     def _own_write(self) -> WriteProgress | None:
@@ -144,7 +158,7 @@ class HostLabels:
     def _applied_change(self) -> FileOperationProgress | None:
         """The latest change of the current write that this node has applied."""
         write = self._state.writes[self._step.write] if self._step else self._write
-        return find_applied_change(write, self._nodeid) if write else None
+        return find_applied_change(write, self._nodeid) if write and self._shows_file_of(write) else None
 
     @property
     def has_new_value(self) -> bool:
@@ -270,7 +284,7 @@ class HostLabels:
         write = self._own_write
         if write is None:
             return LayerLabels()
-        name, watched = write.path.rpartition("/")[2], self._state.files.watched
+        name, watched = write.path.rpartition("/")[2], self._watched
         line = select_line(write.content, watched.key) if watched and watched.matches(write.path) else ""
         file = create_label("client_file", Tone.TEXT, *(list_line_wordings(line) if line else (name,)))
         if write.finished_ns < 0:

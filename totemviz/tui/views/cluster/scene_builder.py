@@ -14,7 +14,7 @@ from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
 from totemviz.state.stall_detection import measure_silence_ns
-from totemviz.state.watched_line import find_watched_line
+from totemviz.state.watched_line import WatchedLine, find_watched_line
 from totemviz.state.write_checklist import MAX_CHECKLIST_MESSAGES, WriteChecklist, create_checklist, is_safe_everywhere
 from totemviz.state.writes import WriteProgress
 from totemviz.tui.drawing.context import RenderContext
@@ -37,7 +37,7 @@ from totemviz.tui.views.cluster.scene import (
     TokenScene,
     create_label,
 )
-from totemviz.tui.views.cluster.value_labels import ValueLabels, choose_sender_tones
+from totemviz.tui.views.cluster.value_labels import ValueLabels, choose_sender_tones, find_displayed_loss
 from totemviz.units import SECOND
 
 CIRCLING_SPEED = 0.1
@@ -94,7 +94,7 @@ class _SceneBuilder:
         self._write = _find_current_write(state, self._now_ns)
         self._threatened = {forecast.node for forecast in forecast_fencing(state, self._now_ns)}
         self._faulty_links: dict[int, tuple[int, int]] = {}
-        self._watched, self._guarantees = find_watched_line(state), check_guarantees(state)
+        self._watched, self._guarantees = _choose_line(state, self._write), check_guarantees(state)
         self._values = ValueLabels(state, self._watched, self._guarantees[Guarantee.SAME_FILES])
 
     def build(self) -> ClusterScene:
@@ -149,7 +149,7 @@ class _SceneBuilder:
 
     def _build_node(self, node: NodeSnapshot, ring: RingGroup) -> NodeScene:
         state, nodeid = self._state, node.info.nodeid
-        host = HostLabels(state, node, self._now_ns, self._write, nodeid in self._threatened)
+        host = HostLabels(state, node, self._now_ns, self._write, self._watched, nodeid in self._threatened)
         corosync = CorosyncLabels(state, node, ring, self._now_ns, self._is_circling(ring))
         watchdog, watchdog_share = host.label_watchdog()
         value = self._values.label_node(nodeid, host.has_new_value)
@@ -217,20 +217,25 @@ class _SceneBuilder:
     def _label_role(self, node: NodeSnapshot) -> Label:
         if node.is_shutting_down:
             return create_label("shutting_down", Tone.TEXT, "shutting down", "stopping")
-        if node.lrm_state == "maintenance":
-            return create_label("maintenance", Tone.TEXT, "in maintenance mode", "maintenance", "maint.")
         # A master that has lost its lock notices that only in its next round, so another node can already have it.
         # Only a quorate partition of its own can have a second master.
         is_stale = not node.quorate or node.is_blocked
         peers = (peer for peer in self._state.nodes.values() if is_stale or peer.ring_id == node.ring_id)
         masters = (peer for peer in peers if peer.crm_state == "master")
-        if Layer.GUESTS in self._layers and node is max(masters, key=lambda peer: peer.crm_since_ns, default=None):
+        master = max(masters, key=lambda peer: peer.crm_since_ns, default=None)
+        is_master = Layer.GUESTS in self._layers and node is master
+        if node.lrm_state == "maintenance" and is_master:
+            wordings = "HA master, in maintenance", "master, maintenance", "master, maint.", "maint."
+            return create_label("master_in_maintenance", Tone.TEXT, *wordings)
+        if node.lrm_state == "maintenance":
+            return create_label("maintenance", Tone.TEXT, "in maintenance mode", "maintenance", "maint.")
+        if is_master:
             return create_label("ha_master", Tone.DIM, "HA master", "master")
         if twins := node.info.might_be:
             names = " or ".join(self._state.nodes[nodeid].info.name for nodeid in twins)
             return create_label("assumed_id", Tone.DIM, f"might be {names}", "might appear twice", "ID unknown")
-        wordings = f"assumed to be node {node.info.nodeid}", f"≈ node {node.info.nodeid}"
-        return create_label("assumed_id", Tone.DIM, *wordings) if node.info.is_id_assumed else NO_LABEL
+        assumed = f"assumed to be node {node.info.nodeid}", f"≈ node {node.info.nodeid}"
+        return create_label("assumed_id", Tone.DIM, *assumed) if node.info.is_id_assumed else NO_LABEL
 
     def _build_ring(self, ring: RingGroup) -> RingScene:
         has_ring = ring.status is not RingStatus.NONE
@@ -306,6 +311,14 @@ def _find_current_write(state: ClusterState, now_ns: int) -> WriteProgress | Non
     else:
         ended_ns = max(write.finished_ns, *change.durable.values(), *change.lost.values(), *change.applied.values(), 0)
     return write if now_ns - ended_ns < SAFE_WRITE_VISIBLE_NS else None
+
+
+def _choose_line(state: ClusterState, write: WriteProgress | None) -> WatchedLine | None:
+    """Return the line that the cards show. Unless it is pinned, it is in the file of the write that they report on."""
+    watched, reported = find_watched_line(state), write or find_displayed_loss(state)
+    if watched is None or watched.is_pinned or reported is None or watched.matches(reported.path):
+        return watched
+    return watched if write and write.operation == "mkdir" else WatchedLine(reported.path)
 
 
 def _label_write(write: WriteProgress) -> Label:

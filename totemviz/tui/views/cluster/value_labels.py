@@ -12,6 +12,9 @@ from totemviz.state.watched_line import Presence, WatchedLine, read_watched_valu
 from totemviz.tui.drawing.palette import SENDER_TONES, Tone
 from totemviz.tui.views.cluster.scene import NO_LABEL, Label, create_label
 
+_MIN_KEY_LENGTH, _MAX_KEY_LENGTH = 3, 24
+"""How many characters of a key remain if it has to be shortened."""
+
 
 class NodeValue(NamedTuple):
     """The watched line on a node, the name of its writer, and a remark. Each label can be `NO_LABEL`."""
@@ -32,6 +35,13 @@ def list_line_wordings(line: str) -> tuple[str, ...]:
     return (line, value) if value else (line,)
 
 
+def _list_shortened_lines(line: str) -> tuple[str, ...]:
+    """Return the wordings of `list_line_wordings`, and between them the line with less and less of its key."""
+    key, colon, value = line.partition(":")
+    lengths = range(min(len(key) - 2, _MAX_KEY_LENGTH), _MIN_KEY_LENGTH - 1, -1) if value else ()
+    return line, *(f"{key[:length]}…{colon}{value}" for length in lengths), *list_line_wordings(line)[1:]
+
+
 def find_displayed_loss(state: ClusterState) -> StoredWrite | None:
     """Return the latest lost write, unless the user has made another write since it was lost."""
     lost = state.files.lost_writes
@@ -47,7 +57,7 @@ class ValueLabels:
 
     def __init__(self, state: ClusterState, watched: WatchedLine | None, verdict: Verdict) -> None:
         self._state, self._watched, self._verdict = state, watched, verdict
-        self._values = {nodeid: read_watched_value(state, nodeid) for nodeid in state.nodes}
+        self._values = {nodeid: read_watched_value(state, nodeid, watched) for nodeid in state.nodes}
         self._tones = choose_sender_tones(state)
         self._lost = find_displayed_loss(state)
         self._newest = max(state.files.replicas, key=lambda nodeid: state.nodes[nodeid].version, default=0)
@@ -70,7 +80,7 @@ class ValueLabels:
             create_label(
                 "value",
                 Tone.PROBLEM if notice.kind == "value_differs" else tone,
-                *list_line_wordings(text),
+                *_list_shortened_lines(text),
                 solid=is_new and not notice,
                 value=value,
             ),

@@ -76,8 +76,17 @@ def _draw_header(card: Card) -> None:
         )
     free = card.put_header("pmxcfs", state)
     card.canvas.put(free.start, card.y, choose_label([name], len(free)), Tone.INK if state.solid else Tone.DIM)
-    if "memdb" in state.wordings[0]:
+    if len(name) > len(free) and _names_file_for_all(card):
+        versioned = f"{name.ljust(card.width - len(state.wordings[-1]) - 3)} {state.wordings[-1]}"
+        card.put_line(state._replace(wordings=(versioned, name), tone=Tone.DIM), NO_LABEL, "watched line")
+    elif "memdb" in state.wordings[0]:
         card.canvas.explain(free.stop, card.y, card.right - free.stop, "memdb")
+
+
+def _names_file_for_all(card: Card) -> bool:
+    """Return whether this card gives up its heading for the name of the file. The last card with no status does."""
+    quiet = [node for node in card.scene.nodes.values() if node.value and not node.pmxcfs.state]
+    return card.has_neighbors and bool(quiet) and card.node is quiet[-1]
 
 
 def _summarize_pmxcfs(_scene: ClusterScene, node: NodeScene) -> Label:

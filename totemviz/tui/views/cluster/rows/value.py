@@ -55,7 +55,10 @@ def _draw_line_of_file(card: Card, box: Region) -> None:
     if canvas.flat and not is_solid and box.height > 2:
         _draw_outline(card, box, "─│")
         box = box.shrink((1, 1, 1, 1))
-    writer = choose_label(card.node.writer.wordings, max(box.width - cell_len(value.wordings[0]) - 3, box.width // 4))
+    room = box.width - cell_len(value.wordings[0]) - 3
+    writer = choose_label(card.node.writer.wordings, room) or choose_label(
+        card.node.writer.wordings[-1:], box.width // 4
+    )
     writer_width = cell_len(writer) + (1 if box.width < 22 else 2) if writer else 0
     tag, body = box.split_vertical(writer_width)
     background: Paint = value.tone if is_solid else Blend(Tone.BLOCK, value.tone, 0.3)
