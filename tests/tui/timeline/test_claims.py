@@ -275,7 +275,7 @@ def test_a_loss_of_quorum_is_not_marked_in_the_lane_of_a_node_that_lost_it_later
     faults = do.CutLinks(at=seconds(12), nodes=(3, 4), keep_qnetd=True), do.CutPower(at=seconds(40), node=2)
     history = simulate(55, *faults, ha=HaSpec((1, 2, 3, 4)), cluster=ClusterSpec(nodes=4, qdevice=True))
     scene = replace(show(history, can_grow=True), is_compact=True)
-    _, network, quorum, *_ = get_text(draw_timeline(scene, 120, 6).canvas).splitlines()
+    _, network, quorum, *_ = get_text(draw_timeline(scene, 400, 6).canvas).splitlines()
     assert network.startswith(" A ")
     assert "quorate" in quorum
     own = (step for step in history.steps if step.kind == "quorum_lost" and step.nodes == [1])

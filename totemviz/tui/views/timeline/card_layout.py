@@ -314,6 +314,8 @@ def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:
     is_one_guest = step.kind == "guest_start_failed" and len(step.guests) == len(step.nodes) == 1
     if surface.data.is_simulation and (step.kind in _FULLY_COUNTED_KINDS or is_one_guest):
         return f" ×{repeats + 1}"
+    if step.kind == "reformed":  # Its verb already says that it is repeated.
+        return ""
     if surface.canvas.width < _MIN_WIDTH_FOR_LOWER_BOUNDS:
         return " (repeated)"
     return " at least twice" if repeats == 1 else f" at least {repeats + 1} times"

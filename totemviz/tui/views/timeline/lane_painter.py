@@ -221,16 +221,17 @@ class LanePainter:
         """Draw the label of a short bar at the start of the following span, and return the rest of that span.
 
         The label points to the bar and says that its state is over. If the span's own label doesn't fit as well, it
-        gives way, because a line needs less explanation than a bar. The members matter more than their change, though.
+        gives way to a fault, because a line needs less explanation than a bar, but not to a mere warning.
         """
         surface = self._surface
         end = surface.axis.width if self._is_latest(following) else following.end
         room = surface.find_room(bar.y, following.start, end)
         spare = min(room.stop, following.end) - room.start - min(map(cell_len, following.state.labels), default=0) - 7
-        is_forming = bar.span.state.mark is SpecialLaneState.FORMING
-        choices = bar.choices[-1:] if is_forming else bar.choices[-2:]
+        is_warning = bar.span.state.severity is LaneSeverity.WARNING
+        # The shortest label of a warning, such as `pending`, is too vague to stand apart from its bar.
+        choices = bar.choices[:2][-1:] if is_warning else bar.choices[-2:]
         texts = [f"◂ {word}: {choice} " for word in ("earlier", "was") for choice in choices]
-        text = choose_label(texts, spare) or choose_label(texts[-1:], 0 if is_forming else len(room))
+        text = choose_label(texts, spare) or choose_label(texts[-1:], 0 if is_warning else len(room))
         if not text or room.start > following.start + _MAX_ARROW_GAP:
             return following
         surface.put(room.start, bar.y, text, Tone.FAINT if bar.color is Tone.FAINT else Tone.DIM)
