@@ -223,7 +223,7 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
     return {
         Component.HOST: _SHUTTING_DOWN if node.is_shutting_down else host,
         Component.DISK: _read_disk(state, node, now_ns),
-        Component.PMXCFS: _read_pmxcfs(state, node),
+        Component.PMXCFS: read_pmxcfs(state, node),
         Component.COROSYNC: corosync,
         Component.QUORUM: _read_quorum(state, node),
         Component.WATCHDOG: read_watchdog_fact(state, node, now_ns),
@@ -296,7 +296,8 @@ def _describe_exit(state: ClusterState, reason: str) -> Fact:
     return Fact(Status.CRASHED if reason in ("killed", "crashed") else Status.STOPPED)
 
 
-def _read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
+def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
+    """Return the fact about pmxcfs on a node, without regard to the node's power."""
     if node.pmxcfs_exit:
         return _describe_exit(state, node.pmxcfs_exit)
     if node.dcdb_mode == "ERROR":
@@ -325,8 +326,16 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
         return Fact(Status.STALLED if silence == ev.STALLED else Status.SILENT)
     if node.state_text == LEFT_CLEANLY:
         return Fact(Status.STOPPED, is_inferred=True)
-    if node.state == "SILENT" and silence == "cut off" and not state.is_from_logs:
+    return _read_running_corosync(state, node, now_ns)
+
+
+def _read_running_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
+    """Return whether a corosync that isn't known to have a problem is known to run."""
+    is_isolated = node.state == "SILENT" and node.get_silence(now_ns) == "cut off"
+    if is_isolated and not state.is_from_logs:
         return Fact(Status.RUNNING, is_inferred=True)  # A capture reports an isolation only if the node kept running.
+    if (is_isolated or not node.state) and state.is_from_logs and state.is_corosync_reporting(node.info.nodeid):
+        return _RUNNING
     if node.state in ("", "SILENT") or node.is_suspected(now_ns):
         return UNKNOWN_FACT
     return Fact(Status.RUNNING, is_inferred=True) if node.is_inferred else _RUNNING

@@ -19,7 +19,14 @@ from totemviz.state.cluster_data import (
     ClusterData,
 )
 from totemviz.state.multicasts import MulticastTracker
-from totemviz.state.node import MIGRATING_STATES, STATES_THAT_KEEP_STOPPED, STOPPED_STATES, GuestSnapshot, NodeSnapshot
+from totemviz.state.node import (
+    MAX_STARTUP_NS,
+    MIGRATING_STATES,
+    STATES_THAT_KEEP_STOPPED,
+    STOPPED_STATES,
+    GuestSnapshot,
+    NodeSnapshot,
+)
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -90,6 +97,7 @@ def on_process_started(state: ClusterData, event: ev.Event, body: ev.ProcessStar
         node.qdevice_vote, node.qdevice_votes, node.is_stop_logged = "", 0, False
         if state.is_from_logs:
             outdated_facts.end_silence(state, node, event.time_ns)
+            node.min_startup_ns = MAX_STARTUP_NS  # Logs might not state the timeouts that determine the startup.
     elif not state.is_simulated and body.process == "pmxcfs":
         node.forget_waits()
     node.on_process_started(event, body)
@@ -162,7 +170,10 @@ def _mark_corosync_down(state: ClusterData, event: ev.Event, reason: str) -> Non
     state.multicasts.remove_node(event.node)
     state.queued_joins = {key: join for key, join in state.queued_joins.items() if key[1] != event.node}
     if not state.is_simulated:
-        outdated_facts.forget_corosync(state, state.get_or_add_node(event))
+        node = state.get_or_add_node(event)
+        has_pmxcfs_failed = node.dcdb_mode == "ERROR"  # Only a restart of pmxcfs ends that.
+        outdated_facts.forget_corosync(state, node)
+        node.dcdb_mode = "ERROR" if has_pmxcfs_failed else ""
 
 
 def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted) -> None:

@@ -72,8 +72,8 @@ def find_pmxcfs_problem(state: ClusterState, node: NodeSnapshot) -> PmxcfsProble
         return PmxcfsProblem.READ_ONLY
     if node.is_pmxcfs_disconnected:
         return PmxcfsProblem.DISCONNECTED
-    if node.dcdb_mode == "SYNCED" or not (node.dcdb_mode or state.is_simulated):
-        return None
+    if node.dcdb_mode == "SYNCED" or state.is_from_logs or not (node.dcdb_mode or state.is_simulated):
+        return None  # A log can omit the end of a resync.
     if not node.corosync_alive:
         return PmxcfsProblem.NO_COROSYNC
     return PmxcfsProblem.SYNCING if node.replicates_files else PmxcfsProblem.JOINING

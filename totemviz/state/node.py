@@ -129,6 +129,7 @@ class NodeSnapshot(msgspec.Struct):
     """The virtual time until which a timer that started before the last timeout change can still be running."""
     corosync_alive: bool = False
     corosync_started_ns: int = -1
+    min_startup_ns: int = STARTUP_NS
     corosync_resumed_ns: int = -1
     """When a block of corosync last ended. Timers that expired during the block take effect only then."""
     corosync_pause_ns: tuple[int, int] = (-1, -1)
@@ -330,7 +331,7 @@ class NodeSnapshot(msgspec.Struct):
     @property
     def startup_end_ns(self) -> int:
         """When the normal startup of corosync ends. A large cluster can need one token timeout to form."""
-        return self.corosync_started_ns + min(max(STARTUP_NS, self.token_ms * MS + SECOND), MAX_STARTUP_NS)
+        return self.corosync_started_ns + min(max(self.min_startup_ns, self.token_ms * MS + SECOND), MAX_STARTUP_NS)
 
     def is_starting(self, now_ns: int) -> bool:
         """Return whether corosync is running, and is still in its normal startup at the virtual time `now_ns`."""

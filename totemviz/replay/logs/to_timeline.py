@@ -453,7 +453,7 @@ def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
     """Find the event at which to open a recording.
 
     This is the first sign of a failure, or else the first failed link or, in a capture, departure. Without those, it is
-    the first other membership change in a capture, or else 0.
+    the first other membership change in a capture, the last of the starts with which logs begin, or else 0.
 
     Args:
         events: All events of the recording, or only `Recording.notable_events`. For a simulation, the result is always
@@ -480,6 +480,8 @@ def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
             return (_find_last_simultaneous(event, events) if is_log else event).id, True
         elif isinstance(body, ev.CaptureGap) or (isinstance(body, ev.HostLinkChanged) and body.change == "down"):
             changed = changed or event.id
+        elif is_log and isinstance(body, ev.ProcessStarted) and event.time_ns < SECOND:
+            grown = event.id
     return changed or grown, False
 
 

@@ -13,14 +13,13 @@ from totemviz.narration.formatting import (
     get_window_size,
 )
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import LEFT_CLEANLY
+from totemviz.state.facts import Status, read_corosync
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus
 from totemviz.state.stall_detection import STALL_NS, find_process_stall, measure_silence_ns, measure_token_wait_ns
 from totemviz.state.token import TokenVisit
 from totemviz.trace.events import UNKNOWN
 from totemviz.tui.drawing.palette import Tone
-from totemviz.tui.views.cluster.host_labels import create_not_recorded_label
 from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import (
     NO_LABEL,
@@ -78,9 +77,8 @@ class CorosyncLabels:
         if node.state == "STARTING" and not stall:
             return create_label("corosync_starting", Tone.MEMBERSHIP, "starting"), NO_LABEL
         if not node.is_missed_by_ha and (silent_ns := measure_silence_ns(self._state, node, self._now_ns)):
-            if node.get_silence(self._now_ns) == "cut off":  # corosync runs, but the other nodes can't hear it.
-                running = create_label("corosync_logged", Tone.DIM, "running"), NO_LABEL
-                return None if node.state in FORMING_STATES else running
+            if node.get_silence(self._now_ns) == "cut off":  # corosync might run, but the other nodes can't hear it.
+                return None if node.state in FORMING_STATES else (self._label_missing_state(), NO_LABEL)
             silent = create_label("corosync_silent", Tone.PROBLEM, "silent", solid=True)
             # Logs show neither the packets nor when they stopped. At the first instant, there is no duration yet.
             if self._state.is_from_logs or silent_ns == 1:
@@ -101,13 +99,15 @@ class CorosyncLabels:
 
     def _label_missing_state(self) -> Label:
         """Return the label for a corosync that hasn't started yet, or whose Totem state a recording doesn't show."""
-        state, node = self._state, self._node
-        if state.is_simulated:
+        if self._state.is_simulated:
             return create_label("corosync_down", Tone.FAINT, "not running yet", "off")
-        if node.state_text == LEFT_CLEANLY:
+        status = read_corosync(self._state, self._node, self._now_ns).status
+        if status is Status.STOPPED:
             return create_label("corosync_logged", Tone.DIM, "≈ stopped")
-        if not node.state and state.is_from_logs and state.is_corosync_reporting(self._nodeid):
+        if status is Status.RUNNING:
             return create_label("corosync_logged", Tone.DIM, "running")
+        if status in (Status.SILENT, Status.STALLED) and self._state.is_from_logs:
+            return create_label("corosync_silent", Tone.PROBLEM, "silent", solid=True)
         return create_label("unrecorded", Tone.FAINT, "unknown", "?")  # A capture might show the node later.
 
     def _label_forming(self) -> tuple[Label, Label] | None:
@@ -166,8 +166,8 @@ class CorosyncLabels:
         if self._state.is_from_logs:
             if any(self._state.nodes[each].state in FORMING_STATES for each in self._ring.nodeids):
                 # This node has probably entered gather too, but only a debug log would show that.
-                running = create_label("corosync_logged", Tone.DIM, "running")
-                return create_not_recorded_label(self._state) if node.is_inferred else running, NO_LABEL
+                word = "≈ running" if node.is_inferred else "running"
+                return create_label("corosync_logged", Tone.DIM, word), NO_LABEL
             count = format_count(len(node.members), "member")
             # A log might omit the ring ID. In corosync 2, the ID begins with an address, which doesn't fit.
             ring_id = node.ring_id if node.ring_id is not None and node.ring_id.rep else None

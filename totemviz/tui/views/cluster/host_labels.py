@@ -7,7 +7,7 @@ from functools import cached_property
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node, format_seconds
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Status, read_guest_fact, read_watchdog_fact
+from totemviz.state.facts import Status, read_guest_fact, read_pmxcfs, read_watchdog_fact
 from totemviz.state.guest_recovery import classify_guest
 from totemviz.state.host_status import (
     Durability,
@@ -26,6 +26,7 @@ from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.watchdog import FULL_COUNTDOWN_NS, FenceCause, WatchdogState, explain_late_update, read_watchdog
 from totemviz.state.watched_line import WatchedLine, select_line
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
+from totemviz.trace.events import ProblemReported
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.scene import (
     NO_LABEL,
@@ -368,7 +369,22 @@ class HostLabels:
             wordings = [*self._add_duration(stall.since_ns, "blocked"), "blocked"]
             silence = create_label("pmxcfs_silent", Tone.PROBLEM, "sends nothing (inferred)", "≈ sends nothing")
             return LayerLabels(create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=True), memdb, silence)
-        return LayerLabels(_PMXCFS_LABELS[find_pmxcfs_problem(self._state, self._node)], memdb)
+        has_ended = read_pmxcfs(self._state, self._node).status in (Status.STOPPED, Status.CRASHED)
+        if has_ended and not self._node.is_powered_off:
+            return LayerLabels(create_label("pmxcfs_down", Tone.PROBLEM, "not running", "off"))
+        problem = _PMXCFS_LABELS[find_pmxcfs_problem(self._state, self._node)]
+        return LayerLabels(problem or self._label_pmxcfs_finding(), memdb)
+
+    def _label_pmxcfs_finding(self) -> Label:
+        """Return the words of a card in the pmxcfs lane, but only at its own time, because its end is unknown."""
+        event = self._state.last_notable_event
+        if event is None or (event.node, event.time_ns) != (self._nodeid, self._now_ns):
+            return NO_LABEL
+        if not isinstance(body := event.body, ProblemReported) or body.lane != "pmxcfs":
+            return NO_LABEL
+        subject = body.subject.removeprefix("{node}").replace("{node}", format_node(self._state, self._nodeid))
+        wordings = f"{subject} {body.summary}".strip(), body.summary, "problem"
+        return create_label("pmxcfs_reported", Tone.PROBLEM, *wordings)
 
     def _label_backlog(self) -> Label:
         node = self._node

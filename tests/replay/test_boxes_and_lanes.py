@@ -1,0 +1,91 @@
+"""Tests that the Cluster view and the lanes of the Timeline view show the same facts about logs."""
+
+from itertools import pairwise
+from pathlib import Path
+
+import pytest
+
+from tests.diagnosis.incident.test_timeline_events import CASES, open_files
+from totemviz.session.session import Session
+from totemviz.state.cluster_facts import MEMBERSHIP_KEY
+from totemviz.state.facts import Component, FactKey
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.scene import NodeScene
+from totemviz.tui.views.cluster.scene_builder import build_scene
+
+LANE_WORDS = {
+    Component.COROSYNC: {
+        "unrecorded": {""},
+        "corosync_logged": {"running", "stopped"},
+        "corosync_starting": {"running"},
+        "corosync_forming": {"running"},
+        "corosync_silent": {"silent", "stalled"},
+        "corosync_down": {"", "stopped", "crashed", "exited", "fenced", "offline"},
+    },
+    Component.PMXCFS: {
+        "": {"", "running", "fenced", "offline"},
+        "pmxcfs_error": {"failed"},
+        "pmxcfs_down": {"stopped", "crashed"},
+        "pmxcfs_blocked": {"blocked"},
+        "pmxcfs_read_only": {"", "running"},  # The quorum lane shows this.
+        "pmxcfs_reported": {"", "running"},  # A card shows this.
+    },
+}
+"""For each kind of label in a node's box, what the lane of the same component can show at that time."""
+
+NORMAL_START = """\
+Dec 23 02:47:42.{0}24 [2146{0}] pve{0} corosync notice  [MAIN  ] Corosync Cluster Engine 3.1.7 starting up
+Dec 23 02:47:43.636 [2146{0}] pve{0} corosync notice  [TOTEM ] A new membership ({0}.5) was formed. Members joined: {0}
+Dec 23 02:47:43.636 [2146{0}] pve{0} corosync notice  [QUORUM] Members[1]: {0}
+Dec 23 02:47:48.820 [2146{0}] pve{0} corosync notice  [TOTEM ] A new membership (1.d) was formed. Members joined: {1}
+Dec 23 02:47:48.824 [2146{0}] pve{0} corosync notice  [QUORUM] Members[2]: 1 2
+"""
+
+
+def get_boxes(session: Session, now_ns: int) -> dict[int, NodeScene]:
+    return dict(build_scene(RenderContext(session, now_ns)).nodes)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "log-eight-seconds-or-at-once",
+        "log-harmless-second-link",
+        "log-nic-hang-both-links",
+        "log-one-broken-pair-of-three",
+        "log-warning-on-planned-shutdown",
+        "post-config-db-io-error-then-status-21",
+    ],
+)
+def test_boxes_agree_with_lanes_before_each_moment(case: str) -> None:
+    session = Session(open_files(CASES / case / "journal.txt").timeline)
+    session.history.update()
+    for event, following in pairwise(session.timeline):
+        if event.time_ns == following.time_ns:
+            continue
+        session.cursor.move_to(event.id)
+        for nodeid, box in get_boxes(session, following.time_ns - 1).items():
+            for component, label in ((Component.COROSYNC, box.corosync.state), (Component.PMXCFS, box.pmxcfs.state)):
+                lane = session.history.data.lanes[FactKey(nodeid, component)].get_state(following.time_ns - 1)
+                assert "".join(lane.labels[-1:]) in LANE_WORDS[component][label.kind], (event.id, nodeid, label)
+
+
+@pytest.mark.parametrize(
+    ("case", "words"),
+    [("post-config-db-io-error-then-status-21", "failed"), ("post-etc-pve-hangs-with-quorum", "not writable")],
+)
+def test_the_box_shows_the_problem_of_pmxcfs_with_which_a_log_ends(case: str, words: str) -> None:
+    session = Session(open_files(CASES / case / "journal.txt").timeline)
+    session.cursor.move_to(len(session.timeline) - 1)
+    assert words in get_boxes(session, session.cursor_time_ns)[1].pmxcfs.state.wordings
+
+
+def test_a_normal_start_is_no_split(tmp_path: Path) -> None:
+    for nodeid in (1, 2):
+        (tmp_path / f"pve{nodeid}.log").write_text(NORMAL_START.format(nodeid, 3 - nodeid))
+    session = open_files(*sorted(tmp_path.iterdir())).open_session()
+    session.history.update()
+    assert not any(state.is_problem for state in session.history.data.lanes[MEMBERSHIP_KEY].states)
+    assert {box.corosync.state.kind for box in get_boxes(session, session.cursor_time_ns).values()} == {
+        "corosync_starting"
+    }
