@@ -155,7 +155,8 @@ class Actual(NamedTuple):
     @property
     def is_writing(self) -> bool:
         """Whether a write of the user or the scenario is in progress on the node."""
-        return any(client.node == self.nodeid and client.write > 0 for client in self.world.clients._running.values())
+        writes = (client.write for client in self.world.clients._running if client.node == self.nodeid)
+        return any(write is not None and write.number > 0 for write in writes)
 
     # High availability
 

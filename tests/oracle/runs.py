@@ -119,6 +119,12 @@ def make_run(duration_s: int, *steps: tuple[Any, ...], nodes: int = 3, **options
     return Run("custom", make_cluster(nodes, **options), tuple(actions), duration_s)
 
 
+def make_manual_migration_run(*faults: tuple[Any, ...]) -> Run:
+    """Return a run without HA in which VM 110 migrates from A to B from 5 s to 13 s. See `make_run` for `faults`."""
+    run = make_run(20, (5, "Run any", 1, "action=migrate_guest vmid=110 target=2 duration=8s"), *faults)
+    return run._replace(scenario=replace(run.scenario, ha=replace(run.scenario.ha, managed=False)))
+
+
 def make_random_run(seed: int) -> Run:
     """Return a run with two or three entries of the fault menu on two to five nodes. Most faults are repaired."""
     rng = Random(seed)

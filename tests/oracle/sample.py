@@ -107,6 +107,17 @@ class Sample:
         entries = [pmxcfs.memdb.lookup(pmxcfs.resolve_path(write.path)) for pmxcfs in running]
         return not any(entry is not None and entry.data.startswith(write.content) for entry in entries)
 
+    def find_manual_migrations(self) -> dict[str, int]:
+        """Return the ID of the target node for each running guest that a `qm migrate` command is copying."""
+        ids, targets = {host.info.name: nodeid for nodeid, host in self.world.hosts.items()}, {}
+        for client in self.world.clients._running:
+            names = client.program.gi_frame.f_locals
+            if not client.by_daemon and "copy" in names and client.program.gi_yieldfrom is names["copy"]:
+                guest = self.world.guests.get_service_id(names["guest"])
+                if client.node in self.find_guest_nodes(guest):
+                    targets[guest] = ids[names["target_name"]]
+        return targets
+
     def was_written(self, name: str) -> bool:
         return any(event.body.path.endswith(name) for event in reversed(self.list_events(ev.WriteStarted)))
 

@@ -26,7 +26,7 @@ from tests.oracle.checks.sequence import check_sequence_notes
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
 from tests.oracle.checks.strip import check_token_plot
 from tests.oracle.runner import find_mismatches, take_samples
-from tests.oracle.runs import Run, make_busy_run, make_random_run, make_run, make_varied_run
+from tests.oracle.runs import Run, make_busy_run, make_manual_migration_run, make_random_run, make_run, make_varied_run
 from tests.oracle.sample import Check
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.host.threads import HostModel
@@ -398,6 +398,20 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
 def test_views_match_simulated_daemons(name: str) -> None:
     run, check = REGRESSIONS[name]
     assert [str(mismatch) for mismatch in find_mismatches(run, [check])] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("node", [0, 1, 2], ids=["no fault", "the source fails", "the target fails"])
+def test_views_match_a_manual_migration(node: int) -> None:
+    run = make_manual_migration_run(*([(7, "Cut the power to {", node)] if node else []))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
+def test_views_match_commands_that_wait_for_a_lock() -> None:
+    create = "action=create_guest storage=ceph duration=12s vmid="
+    run = make_run(20, (5, "Run any", 1, f"{create}200"), (6, "Run any", 2, f"{create}201"))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
 
 
 @pytest.mark.slow

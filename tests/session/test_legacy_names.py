@@ -27,7 +27,7 @@ from totemviz.session.storage_paths import get_autosave_dir
 from totemviz.sim.interventions import INTERVENTION_TYPES
 from totemviz.sim.legacy_names import ACTIONS, KEYS, upgrade_names
 from totemviz.sim.scenario import ScenarioError, dump_scenario, load_scenario, parse_scenario
-from totemviz.trace.events import Intervened
+from totemviz.trace.events import GuestCopyChanged, Intervened, WriteFinished, WriteStarted
 from totemviz.tui.lesson.placeholders import fill_ui_placeholders, validate_ui_references
 from totemviz.units import MS, Duration
 
@@ -49,6 +49,15 @@ def test_a_saved_session_is_replayed_by_time():
         ]
         # The two versions agree until the first knet link goes down, except that the old one didn't report votes.
         bodies = [event.body for event in branch.timeline if not isinstance(event.body, VotesChanged)]
+        # The old version also recorded guest creation and migration as one write each, and didn't report the copy.
+        parts = [body.write for body in bodies if isinstance(body, WriteStarted) and body.path.endswith("/200.conf")]
+        added = {parts[1], parts[3]}
+        bodies = [
+            body
+            for body in bodies
+            if not isinstance(body, GuestCopyChanged)
+            and not (isinstance(body, WriteStarted | WriteFinished) and body.write in added)
+        ]
         event_ids = [index for index, body in enumerate(bodies) if isinstance(body, Intervened)]
         assert event_ids[:20] == expected[branch.name]["interventions"][:20]
     main, child = session.branches

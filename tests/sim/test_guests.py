@@ -11,7 +11,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec, ScenarioError, load_scenario
 from totemviz.sim.world import World
-from totemviz.trace.events import SystemCallMade, WriteFinished, WriteStarted
+from totemviz.trace.events import CorosyncRepliedToTool, SystemCallMade, WriteFinished, WriteStarted
 from totemviz.units import SECOND, Duration
 
 
@@ -24,7 +24,7 @@ def at(seconds: float) -> Duration:
 
 
 def list_syscalls(world: World) -> list[list[str]]:
-    """Return the system calls of each program, as `operation path` strings."""
+    """Return the system calls of each write, as `operation path` strings."""
     programs: dict[int, list[str]] = {}
     for event in world.timeline:
         if isinstance(event.body, WriteStarted):
@@ -35,9 +35,16 @@ def list_syscalls(world: World) -> list[list[str]]:
 
 
 def list_results(world: World) -> list[tuple[int, float]]:
-    """Return the (result, duration in seconds) of each program, in order of completion."""
+    """Return the (result, duration in seconds) of each foreground write, in order of completion."""
     bodies = [event.body for event in world.timeline]
-    return [(body.result, body.took_ns / SECOND) for body in bodies if isinstance(body, WriteFinished)]
+    return [
+        (body.result, body.took_ns / SECOND) for body in bodies if isinstance(body, WriteFinished) and body.write > 0
+    ]
+
+
+def list_error_times(world: World) -> list[int]:
+    """Return the times, in seconds, at which a command reported an error."""
+    return [round(event.time_ns / SECOND) for event in world.timeline if isinstance(event.body, CorosyncRepliedToTool)]
 
 
 def make_replace_calls(path: str, pid: int) -> list[str]:
@@ -52,13 +59,12 @@ def test_guest_is_created_and_migrated():
     )
     source_path, target_path = "nodes/pve1/qemu-server/100.conf", "nodes/pve2/qemu-server/100.conf"
     assert list_syscalls(run) == [
-        [
-            *make_replace_calls(source_path, 1003),
-            "mkdir priv/lock/storage-ceph",
-            "delete priv/lock/storage-ceph",
-            *make_replace_calls(source_path, 1003),
-        ],
-        [*make_replace_calls(source_path, 1004), *make_replace_calls(source_path, 1004), f"rename {source_path}"],
+        make_replace_calls(source_path, 1003),
+        ["mkdir priv/lock/storage-ceph"],
+        ["delete priv/lock/storage-ceph"],
+        make_replace_calls(source_path, 1003),
+        2 * make_replace_calls(source_path, 1004),
+        [f"rename {source_path}"],
         make_replace_calls(target_path, 2003),
     ]
     assert all(result >= 0 for result, _ in list_results(run))
@@ -72,7 +78,7 @@ def test_guest_is_created_and_migrated():
 
 def test_large_configuration_is_written_in_one_call():
     run = run_measured(do.CreateGuest(at=at(5), node=1, config="#" + "x" * 20_000 + "\n"), seconds=8)
-    assert len([call for call in list_syscalls(run)[0] if call.startswith("write")]) == 2
+    assert len([call for calls in list_syscalls(run) for call in calls if call.startswith("write")]) == 2
 
 
 def test_guest_is_removed_if_disk_creation_fails():
@@ -82,8 +88,8 @@ def test_guest_is_removed_if_disk_creation_fails():
         seconds=20,
     )
     path = "nodes/pve1/qemu-server/100.conf"
-    assert list_syscalls(run)[1][-1] == f"delete {path}"
-    assert list_results(run)[1][0] == -110
+    assert list_syscalls(run)[-1] == [f"delete {path}"]
+    assert len(list_error_times(run)) == 1
     newest = run.hosts[2].pmxcfs.status_data.log.entries[-1].message
     assert newest.endswith(
         ":root@pam: unable to create VM 100 - cfs-lock 'storage-ceph' error: got lock request timeout"
@@ -113,20 +119,20 @@ def test_power_loss_terminates_running_commands():
         do.StartNode(at=at(7), node=3),
         seconds=20,
     )
-    assert [result for result, _ in list_results(run)] == [None, None], (
+    assert [result for result, _ in list_results(run)] == [0, None], (
         "one command was sleeping, and one was in a system call"
     )
     cursor = Cursor(run.timeline)
     cursor.move_to(len(run.timeline))
     state = cursor.state
-    assert all(write.finished_ns > 0 and write.failed for write in state.writes.values())
+    assert [write.failed for write in state.writes.values()] == [False, True]
     finished = [event for event in run.timeline if isinstance(event.body, WriteFinished)]
-    assert all("because the host went down" in describe_event(event, state) for event in finished)
+    assert "because the host went down" in describe_event(finished[-1], state)
 
 
 def test_concurrent_creation_of_one_vmid_has_one_winner():
     run = run_measured(do.CreateGuest(at=at(5), node=1), do.CreateGuest(at=at(5), node=3), seconds=8)
-    assert sorted(result for result, _ in list_results(run)) == [-17, 0]
+    assert sorted(result for result, _ in list_results(run)) == [-17, 0, 0]
     guests = [path for path, _ in run.hosts[2].pmxcfs.memdb.walk() if path.endswith(".conf") and "nodes" in path]
     assert len(guests) == 1
     assert not [path for path, _ in run.hosts[2].pmxcfs.memdb.walk() if ".tmp." in path]
@@ -139,8 +145,10 @@ def test_storage_lock_makes_other_commands_wait():
         do.CreateGuest(at=at(5.5), node=3, vmid=102, storage="other", duration=at(1)),
         seconds=14,
     )
-    assert [round(took) for _, took in list_results(run)] == [1, 3, 4]
-    expiry_requests = [call for call in list_syscalls(run)[1] if call.startswith("mtime")]
+    ends = [event for event in run.timeline if isinstance(event.body, WriteFinished) and event.body.write > 0]
+    assert [(event.node, int(event.time_ns / SECOND)) for event in ends[3:]] == [(3, 6), (1, 8), (2, 9)]
+    assert all(took < 0.1 for _, took in list_results(run)), "waiting for a lock isn't part of a write"
+    expiry_requests = [call for calls in list_syscalls(run) for call in calls if call.startswith("mtime")]
     assert len(expiry_requests) == 3, "the lock's time is set to 0 about once a second"
 
 
@@ -152,8 +160,8 @@ def test_lock_of_a_dead_node_blocks_until_it_expires():
         do.CreateGuest(at=at(127), node=1, vmid=101, storage="ceph"),
         seconds=140,
     )
-    assert [result for result, _ in list_results(run)] == [0, -110, 0]
-    assert round(list_results(run)[1][1]) == 10, "the lock request times out after 10 s"
+    assert all(result >= 0 for result, _ in list_results(run))
+    assert list_error_times(run) == [30], "the lock request times out after 10 s"
     assert run.hosts[1].pmxcfs.memdb.lookup("priv/lock/storage-ceph") is None
 
 

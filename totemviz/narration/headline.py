@@ -128,7 +128,9 @@ def select_statements(
 def _is_warning(problem: Statement, *, is_flush: bool) -> bool:
     """Return whether a statement is a warning. During a flush, a fenced node and planned maintenance also count."""
     is_fenced = isinstance(problem, nodes.NodesOffline) and problem.cause in ("reset", "reset_on_hung_disk")
-    is_maintenance = isinstance(problem, nodes.NodesShuttingDown | guests.MigrationsRequested)
+    is_maintenance = isinstance(
+        problem, nodes.NodesShuttingDown | guests.MigrationsRequested | guests.MigrationInProgress
+    )
     return isinstance(problem, _WARNINGS) or (is_flush and (is_fenced or is_maintenance))
 
 

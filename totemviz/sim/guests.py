@@ -214,10 +214,16 @@ class GuestManager:
         def is_target_up() -> bool:
             return target_host.powered and target_host.reset_count == target_boot
 
+        def report_copy(*, is_copying: bool) -> None:
+            if not by_daemon:  # The HA state of a guest already shows a migration by HA.
+                clients.hosts[node].record(cause, ev.GuestCopyChanged(guest, target, is_copying))
+
         def copy() -> pve_commands.ClientProgram:
+            report_copy(is_copying=True)
             yield pve_commands.SleepStep(copy_ns)
             while is_target_up() and target_host.is_frozen:
                 yield pve_commands.SleepStep(SECOND)
+            report_copy(is_copying=False)
             return 0 if is_target_up() else -Errno.EIO
 
         def finish_migration(result: int, event: EventId) -> None:

@@ -441,8 +441,17 @@ def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped)
         runs_on=remaining_nodes,
         previous_node=event.node,
         stop_reason=body.reason,
+        copy_target=0,
         down_since_ns=-1 if remaining_nodes else since_ns,
     )
+
+
+def on_guest_copy_changed(state: ClusterData, event: ev.Event, body: ev.GuestCopyChanged) -> None:
+    """Record the start or the end of a manual migration, if the guest is running on the event's node."""
+    if (guest := state.guests.get(body.guest)) and event.node in guest.runs_on:
+        _update_guest(state, body.guest, copy_target=body.target if body.is_copying else 0)
+    if guest and body.is_copying:
+        _update_guest(state, body.guest, migration_failed_ns=-1)
 
 
 def on_guest_migration_failed(state: ClusterData, event: ev.Event, body: ev.GuestMigrationFailed) -> None:

@@ -582,6 +582,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         problem_node: The ID of the node on which that problem occurred.
         failed_start_node: The ID of the node on which the last start of a simulated guest failed, or 0.
         migration_source: The ID of the node that HA is moving a simulated guest away from, or 0.
+        copy_target: The ID of the node to which a manual migration is copying the running guest, or 0.
         migration_failed_ns: When the latest attempt to move the guest failed, or when HA then noticed that, or -1.
     """
 
@@ -603,6 +604,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     problem_node: int = 0
     failed_start_node: int = 0
     migration_source: int = 0
+    copy_target: int = 0
     migration_failed_ns: int = -1
 
     def get_downtime_ns(self, now_ns: int) -> int:

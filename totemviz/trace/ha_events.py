@@ -130,6 +130,18 @@ class GuestStartFailed(Observation, frozen=True, gc=False, tag="guest_start_fail
     guest: str
 
 
+class GuestCopyChanged(Observation, frozen=True, gc=False, tag="guest_copy_changed"):
+    """A manual migration started or stopped copying a guest from this node to another node.
+
+    `guest` is the HA service ID, such as `vm:100`. `target` is the ID of the other node. `is_copying` is false when the
+    copy has ended, with or without success.
+    """
+
+    guest: str
+    target: int
+    is_copying: bool
+
+
 class GuestMigrationFailed(Observation, frozen=True, gc=False, tag="guest_migration_failed"):
     """A guest stays on this node, because the target of its migration went down or had no quorum.
 

@@ -434,7 +434,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "<guests> <is> running, but in the HA state “error”": lambda claim: claim.hosts and "error" in claim.ha_states,
     "HA doesn't restart or move a guest in that state": is_general,
     "HA has requested the migration of <guests>": lambda claim: claim.ha_states & {"migrate", "relocate"},
-    "HA tried to migrate <guests>, but the migrations? failed": has_migration_failed,
+    "The migration of <guests> failed": has_migration_failed,
+    "The migration of <guests> to <nodes> is in progress": lambda claim: (
+        claim.sample.find_manual_migrations().get(claim.guest) == claim.node.nodeid
+    ),
     # Guests that are down
     r"<guests> (?:<is> down|have been down for \d+ to \d+ s)": lambda claim: not claim.hosts,
     "<guests> has been down for <seconds>": has_been_down,

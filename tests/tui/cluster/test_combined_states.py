@@ -342,7 +342,7 @@ def test_countdown_after_a_repair_says_that_ha_will_try_again() -> None:
 @pytest.mark.slow
 def test_command_that_creates_disks_does_not_wait_for_pmxcfs() -> None:
     picture = draw(simulate(7, do.CreateGuest(at=at(5), node=1, duration=at(20))))
-    assert ("runs 2.0 s" in picture or "running for 2.0 s" in picture) and "▼ FUSE" not in picture
+    assert "waits" not in picture and "waiting for" not in picture and "▼ FUSE" not in picture
 
 
 @pytest.mark.slow

@@ -106,8 +106,15 @@ class MigrationsRequested(Statement, frozen=True):
     guests: tuple[str, ...]
 
 
+class MigrationInProgress(Statement, frozen=True):
+    """A statement that a manual migration is copying the `guests`, which are HA service IDs, to the node `target`."""
+
+    guests: tuple[str, ...]
+    target: int
+
+
 class MigrationsFailed(Statement, frozen=True):
-    """A statement that HA's latest attempts to move the guests with the HA service IDs `guests` have failed."""
+    """A statement that the latest attempts to move the guests with the HA service IDs `guests` have failed."""
 
     guests: tuple[str, ...]
 
@@ -125,7 +132,10 @@ def report_ha_failures(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 
 
 def report_migrations(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement about the running guests that HA wants to move, if there are any."""
+    """Yield statements about the running guests that the user is migrating, and those that HA wants to move."""
+    for target in sorted({guest.copy_target for guest in state.guests.values() if guest.copy_target}):
+        copied = tuple(name for name, guest in state.guests.items() if guest.copy_target == target)
+        yield MigrationInProgress(copied, target)
     pending = (guest for guest in state.guests.values() if guest.is_migration_pending)
     if names := tuple(guest.name for guest in pending if guest.migration_source in guest.runs_on):
         yield MigrationsRequested(names)

@@ -1,6 +1,7 @@
 """Execution of the programs that access /etc/pve, one blocking system call at a time.
 
-The programs are defined in `pve_commands`. Their start, their system calls, and their result are recorded as events.
+The programs are defined in `pve_commands`. A program isn't a write, because it can also wait for a lock or a copy. Only
+an uninterrupted series of its system calls is recorded as a write, with the duration and the result of those calls.
 """
 
 from __future__ import annotations
@@ -26,20 +27,39 @@ CompletionCallback = Callable[[int, EventId], None]
 """Called with a program's result and the ID of its last event."""
 
 
-class _RunningProgram(msgspec.Struct, eq=False):
-    """The state of a running program. `write` is the ID under which its events are recorded.
+class _OpenWrite(msgspec.Struct):
+    """A write that hasn't ended. Its events are recorded under the ID `number`, and `call` is its latest system call.
 
-    `failure` has the result and the event ID of the latest system call that pmxcfs has rejected.
+    `result` is that of the latest call, unless a call has failed and no retry has succeeded. In that case, `failure`
+    has that call and the ID of its last event, because the calls after it only clean up.
     """
 
-    write: int
+    number: int
+    started_ns: int
+    call: pve_commands.SystemCall
+    result: int = 0
+    failure: tuple[pve_commands.SystemCall, EventId] | None = None
+
+
+class _RunningProgram(msgspec.Struct, eq=False):
+    """The state of a running program. `path` and `content` describe its next write. `pid` is for the cluster log."""
+
+    pid: int
     node: int
     program: pve_commands.ClientProgram
-    started_ns: int
+    path: str
+    content: bytes
+    by_daemon: bool
     on_done: CompletionCallback | None
+    write: _OpenWrite | None = None
     result: int | None = None
-    is_finished: bool = False
-    failure: tuple[int, EventId] | None = None
+
+    def set_result(self, result: int, event: EventId) -> None:
+        """Store the result of the pending system call, which has ended with the event `event`."""
+        self.result, write = result, self.write
+        assert write is not None
+        if write.failure is None or write.failure[0] == write.call:
+            write.result, write.failure = result, (write.call, event) if result < 0 else None
 
 
 class FuseClients:
@@ -57,7 +77,7 @@ class FuseClients:
         self._service_writes = 0
         self._call_ids = 0
         self._in_call: dict[int, _RunningProgram] = {}
-        self._running: dict[int, _RunningProgram] = {}
+        self._running: list[_RunningProgram] = []
 
     def write(self, nodeid: int, path: str, content: bytes, cause: EventId, *, replace: bool = False) -> None:
         """Start writing a file in a node's /etc/pve. The result is recorded later, as a `WriteFinished` event.
@@ -100,25 +120,18 @@ class FuseClients:
 
         Args:
             nodeid: The ID of the node.
-            path: The file that the timeline shows as the target of the write. It doesn't affect the command.
+            path: The file that the timeline shows as the target of its writes. It doesn't affect the command.
             program: The command, as a generator from `pve_commands`.
             cause: The ID of the event that caused this call.
-            content: The bytes that the timeline shows for the write. For a daemon, it shows only their number.
+            content: The bytes that the timeline shows for its first write. For a daemon, it shows only their number.
             on_done: Called with the command's result (a negative errno on failure) and the ID of its last event. It
                 isn't called if the host loses power first.
             by_daemon: Whether a daemon makes the write, rather than the user. Such writes get negative IDs.
         """
-        if by_daemon:
-            self._service_writes -= 1
-        else:
-            self._writes += 1
-        write_id = self._service_writes if by_daemon else self._writes
-        shown = b"" if by_daemon else content[:MAX_KEPT_BYTES]
-        event = self.hosts[nodeid].record(cause, ev.WriteStarted(write_id, path, len(content), shown))
-        self._running[write_id] = client = _RunningProgram(
-            write_id, nodeid, program, self.hosts[nodeid].now_ns, on_done
-        )
-        self._resume(client, event)
+        pid = 1 + (-self._service_writes if by_daemon else self._writes)
+        client = _RunningProgram(pid, nodeid, program, path, content, by_daemon, on_done)
+        self._running.append(client)
+        self._resume(client, cause)
 
     def _resolve_path(self, nodeid: int, path: str) -> str:
         """Return a path relative to /etc/pve, with the node's symbolic links resolved."""
@@ -133,9 +146,8 @@ class FuseClients:
         """
         client = self._in_call.pop(reply.call_id, None)
         if client is not None:
-            client.result = reply.result
+            client.set_result(reply.result, event)
             if reply.result < 0:
-                client.failure = reply.result, event
                 self._resume(client, event)
             else:
                 self.hosts[nodeid].scheduler.after(SYSCALL_GAP_NS, self._resume, client, event)
@@ -148,64 +160,78 @@ class FuseClients:
         for call_id, client in list(self._in_call.items()):
             if client.node == nodeid:
                 del self._in_call[call_id]
-                client.result = -Errno.ECONNABORTED
+                client.set_result(-Errno.ECONNABORTED, event)
                 self._resume(client, event)
 
     def power_off(self, nodeid: int, cause: EventId) -> None:
         """Terminate all commands on a node that has lost power, without calling their `on_done` callbacks."""
         self._in_call = {call_id: client for call_id, client in self._in_call.items() if client.node != nodeid}
-        for client in [client for client in self._running.values() if client.node == nodeid]:
-            client.on_done = None
-            self._finish(client, None, cause)
+        for client in [client for client in self._running if client.node == nodeid]:
+            self._running.remove(client)
+            self._end_write(client, cause, is_aborted=True)
 
     def _resume(self, client: _RunningProgram, cause: EventId) -> None:
         """Run a program until it makes a system call, sleeps, or exits."""
         host = self.hosts[client.node]
-        while not client.is_finished:
+        while client in self._running:
             result, client.result = client.result, None
             try:
                 step = next(client.program) if result is None else client.program.send(result)
             except StopIteration as end:
-                self._finish(client, end.value, cause)
+                self._running.remove(client)
+                cause = self._end_write(client, cause)
+                if client.on_done is not None:
+                    client.on_done(end.value, cause)
                 return
-            if isinstance(step, pve_commands.SystemCall):
-                failure_event = self._start_syscall(client, host, step, cause)
-                if failure_event is None:
+            match step:
+                case pve_commands.SystemCall():
+                    cause = self._record_syscall(client, step, cause)
+                    if host.pmxcfs is not None:
+                        self._in_call[self._call_ids] = client
+                        host.submit_syscall(self._call_ids, cause, step)
+                        return
+                    client.set_result(-Errno.ENOTCONN, cause)
+                case pve_commands.SleepStep():
+                    host.scheduler.after(step.delay_ns, self._resume, client, self._end_write(client, cause))
                     return
-                cause, client.result = failure_event, -Errno.ENOTCONN
-                continue
-            if isinstance(step, pve_commands.SleepStep):
-                host.scheduler.after(step.delay_ns, self._resume, client, cause)
-                return
-            self._write_cluster_log(client, host, step, cause)
+                case pve_commands.NextWrite():
+                    cause, client.content = self._end_write(client, cause), step.content
+                case pve_commands.ErrorMessage() if not client.by_daemon:
+                    cause = host.record(self._end_write(client, cause), ev.CorosyncRepliedToTool(*step))
+                case pve_commands.ClusterLogWrite() if host.pmxcfs is not None:
+                    outputs = host.pmxcfs.add_log(host.now_ns, "root@pam", step.tag, client.pid, step.message)
+                    host.execute_effects(PMXCFS, outputs, cause)
 
-    def _start_syscall(
-        self, client: _RunningProgram, host: HostProcesses, call: pve_commands.SystemCall, cause: EventId
-    ) -> int | None:
-        """Start a system call. If it fails because pmxcfs isn't running, return its event ID."""
-        self._call_ids += 1
-        body = ev.SystemCallMade(client.write, self._call_ids, call.operation, call.path)
-        event = host.record(cause, body)
-        if host.pmxcfs is None:
-            return event
-        self._in_call[self._call_ids] = client
-        host.submit_syscall(self._call_ids, event, call)
-        return None
-
-    def _write_cluster_log(
-        self, client: _RunningProgram, host: HostProcesses, step: pve_commands.ClusterLogWrite, cause: EventId
-    ) -> None:
-        if host.pmxcfs is not None:
-            outputs = host.pmxcfs.add_log(host.now_ns, "root@pam", step.tag, abs(client.write), step.message)
-            host.execute_effects(PMXCFS, outputs, cause)
-
-    def _finish(self, client: _RunningProgram, result: int | None, cause: EventId) -> None:
+    def _record_syscall(self, client: _RunningProgram, call: pve_commands.SystemCall, cause: EventId) -> EventId:
+        """Record a system call as part of the program's current write or of a new write, and return the event's ID."""
+        if client.write is not None and pve_commands.LockCall in (type(call), type(client.write.call)):
+            cause = self._end_write(client, cause)
         host = self.hosts[client.node]
-        client.is_finished = True
-        del self._running[client.write]
-        took_ns = host.now_ns - client.started_ns
-        if client.failure is not None and client.failure[0] == result:
-            cause = client.failure[1]  # Any later calls have only cleaned up.
-        event = host.record(cause, ev.WriteFinished(client.write, result, took_ns))
-        if client.on_done is not None and result is not None:
-            client.on_done(result, event)
+        if client.write is None:
+            started = self._number_write(client, call)
+            client.write, cause = _OpenWrite(started.write, host.now_ns, call), host.record(cause, started)
+        client.write.call = call
+        self._call_ids += 1
+        return host.record(cause, ev.SystemCallMade(client.write.number, self._call_ids, call.operation, call.path))
+
+    def _number_write(self, client: _RunningProgram, call: pve_commands.SystemCall) -> ev.WriteStarted:
+        """Assign an ID to the write that begins with `call`, and return the body of its first event."""
+        if isinstance(call, pve_commands.LockCall):
+            self._service_writes -= 1
+            return ev.WriteStarted(self._service_writes, call.path, 0)
+        content, client.content = client.content, b""
+        if client.by_daemon:
+            self._service_writes -= 1
+            return ev.WriteStarted(self._service_writes, client.path, len(content))
+        self._writes += 1
+        return ev.WriteStarted(self._writes, client.path, len(content), content[:MAX_KEPT_BYTES])
+
+    def _end_write(self, client: _RunningProgram, cause: EventId, *, is_aborted: bool = False) -> EventId:
+        """Record the end of the program's current write, and return the event's ID, or `cause` if there is no write."""
+        host, write, client.write = self.hosts[client.node], client.write, None
+        if write is None:
+            return cause
+        if write.failure is not None and not is_aborted:
+            cause = write.failure[1]
+        result = None if is_aborted else write.result
+        return host.record(cause, ev.WriteFinished(write.number, result, host.now_ns - write.started_ns))

@@ -1,6 +1,6 @@
 """Shell and Proxmox VE commands, modeled as sequences of system calls on /etc/pve.
 
-A command is a generator that yields `SystemCall`, `SleepStep`, and `ClusterLogWrite` steps, and receives the result of
+A command is a generator that yields steps, such as `SystemCall` and `SleepStep`, and receives the result of
 each system call. It returns a negative errno on failure. Reads go directly to the node's tree and never block, just as
 the kernel returns EEXIST or ENOENT without asking pmxcfs.
 
@@ -28,6 +28,7 @@ DEFAULT_GUEST_CONFIG = b"cores: 2\nmemory: 2048\n"
 LOCK_TIMEOUT_S = 10
 _RETRIES_PER_S = 10
 _OPEN_TRIES = 3
+_RESERVED_CONFIG = b"lock: create\n"
 _PENDING_SECTION = "\n[PENDING]\n"
 
 
@@ -51,6 +52,10 @@ class SystemCall(NamedTuple):
     truncate: bool = False
 
 
+class LockCall(SystemCall):
+    """A system call that only manages a lock. It is a background write, because its result isn't the user's result."""
+
+
 class SleepStep(NamedTuple):
     """A step that a simulated command yields to suspend itself for `delay_ns` of virtual time."""
 
@@ -67,7 +72,20 @@ class ClusterLogWrite(NamedTuple):
     message: str
 
 
-ClientProgram: TypeAlias = Generator[SystemCall | SleepStep | ClusterLogWrite, int, int]
+class NextWrite(NamedTuple):
+    """A step of a command that ends its current write, and announces the `content` of the next write."""
+
+    content: bytes
+
+
+class ErrorMessage(NamedTuple):
+    """A step in which the tool `command` prints `text`, because it fails although no system call has failed."""
+
+    command: str
+    text: str
+
+
+ClientProgram: TypeAlias = Generator[SystemCall | SleepStep | ClusterLogWrite | NextWrite | ErrorMessage, int, int]
 ReadFile: TypeAlias = Callable[[str], bytes | None]
 """Function that returns a file's content in /etc/pve: None if it is missing, empty for a directory."""
 
@@ -83,6 +101,11 @@ class GuestRef(NamedTuple):
     def path(self) -> str:
         """The path of the guest's configuration file, relative to /etc/pve."""
         return f"nodes/{self.node_name}/{DIRECTORY_BY_GUEST_TYPE[self.kind]}/{self.vmid}.conf"
+
+    @property
+    def tool(self) -> str:
+        """The command that manages the guest, which is `qm` or `pct`."""
+        return "qm" if self.kind == "qemu" else "pct"
 
 
 class ClientProcess(NamedTuple):
@@ -194,28 +217,29 @@ def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
     """
     path = f"{LOCK_DIRECTORY}/{name}"
     if read_file(LOCK_DIRECTORY) is None:
-        yield SystemCall("mkdir", LOCK_DIRECTORY)
+        yield LockCall("mkdir", LOCK_DIRECTORY)
     slept_ns = 0
     while True:
-        result = -int(Errno.EEXIST)
-        if read_file(path) is None:
-            result = yield SystemCall("mkdir", path)
-        if result >= 0:
-            return result
         left_s = max(LOCK_TIMEOUT_S - slept_ns // SECOND, 1)
         sleep_ns = min(left_s, _RETRIES_PER_S) * SECOND // _RETRIES_PER_S
-        if (slept_ns + sleep_ns) // SECOND >= LOCK_TIMEOUT_S:
+        is_last_try = (slept_ns + sleep_ns) // SECOND >= LOCK_TIMEOUT_S
+        result = -int(Errno.EEXIST)
+        if read_file(path) is None:
+            result = yield (SystemCall if is_last_try else LockCall)("mkdir", path)  # The last try decides the result.
+        if result >= 0:
+            return result
+        if is_last_try:
             return -Errno.ETIMEDOUT if result == -Errno.EEXIST else result
         if read_file(path) is not None:
-            yield SystemCall("mtime", path, offset=0)
+            yield LockCall("mtime", path, offset=0)
         yield SleepStep(sleep_ns)
         slept_ns += sleep_ns
 
 
-def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram) -> ClientProgram:
+def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram, tool: str) -> ClientProgram:
     """Run the command `protected` while holding the cluster-wide lock `name` (`PVE/Cluster.pm: $cfs_lock`).
 
-    `read_file` is used to check whether the lock exists.
+    `read_file` is used to check whether the lock exists. `tool` is the command that reports a timeout to the user.
 
     Returns:
         The result of `protected`, or a negative errno if the lock couldn't be acquired.
@@ -223,7 +247,9 @@ def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram) -> C
     result = yield from acquire_lock(read_file, name)
     if result >= 0:
         result = yield from protected
-        yield SystemCall("delete", f"{LOCK_DIRECTORY}/{name}")
+        yield LockCall("delete", f"{LOCK_DIRECTORY}/{name}")
+    elif result == -Errno.ETIMEDOUT:
+        yield ErrorMessage(tool, format_lock_error(name, result))
     return result
 
 
@@ -237,7 +263,7 @@ def edit_ha_file(process: ClientProcess, path: str, transform: Callable[[bytes],
     def edit() -> ClientProgram:
         return (yield from file_set_contents(process, path, transform(process.read_file(path) or b"")))
 
-    return (yield from run_with_lock(process.read_file, "domain-ha", edit()))
+    return (yield from run_with_lock(process.read_file, "domain-ha", edit(), "ha-manager"))
 
 
 def create_guest(
@@ -255,15 +281,17 @@ def create_guest(
         storage: The name of a shared storage to lock while the disks are created, or "" for no lock.
         duration_ns: The time that it takes to create the disks.
     """
-    result = yield from file_set_contents(process, guest.path, b"lock: create\n")
+    yield NextWrite(_RESERVED_CONFIG)
+    result = yield from file_set_contents(process, guest.path, _RESERVED_CONFIG)
     if result < 0:
         return result
     task = process.make_upid("qmcreate" if guest.kind == "qemu" else "vzcreate", guest.vmid)
     yield ClusterLogWrite("pvedaemon", f"starting task {task}")
     disks, lock = _wait(duration_ns), f"storage-{storage}"
-    result = yield from (run_with_lock(process.read_file, lock, disks) if storage else disks)
+    result = yield from (run_with_lock(process.read_file, lock, disks, f"{guest.tool} create") if storage else disks)
     error_text = format_lock_error(lock, result)
     if result >= 0:
+        yield NextWrite(config)
         result = yield from file_set_contents(process, guest.path, config)
         error_text = format_write_error(process.pid, guest.path, result)
     if result < 0:
@@ -284,6 +312,7 @@ def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, cop
     """
     config = process.read_file(guest.path)
     if config is None:
+        yield ErrorMessage(f"{guest.tool} migrate", f"Configuration file '{guest.path}' does not exist")
         return -Errno.ENOENT
     task = process.make_upid("qmigrate" if guest.kind == "qemu" else "vzmigrate", guest.vmid)
     yield ClusterLogWrite("pvedaemon", f"starting task {task}")

@@ -60,7 +60,7 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
         process = clients.hosts[self.node].make_client_process()
         guest = pve_commands.GuestRef(self.vmid, self.kind, world.hosts[self.node].info.name)
         program = pve_commands.create_guest(process, guest, config, self.storage, int(self.duration))
-        clients.run(self.node, guest.path, program, event, content=config)
+        clients.run(self.node, guest.path, program, event)
 
 
 class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_guest"):
