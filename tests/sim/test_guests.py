@@ -11,7 +11,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec, ScenarioError, load_scenario
 from totemviz.sim.world import World
-from totemviz.trace.events import CorosyncRepliedToTool, SystemCallMade, WriteFinished, WriteStarted
+from totemviz.trace.events import SystemCallMade, ToolAnswered, WriteFinished, WriteStarted
 from totemviz.units import SECOND, Duration
 
 
@@ -44,7 +44,7 @@ def list_results(world: World) -> list[tuple[int, float]]:
 
 def list_error_times(world: World) -> list[int]:
     """Return the times, in seconds, at which a command reported an error."""
-    return [round(event.time_ns / SECOND) for event in world.timeline if isinstance(event.body, CorosyncRepliedToTool)]
+    return [round(event.time_ns / SECOND) for event in world.timeline if isinstance(event.body, ToolAnswered)]
 
 
 def make_replace_calls(path: str, pid: int) -> list[str]:

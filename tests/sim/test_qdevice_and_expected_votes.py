@@ -11,7 +11,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, make_default_scenario
 from totemviz.sim.world import World
-from totemviz.trace.events import CorosyncRepliedToTool, NodeFenced
+from totemviz.trace.events import NodeFenced, ToolAnswered
 
 from tests.interop.qdevice_recorder import build_conf, load_recording  # isort: skip
 from tests.sim.qdevice_cases import PHASES_S, simulate_case
@@ -103,7 +103,7 @@ def test_pvecm_expected_can_grant_quorum_but_not_remove_it() -> None:
         do.SetExpectedVotes(at=seconds(20), node=3, votes=1),
         do.RestoreLinks(at=seconds(25)),
     )
-    answers = [(event.node, body.answer) for event, body in find_events(world.timeline, CorosyncRepliedToTool)]
+    answers = [(event.node, body.answer) for event, body in find_events(world.timeline, ToolAnswered)]
     assert answers == [(1, "INVALID_PARAM"), (3, "OK")]
     assert [row[1:] for row in list_quorum_changes(world, 3, 6)] == [(False, 1, 2), (True, 1, 1), (True, 3, 2)]
 
@@ -112,4 +112,4 @@ def test_pvecm_expected_fails_without_corosync() -> None:
     world = run_conf(
         make_conf(2), 8, do.KillProcess(at=seconds(4), node=2), do.SetExpectedVotes(at=seconds(5), node=2, votes=1)
     )
-    assert [body.answer for _, body in find_events(world.timeline, CorosyncRepliedToTool)] == ["LIBRARY"]
+    assert [body.answer for _, body in find_events(world.timeline, ToolAnswered)] == ["LIBRARY"]

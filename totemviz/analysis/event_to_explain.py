@@ -128,4 +128,4 @@ def _is_result(body: ev.Body) -> bool:
         return body.write > 0
     if isinstance(body, ev.ProcessStarted):
         return body.process in ("corosync", "pmxcfs")
-    return isinstance(body, ev.GuestStarted | ev.GuestStopped | ev.CorosyncRepliedToTool | ConfigReloaded)
+    return isinstance(body, ev.GuestStarted | ev.GuestStopped | ev.ToolAnswered | ConfigReloaded)

@@ -107,7 +107,7 @@ class ClusterData:
         """In a recording, the `NodeSilent` event that shows where the token stopped. A new membership clears it."""
         self.last_intervention: ev.Event | None = None
         self.refused_command: ev.Event | None = None
-        """The `CorosyncRepliedToTool` event if the latest intervention was a command that failed, or else None."""
+        """The `ToolAnswered` event if the latest intervention was a command that failed, or else None."""
 
     @property
     def last_intervention_ns(self) -> int:

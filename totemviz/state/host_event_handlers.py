@@ -255,7 +255,7 @@ def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Interve
         ends_ns[nodeid] = max(ends_ns.get(nodeid, 0), event.time_ns + body.arguments["duration"])
 
 
-def on_corosync_replied_to_tool(state: ClusterData, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
+def on_tool_answered(state: ClusterData, event: ev.Event, body: ev.ToolAnswered) -> None:
     """Record that the command of the latest intervention has failed."""
     if body.answer != "OK" and state.last_intervention is not None and event.cause == state.last_intervention.id:
         state.refused_command = event

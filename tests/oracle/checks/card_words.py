@@ -356,7 +356,7 @@ REPORTS: dict[str, Reporter] = {
     "GUESTS migration failure noticed": list_failed_migrations,
     "GUESTS start fails on NODES": reported(ev.GuestStartFailed),
     "GUESTS crashed on NODES": reported(ev.GuestStopped, lambda body, _: body.reason == "crashed"),
-    "command fails on NODES": reported(ev.CorosyncRepliedToTool, lambda body, _: body.answer != "OK"),
+    "command fails on NODES": reported(ev.ToolAnswered, lambda body, _: body.answer != "OK"),
     "HA master ignores the command": reported(ev.HaCommandIgnored),
 }
 """For the words of each card about an effect, a function that lists when that happened, and to whom."""

@@ -111,7 +111,7 @@ class StepBuilder:
             ),
             ev.Intervened: self._on_intervened,
             ev.NodeFenced: self._on_node_fenced,
-            ev.CorosyncRepliedToTool: self._on_tool_answered,
+            ev.ToolAnswered: self._on_tool_answered,
             ev.DiskFaulted: self._on_disk_faulted,
             ev.LinkChanged: self._on_link_changed,
             ev.ProblemReported: self._on_problem_reported,
@@ -263,9 +263,10 @@ class StepBuilder:
         if guest is not None and guest.state:
             self._chain.add_action(body.action, event, [event.node], "", "").add_guest(event, guest.name)
 
-    def _on_tool_answered(self, event: ev.Event, body: ev.CorosyncRepliedToTool) -> None:
+    def _on_tool_answered(self, event: ev.Event, body: ev.ToolAnswered) -> None:
         action = self._chain.find_causing_action(event)
-        if action is not None and body.answer != "OK":
+        is_from_user = event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.Intervened)
+        if is_from_user and body.answer != "OK":
             self._chain.add_on_node("command_failed", event)
         elif action is not None and action.kind == "expected_votes":
             self._forced_quorums = dict.fromkeys(self._data.names.keys() - {event.node}, action)

@@ -30,7 +30,7 @@ from totemviz.state.votes import (
 )
 from totemviz.state.watchdog import WatchdogState, is_waiting_for_hung_disk, read_watchdog
 from totemviz.totem.effects import RingId
-from totemviz.trace.events import CorosyncRepliedToTool
+from totemviz.trace.events import ToolAnswered
 from totemviz.units import MS, SECOND
 
 MIN_REPORTED_WAIT_NS = 20 * MS
@@ -50,13 +50,13 @@ class CommandRefused(Statement, frozen=True):
     """A statement that a command failed on the node with the ID `node`. `reply` is the answer that it got."""
 
     node: int
-    reply: CorosyncRepliedToTool
+    reply: ToolAnswered
 
 
 def report_refused_command(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement if a command failed since the latest intervention, and within `SHOW_REFUSAL_NS`."""
     event = state.refused_command
-    if event is not None and isinstance(event.body, CorosyncRepliedToTool) and now_ns - event.time_ns < SHOW_REFUSAL_NS:
+    if event is not None and isinstance(event.body, ToolAnswered) and now_ns - event.time_ns < SHOW_REFUSAL_NS:
         yield CommandRefused(event.node, event.body)
 
 

@@ -50,6 +50,7 @@ class _RunningProgram(msgspec.Struct, eq=False):
     path: str
     content: bytes
     by_daemon: bool
+    started_by: EventId
     on_done: CompletionCallback | None
     write: _OpenWrite | None = None
     result: int | None = None
@@ -129,7 +130,7 @@ class FuseClients:
             by_daemon: Whether a daemon makes the write, rather than the user. Such writes get negative IDs.
         """
         pid = 1 + (-self._service_writes if by_daemon else self._writes)
-        client = _RunningProgram(pid, nodeid, program, path, content, by_daemon, on_done)
+        client = _RunningProgram(pid, nodeid, program, path, content, by_daemon, cause, on_done)
         self._running.append(client)
         self._resume(client, cause)
 
@@ -197,7 +198,8 @@ class FuseClients:
                 case pve_commands.NextWrite():
                     cause, client.content = self._end_write(client, cause), step.content
                 case pve_commands.ErrorMessage() if not client.by_daemon:
-                    cause = host.record(self._end_write(client, cause), ev.CorosyncRepliedToTool(*step))
+                    cause = self._end_write(client, cause)
+                    host.record(client.started_by, ev.ToolAnswered(*step))
                 case pve_commands.ClusterLogWrite() if host.pmxcfs is not None:
                     outputs = host.pmxcfs.add_log(host.now_ns, "root@pam", step.tag, client.pid, step.message)
                     host.execute_effects(PMXCFS, outputs, cause)

@@ -13,7 +13,7 @@ from totemviz.sim.host import pve_commands
 from totemviz.sim.host.processes import IPC_NS
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.totem.config import TOTEM_KEYS
-from totemviz.trace.events import CorosyncRepliedToTool, EventId
+from totemviz.trace.events import EventId, ToolAnswered
 
 if TYPE_CHECKING:
     from totemviz.sim.interventions.simulation_api import SimulationApi
@@ -93,7 +93,7 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
                 text, key=self.key, value=self.value, increment_version=self.increment_version
             ).encode()
         except ConfError as error:
-            host.record(event, CorosyncRepliedToTool(f"edit {self.file}", str(error)))
+            host.record(event, ToolAnswered(f"edit {self.file}", str(error)))
             return
         if is_local:
             host.host_conf.content = content
@@ -157,7 +157,7 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
             reason = ""
             if error is CpgError.INVALID_PARAM and host.daemon is not None:
                 reason = "too_few_votes" if self.votes < host.daemon.votequorum.total_votes else "too_many_votes"
-            host.record(event, CorosyncRepliedToTool(f"pvecm expected {self.votes}", error.name, reason))
+            host.record(event, ToolAnswered(f"pvecm expected {self.votes}", error.name, reason))
 
         host.processes.call_corosync(
             event,
