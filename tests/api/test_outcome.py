@@ -59,6 +59,10 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
             "--no-ha --nodes 1 --fault 'kill node=1 process=corosync at=5s' --fault 'restart node=1 at=8s' --for 20s",
             "corosync restarted on pve1.",
         ),
+        (
+            "--no-ha --fault 'pause node=3 process=corosync duration=30s at=3s' --for 20s",
+            "pve3 left the membership, and pve1 and pve2 kept quorum.",
+        ),
         ("--no-ha --nodes 1 --fault 'add_node at=5s' --for 20s", "pve1 lost quorum for 3.55 s.\n"),
         (
             "--no-ha --nodes 2 --fault 'power_loss node=2'",

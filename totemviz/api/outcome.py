@@ -16,6 +16,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.state.fact_log import NEVER_NS, FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.guarantees import check_guarantees
+from totemviz.state.rings import has_removed
 from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -172,6 +173,12 @@ def build_outcome(session: Simulation) -> Outcome:
         name: _measure_quorum_loss_ns(quorum_changes, node.info.nodeid, now_ns) for name, node in nodes.items()
     }
     running = {name: node for name, node in nodes.items() if node.corosync_alive}
+    # A node that has yet to notice its removal has an outdated view of the members and of quorum.
+    current = {
+        name: node
+        for name, node in running.items()
+        if not any(has_removed(peer, node.info.nodeid) for peer in running.values() if peer.info.nodeid in node.members)
+    }
     supported = tuple(name for name, node in running.items() if node.qdevice_vote == "granted")
     measured = [event for event in session.timeline if type(event.body) in _MEASURED_TYPES]
 
@@ -189,10 +196,10 @@ def build_outcome(session: Simulation) -> Outcome:
         kept_quorum=kept_quorum,
         without_quorum_s={name: outage_ns / SECOND for name, outage_ns in outages_ns.items() if outage_ns},
         partitions=tuple(
-            tuple(name for name, node in running.items() if node.members == members)
-            for members in dict.fromkeys(node.members for node in running.values() if node.members)
+            tuple(name for name, node in current.items() if node.members == members)
+            for members in dict.fromkeys(node.members for node in current.values() if node.members)
         ),
-        quorate=tuple(name for name, node in running.items() if node.quorate),
+        quorate=tuple(name for name, node in current.items() if node.quorate),
         inquorate=tuple(name for name, node in running.items() if outages_ns[name] and not node.quorate),
         offline=tuple(name for name, node in nodes.items() if node.is_powered_off),
         without_pmxcfs=tuple(

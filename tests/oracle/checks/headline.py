@@ -22,6 +22,7 @@ from totemviz.narration.statements import (
     watchdog,
     writes,
 )
+from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.sim.host.host import Host
 from totemviz.sim.interventions import FailSwitch, FlapLink
 from totemviz.state.writes import WriteStage
@@ -118,7 +119,11 @@ def verify_write_stage(statement: writes.WriteStageReached, truth: GroundTruth) 
 
 
 def verify_write_succeeded(statement: writes.WriteSucceeded, truth: GroundTruth) -> bool:
-    return truth.host(statement.node).pmxcfs.memdb.version >= statement.version
+    if (pmxcfs := truth.host(statement.node).pmxcfs) is not None:
+        return pmxcfs.memdb.version >= statement.version
+    # pmxcfs can die between its reply and the moment at which the client reads it.
+    changes = truth.sample.list_events(ChangeApplied)
+    return any((event.node, event.body.version) == (statement.node, statement.version) for event in changes)
 
 
 def verify_write_safe(statement: writes.WriteBecameDurable, truth: GroundTruth) -> bool:
