@@ -156,6 +156,12 @@ def test_a_failed_migration_is_no_longer_pending_before_the_master_notices() -> 
     assert "120 ▸" not in read_cluster(session)
 
 
+def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:
+    session = simulate(30, "restart_service node=2 process=pmxcfs downtime=35s at=5s", nodes=3)
+    assert "the restart ends before the deadline" in read_headline(session)
+    assert re.search(r"B has \d+ s left", read_cluster(session))
+
+
 def test_headline_warns_that_quorum_can_return_too_late() -> None:
     session = simulate(59, "fail_switch duration=52s at=8s", nodes=5)
     assert "unless they regain quorum in time. The reset can't be prevented in the last 11 s." in read_headline(session)

@@ -491,6 +491,15 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
                 node.ha_offline_since_ns = -1 if body.new in _MEMBER_STATES else event.time_ns
                 if body.new == "online" and state.is_from_logs:
                     outdated_facts.end_silence(state, node, event.time_ns)
+        if state.is_simulated and state.nodes[event.node].crm_since_ns == event.time_ns:
+            _mark_unlisted_nodes(state, event)
+
+
+def _mark_unlisted_nodes(state: ClusterData, event: ev.Event) -> None:
+    """Record that a new master misses all nodes outside its membership. It doesn't log those that its status lacks."""
+    for nodeid, node in state.nodes.items():
+        if nodeid not in state.nodes[event.node].members and node.ha_offline_since_ns < 0:
+            node.ha_offline_since_ns = event.time_ns
 
 
 def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:

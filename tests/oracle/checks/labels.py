@@ -118,7 +118,7 @@ def is_to_be_moved(shown: Shown) -> bool:
 
 def shows_countdown(shown: Shown) -> bool:
     """Return whether the watchdog is counting down. `checks.forecasts` compares the deadline with the reset."""
-    is_named = f" {shown.sample.scene.nodes[shown.node.nodeid].short_name} " in shown.text
+    is_named = f" {shown.sample.scene.nodes[shown.node.nodeid].short_name} " in f" {shown.text}"
     is_counting = bool(shown.node.watchdog_states & {"counting", "expired"}) or is_not_updated(shown.node)
     return is_counting and is_named and shown.numbers[-1] == shown.value // SECOND
 

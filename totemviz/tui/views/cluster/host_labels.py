@@ -8,6 +8,7 @@ from totemviz.narration.formatting import format_count, format_duration, format_
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_guest_fact, read_pmxcfs, read_watchdog_fact
+from totemviz.state.forecasts import Forecast
 from totemviz.state.guest_recovery import classify_guest
 from totemviz.state.host_status import (
     Durability,
@@ -115,7 +116,7 @@ class HostLabels:
         now_ns: The current virtual time.
         write: The write to /etc/pve whose progress the Cluster view shows, or None.
         watched: The line that the cards show. If it is in another file, the cards leave out the write's progress.
-        is_threatened: Whether a forecast says that the node will be fenced.
+        forecast: The forecast that the node will be fenced, or None.
     """
 
     def __init__(
@@ -125,12 +126,13 @@ class HostLabels:
         now_ns: int,
         write: WriteProgress | None,
         watched: WatchedLine | None,
-        is_threatened: bool,
+        forecast: Forecast | None,
     ) -> None:
         self._state, self._node, self._now_ns, self._write = state, node, now_ns, write
         self._nodeid, self._watched = node.info.nodeid, watched
         self._watchdog = read_watchdog(node, now_ns)
-        self._threat = explain_late_update(node, now_ns) if is_threatened else self._watchdog.cause
+        self._threat = explain_late_update(node, now_ns) if forecast else self._watchdog.cause
+        self._is_repair_early = forecast is not None and forecast.is_repair_early
         self._pmxcfs_stall = find_process_stall(node, "pmxcfs", now_ns)
         step = state.write_step
         self._step = step if step and step.node == self._nodeid and now_ns == state.time_ns else None
@@ -241,7 +243,12 @@ class HostLabels:
         share = max(0.0, 1 - left_ns / FULL_COUNTDOWN_NS) if watchdog.reset_ns >= 0 else 0.0
         if self._threat:
             left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
-            wordings = [f"fences {name} in {left}", f"fence in {left}", f"{left} left", left]
+            wordings = (
+                [f"{name} has {left} left"]
+                if self._is_repair_early
+                else [f"fences {name} in {left}", f"fence in {left}"]
+            )
+            wordings += [f"{left} left", left]
             return create_label("watchdog_fences", Tone.PROBLEM, *wordings, value=left_ns), share
         if watchdog.risk:
             return create_label("watchdog_at_risk", Tone.PROBLEM, "gets no updates", "no updates", "at risk"), share

@@ -92,7 +92,7 @@ class _SceneBuilder:
         node_order = [nodeid for ring in self._rings for nodeid in ring.nodeids]
         self._network = NetworkLabels(state, self._now_ns, context.session.network, node_order)
         self._write = _find_current_write(state, self._now_ns)
-        self._threatened = {forecast.node for forecast in forecast_fencing(state, self._now_ns)}
+        self._forecasts = {forecast.node: forecast for forecast in forecast_fencing(state, self._now_ns)}
         self._faulty_links: dict[int, tuple[int, int]] = {}
         self._watched, self._guarantees = _choose_line(state, self._write), check_guarantees(state)
         self._values = ValueLabels(state, self._watched, self._guarantees[Guarantee.SAME_FILES])
@@ -149,7 +149,7 @@ class _SceneBuilder:
 
     def _build_node(self, node: NodeSnapshot, ring: RingGroup) -> NodeScene:
         state, nodeid = self._state, node.info.nodeid
-        host = HostLabels(state, node, self._now_ns, self._write, self._watched, nodeid in self._threatened)
+        host = HostLabels(state, node, self._now_ns, self._write, self._watched, self._forecasts.get(nodeid))
         corosync = CorosyncLabels(state, node, ring, self._now_ns, self._is_circling(ring))
         watchdog, watchdog_share = host.label_watchdog()
         value = self._values.label_node(nodeid, host.has_new_value)
