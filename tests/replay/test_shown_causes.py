@@ -349,3 +349,33 @@ def test_stall_keeps_its_logged_start_if_another_node_failed_earlier(tmp_path: P
     assert abs(silences["stalled"].time_ns - seconds(16)) < 2 * SECOND
     assert silences["gone"].cause != silences["stalled"].id
     assert abs(silences["gone"].time_ns - seconds(10)) < 2 * SECOND
+
+
+# Repetitions
+
+
+@pytest.mark.parametrize(
+    "later_lines",
+    [
+        ["pve2 corosync[8]:   [TOTEM ] A processor failed, forming new configuration."],
+        [
+            "pve3 corosync[8]:   [MAIN  ] Corosync main process was not scheduled (@1) for 12829.4883 ms (threshold is "
+            "2500.0000 ms). Consider token timeout increase.",
+            "pve3 corosync[8]:   [TOTEM ] A processor failed, forming new configuration.",
+        ],
+    ],
+    ids=["after its effect", "late report"],
+)
+def test_card_counts_only_the_timeouts_before_the_removal(tmp_path: Path, later_lines: list[str]) -> None:
+    inputs = open_log(
+        tmp_path,
+        "18:53:26.990+00:00 pve1 corosync[8]:   [TOTEM ] A processor failed, forming new configuration.",
+        "18:53:30.750+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.9) was formed. Members left: 3",
+        "18:53:30.750+00:00 pve1 corosync[8]:   [TOTEM ] Failed to receive the leave message. failed: 3",
+        "18:53:30.750+00:00 pve1 corosync[8]:   [QUORUM] Members[2]: 1 2",
+        *(f"18:53:{32 + 4 * (len(later_lines) > 1)}.014+00:00 {line}" for line in later_lines),
+    )
+    screen = draw_lanes(inputs.timeline)
+    assert "timeout" in screen
+    assert "twice" not in screen
+    assert len(later_lines) == 1 or "from 18:53:26" not in screen

@@ -39,7 +39,8 @@ class PlotBuilder:
         self._stalled: set[int] = set()
         self._unheard: set[int] = set()
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
-        self._long_pause_ends_ns: dict[int, int] = {}
+        self._long_pauses_ns: dict[int, tuple[int, int]] = {}
+        """The start and the end of each node's latest logged pause that was longer than the token timeout."""
         self._highest_seqs: dict[totem.RingId, int] = {}
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
@@ -176,16 +177,20 @@ class PlotBuilder:
         if body.reason != GatherReason.TOKEN_LOST_OPERATIONAL and not self._is_timeout_while_forming(event):
             return
         data.token_timeouts.add(event.time_ns)
+        since_ns = event.time_ns - data.get_timeout_ns("token", event.time_ns)
+        pause_ns = self._long_pauses_ns.get(event.node)
+        late_since_ns = pause_ns[0] if pause_ns is not None and pause_ns[1] > since_ns else None
+        if late_since_ns is not None and (shown := data.chain.find_recent(["token_timeout"], late_since_ns)):
+            data.chain.by_event[event.id] = shown[0]  # The other nodes have reported this timeout during the pause.
+            return
         step = data.chain.add("token_timeout", event)
         self._name_nodes_if_split(step, event)
         # The members' reports of one timeout are merged, but a node's second report is always another timeout.
         if step.last_ns <= self._timed_out_ns.get(event.node, -1) < event.time_ns:
             step.repeats_ns.append(event.time_ns)
         self._timed_out_ns[event.node] = event.time_ns
-        if data.source is TimelineSource.LOG:  # This is the only wait for the token that a log proves.
-            since_ns = event.time_ns - data.get_timeout_ns("token", event.time_ns)
-            if event.node in self._long_pause_ends_ns and self._long_pause_ends_ns[event.node] > since_ns:
-                return  # The timer expired during the pause and fired late, so it doesn't date a wait.
+        # This is the only wait for the token that a log proves. A timer that fired late doesn't date it.
+        if data.source is TimelineSource.LOG and late_since_ns is None:
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
 
@@ -247,7 +252,7 @@ class PlotBuilder:
     def _on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed) -> None:
         data = self._data
         if data.source is TimelineSource.LOG and body.blocked_ns > data.get_timeout_ns("token", event.time_ns):
-            self._long_pause_ends_ns[event.node] = event.time_ns
+            self._long_pauses_ns[event.node] = event.time_ns - body.blocked_ns, event.time_ns
 
     def _on_capture_gap(self, event: ev.Event, body: ev.CaptureGap) -> None:
         self._data.token_waits.open_waits.clear()

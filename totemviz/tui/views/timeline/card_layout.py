@@ -314,11 +314,19 @@ def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:
     is_one_guest = step.kind == "guest_start_failed" and len(step.guests) == len(step.nodes) == 1
     if surface.data.is_simulation and (step.kind in _FULLY_COUNTED_KINDS or is_one_guest):
         return f" ×{repeats + 1}"
-    if step.kind == "reformed":  # Its verb already says that it is repeated.
+    repeats = min(repeats, _count_repeats_before_effects(surface, step))
+    if step.kind == "reformed" or not repeats:  # The verb of that kind already says that it is repeated.
         return ""
     if surface.canvas.width < _MIN_WIDTH_FOR_LOWER_BOUNDS:
         return " (repeated)"
     return " at least twice" if repeats == 1 else f" at least {repeats + 1} times"
+
+
+def _count_repeats_before_effects(surface: RunCanvas, step: IncidentStep) -> int:
+    """Return the number of repetitions up to the last effect of a step. Later ones can't have led to any effect."""
+    effects_ns = (each.last_ns + each.spread_ns for each in surface.data.chain.steps if step in each.causes)
+    # One node can notice an effect just before another node reports its cause.
+    return bisect_right(step.repeats_ns, max(effects_ns, default=step.last_ns) + SECOND)
 
 
 def _count_repeats(surface: RunCanvas, step: IncidentStep) -> int:
