@@ -9,6 +9,7 @@ from tests.diagnosis.incident.test_timeline_events import CASES, open_files
 from totemviz.session.session import Session
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Component, FactKey
+from totemviz.trace.events import WatchdogWarned
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene import NodeScene
 from totemviz.tui.views.cluster.scene_builder import build_scene
@@ -89,3 +90,10 @@ def test_a_normal_start_is_no_split(tmp_path: Path) -> None:
     assert {box.corosync.state.kind for box in get_boxes(session, session.cursor_time_ns).values()} == {
         "corosync_starting"
     }
+
+
+def test_box_shows_the_countdown_that_a_later_warning_implies() -> None:
+    session = Session(open_files(CASES / "log-switch-outage-two-fenced" / "journal.txt").timeline)
+    before, warning = next(pair for pair in pairwise(session.timeline) if isinstance(pair[1].body, WatchdogWarned))
+    session.cursor.move_to(before.id)
+    assert get_boxes(session, warning.time_ns - 1)[warning.node].watchdog.kind == "watchdog_not_updated"

@@ -223,17 +223,18 @@ class HostLabels:
         wordings += [*(f"{names} down" for names in lists), short, f"○{guest.vmid}{more}"]
         return create_label("guest_down", Tone.PROBLEM, *wordings, value=guest.name)
 
-    def label_watchdog(self) -> tuple[Label, float]:
+    def label_watchdog(self, *, is_countdown_implied: bool) -> tuple[Label, float]:
         """Return the label for the node's watchdog, and the fraction (0 to 1) of its countdown that has passed.
 
         The fraction is 0 if the watchdog isn't armed. If the node is powered off, the label is `NO_LABEL`.
+        Set `is_countdown_implied` if a later line of a log shows that the updates have already stopped.
         """
         watchdog = self._watchdog
         if watchdog.state is WatchdogState.OFF:
             return NO_LABEL, 0.0
         if watchdog.state is WatchdogState.BROKEN:
             return create_label("watchdog_broken", Tone.PROBLEM, "broken"), 0.0
-        if watchdog.risk and watchdog.is_inferred:
+        if (watchdog.risk and watchdog.is_inferred) or (is_countdown_implied and not watchdog.is_counting_down):
             return create_label("watchdog_not_updated", Tone.PROBLEM, "gets no updates (inferred)", "≈ no updates"), 0.0
         if watchdog.state is WatchdogState.UNKNOWN:
             return create_not_recorded_label(self._state), 0.0

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from itertools import islice
 
+from totemviz.analysis.history.state_lanes import SpecialLaneState
 from totemviz.narration.formatting import format_count, format_node, format_nodes
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
-from totemviz.state.facts import Status, read_power_off
+from totemviz.state.facts import Component, FactKey, Status, read_power_off
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import NodeSnapshot
@@ -141,6 +142,15 @@ class _SceneBuilder:
             return True
         return node.disk.state.tone is Tone.PROBLEM or snapshot.loaded_until_ns > self._now_ns
 
+    def _is_countdown_implied(self, nodeid: int) -> bool:
+        """Return whether a node's watchdog lane shows a countdown, which a log reveals only with a later warning."""
+        if not self._state.is_from_logs:
+            return False
+        history = self._context.session.history
+        history.update()
+        lane = history.data.lanes.get(FactKey(nodeid, Component.WATCHDOG))
+        return lane is not None and lane.get_state(self._now_ns).mark is SpecialLaneState.COUNTDOWN
+
     def _is_circling(self, ring: RingGroup) -> bool:
         is_moving = (
             ring.position is not None and ring.position.status in ("at", "held", "flying") and not ring.stalled_ns
@@ -151,7 +161,7 @@ class _SceneBuilder:
         state, nodeid = self._state, node.info.nodeid
         host = HostLabels(state, node, self._now_ns, self._write, self._watched, self._forecasts.get(nodeid))
         corosync = CorosyncLabels(state, node, ring, self._now_ns, self._is_circling(ring))
-        watchdog, watchdog_share = host.label_watchdog()
+        watchdog, watchdog_share = host.label_watchdog(is_countdown_implied=self._is_countdown_implied(nodeid))
         value = self._values.label_node(nodeid, host.has_new_value)
         link, faulty_link = self._network.label_link(node)
         if faulty_link:
