@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED, ClusterData
 from totemviz.state.node import MIGRATING_STATES, NodeSnapshot
-from totemviz.totem.effects import MembershipInstalled
+from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -84,6 +84,16 @@ def apply_capture_gap(state: ClusterData, event: ev.Event) -> None:
         if node.state != "DOWN":
             forget_membership(state, node, event.time_ns)
             forget_corosync(state, node)
+
+
+def apply_captured_gather(state: ClusterData, event: ev.Event, body: StateEntered) -> None:
+    """Forget the nodes that are being removed from a ring whose members no capture shows.
+
+    No membership will report their removal, so they would seem to continue in a ring of their own.
+    """
+    for peer in filter(None, map(state.nodes.get, body.failed)):
+        if peer.state == "OPERATIONAL" and peer.ring_id == body.ring_id and not peer.members:
+            forget_membership(state, peer, event.time_ns)
 
 
 def apply_log_gap(state: ClusterData, event: ev.Event) -> None:

@@ -292,6 +292,8 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
                 node.quorate = outdated_facts.carry_over_quorum(state, node.quorate, body.proc)
     if body.state == "GATHER":
         state.multicasts.discard_provisional(event.node)
+        if not (state.is_simulated or state.is_from_logs):
+            outdated_facts.apply_captured_gather(state, event, body)
         node.proc, node.failed, node.answered = body.proc, body.failed, frozenset((event.node,))
         node.token_deadline_ns = -1
         node.consensus_deadline_ns = event.time_ns + state.get_timeout_ms(event.node, "consensus") * MS
