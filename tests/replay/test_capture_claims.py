@@ -1,5 +1,6 @@
 """Tests that the capture of a single node neither claims more than its packets show, nor hides what it lacks."""
 
+import re
 from functools import cache
 
 import pytest
@@ -8,11 +9,14 @@ from tests.diagnosis.incident.test_timeline_events import ROOT, list_arrows, ope
 from tests.replay.recordings import DATA, KNET, TRACES, needs_lab_recordings
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_lanes
+from totemviz.analysis.history import History
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.headline import render_headline
 from totemviz.narration.statements.nodes import NodesWithoutQuorum, report_nodes_without_quorum
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
+from totemviz.state.facts import Component, FactKey
+from totemviz.state.rings import find_rings
 from totemviz.tui.views.sequence.rows import RowBuilder
 from totemviz.units import SECOND
 
@@ -68,3 +72,20 @@ def test_headline_hedges_a_quorum_loss_that_the_capture_only_implies() -> None:
     loss = next(event for event in timeline if isinstance(event.body, QuorumChanged) and not event.body.quorate)
     now_ns = loss.time_ns + 5 * SECOND
     assert NodesWithoutQuorum((3,), is_inferred=True) in report_nodes_without_quorum(fold(timeline, now_ns), now_ns)
+
+
+@needs_lab_recordings
+def test_no_partition_appears_after_the_capturing_node_has_left() -> None:
+    state = ClusterState()
+    for event in open_files(TRACES / "a-coldboot" / "pve1.pcap").timeline:
+        state.apply(event)
+    assert [ring.nodeids for ring in find_rings(state, state.time_ns)] == [(3,)]  # Node 2 has left too.
+
+
+@needs_lab_recordings
+def test_failed_link_has_the_same_time_on_its_card_in_its_lane_and_in_the_diagnosis() -> None:
+    inputs = open_files(TRACES / "k-two-links" / "pve1.pcap.gz", TRACES / "k-two-links" / "authkey")
+    assert re.search("16:27:35, a link to node 2 was down.*the token was lost", inputs.build_report().headline)
+    history = History(inputs.timeline)
+    history.update()
+    assert history.data.lanes[FactKey(2, Component.NETWORK)].get_state(history.steps[0].time_ns).is_problem

@@ -39,6 +39,8 @@ from totemviz.units import MS, SECOND
 BRIEF_NS = 250 * MS
 """A simulated or captured membership change that is shorter than this is routine, and so is a simulated block."""
 
+LINK_DETECTION_NS = 5 * SECOND
+"""The longest time that knet takes to notice a link failure that a recording dates by a late token."""
 
 NEVER_NS = 2**62
 
@@ -161,6 +163,8 @@ class FactLog:
         """The nodes whose countdown makes `read_watchdog_fact` report the late updates of other nodes."""
         self._outdated_nodes: set[int] = set()
         """The nodes that were removed while corosync hung, and haven't counted their votes since."""
+        self._link_failures_ns: dict[FactKey, int] = {}
+        """When a link of each recorded node failed, until knet notices it."""
 
     @property
     def departed(self) -> set[int]:
@@ -262,6 +266,8 @@ class FactLog:
         elif isinstance(body, ev.WatchdogWarned):  # The countdown began with the first update that was missed.
             fact = Fact(Status.COUNTING_DOWN, is_inferred=True)
             self._record_past(event, Component.WATCHDOG, fact, (body.silent_s - ROUND_S) * SECOND)
+        elif isinstance(body, ev.ProblemReported) and body.finding == "link_down":
+            self._link_failures_ns[FactKey(event.node, Component.NETWORK)] = event.time_ns
 
     def _record_past(self, event: ev.Event, component: Component, fact: Fact, lasted_ns: int) -> None:
         """Record a fact that `event` reveals only after `lasted_ns`, unless a problem is already known."""
@@ -350,6 +356,10 @@ class FactLog:
         return is_named or old.status is Status.ISOLATED
 
     def _record(self, change: FactChange) -> None:
+        if change.fact.status is Status.KNET_LINK_DOWN and change.key in self._link_failures_ns:
+            failed_ns = self._link_failures_ns.pop(change.key)
+            if change.time_ns - failed_ns <= LINK_DETECTION_NS:
+                change = FactChange(change.key, change.fact, failed_ns, change.event)
         if (old := self._latest.get(change.key)) is not None:
             time_ns = max(change.time_ns, old.time_ns)
             change = FactChange(change.key, change.fact, time_ns, change.event, old.fact, old.event)

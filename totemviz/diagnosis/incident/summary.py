@@ -331,7 +331,8 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
     notable = [each for each in minor if not each.type.is_symptom or each.kind in ("link_down", "link_flapping")]
     for finding in minor if all(each.type.is_symptom for each in minor) else notable:
         groups.setdefault((finding.kind, finding.case in HOST_SHUTDOWN_CASES), []).append(finding)
-    text = _describe_in_sequence(diagnosis, [*groups.values()][:_MAX_MINOR_EVENTS])
+    shown = sorted([*groups.values()][:_MAX_MINOR_EVENTS], key=lambda group: group[0].began_ns)
+    text = _describe_in_sequence(diagnosis, shown)
     gaps = diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)
     if diagnosis.verdict == CANNOT_TELL and gaps:
         is_calm = bool(minor) or all(entry.template in HARMLESS_TEMPLATES for entry in history.logs.entries)
@@ -362,6 +363,8 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
                 when = f"{'' if first.kind in _LASTING_KINDS else 'at different times '}between {since} and {until}"
             elif _might_predate_packets(diagnosis.history, first):
                 when = f"by {_format_time(first, dates, '')}"
+        if merged.kind == "link_down" and "until" in merged.values:  # Its summary ends with a later time.
+            stated = None
         sentences.append(finish_sentence(diagnosis.history, f"{when}{describe_briefly(diagnosis, group)}"))
     return " ".join(sentences)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.diagnosis.incident.finding import Finding
-from totemviz.diagnosis.incident.time_windows import REACTION_S
+from totemviz.diagnosis.incident.rules.links import find_token_delayed_by_link
 from totemviz.diagnosis.incident.timeline_episodes import (
     EpisodeBuilder,
     select_draft_events_between,
@@ -14,7 +14,6 @@ from totemviz.replay.logs import TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent
 from totemviz.totem.effects import RetransmitChecked
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
 
 
 def add_nic_failures(episodes: EpisodeBuilder, finding: Finding) -> None:
@@ -60,13 +59,11 @@ def _add_lost_token(episodes: EpisodeBuilder, entry: LogEntry) -> DraftEvent:
 
 def add_link_failure(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add the failure of a redundant link. knet notices it late, so use the time of a late token just before it."""
-    delays = episodes.history.iter_entries(TOKEN_DELAYED)
-    recent = [entry for entry in delays if 0 <= finding.time_ns - entry.time_ns <= REACTION_S * SECOND]
-    if len(recent) != 1 or recent[0].values[0] not in ("lost", "one of them"):
+    if (delay := find_token_delayed_by_link(episodes.history, finding.time_ns)) is None:
         episodes.add_card(finding)
         return
-    lost = [_add_lost_token(episodes, recent[0])] if recent[0].values[0] == "lost" else []
-    for card in episodes.create_cards(finding, recent[0]):
+    lost = [_add_lost_token(episodes, delay)] if delay.values[0] == "lost" else []
+    for card in episodes.create_cards(finding, delay):
         card.time_ns -= 1
         episodes.add_episode(finding, [card, *lost])
 

@@ -26,11 +26,11 @@ from totemviz.diagnosis.incident.time_windows import (
 )
 from totemviz.logcatalog.matcher import catalog
 from totemviz.logcatalog.phrases import phrases
-from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.command_output import LinkStatus, PingOutput
 from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
 from totemviz.replay.logs.time_index import T, TimeIndexedList
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 STARTUP_MESSAGES = (*catalog.LINK_SET_UP, *catalog.WATCHDOG_OFF)
 """Messages that indicate a corosync start. The last one remains even if a log has only warnings."""
@@ -265,6 +265,13 @@ def _find_single_link_failures(
     return by_link
 
 
+def find_token_delayed_by_link(history: LogHistory, down_ns: int) -> LogEntry | None:
+    """Return the late token that dates the failure of a link, which knet noticed only at `down_ns`, or None."""
+    delays = history.iter_entries(TOKEN_DELAYED)
+    recent = [entry for entry in delays if 0 <= down_ns - entry.time_ns <= REACTION_S * SECOND]
+    return recent[0] if len(recent) == 1 and recent[0].values[0] in ("lost", "one of them") else None
+
+
 @register_rule("link_down")
 def detect_link_down(history: LogHistory) -> Iterator[Finding]:
     """Detect that a link was down, without any sign that the node was unreachable.
@@ -276,9 +283,12 @@ def detect_link_down(history: LogHistory) -> Iterator[Finding]:
             downs = [entry for entries in peers.values() for entry in entries]
             first = next(iter(peers))
             best = _find_replacement_link(host, downs[0], first)
+            down_ns = min(down.time_ns for down in downs)
+            delay = find_token_delayed_by_link(history, down_ns)
             yield make_finding(
                 _select_affected_nodes(history, host, peers, downs[0]),
                 downs,
+                earlier_ms=0 if delay is None else (down_ns - delay.time_ns + 1) / MS,
                 link=link,
                 observer=[host.name],
                 others=sorted(peers),
