@@ -43,7 +43,8 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
         ),
         (
             "--no-ha --fault 'disk_fault node=3 fault=stuck' --fault 'write node=3'",
-            "No node lost quorum, /etc/pve is unusable on pve3, and 1 write to /etc/pve never returned.",
+            "No node lost quorum, /etc/pve is unusable on pve3, and 1 write to /etc/pve hadn't returned when the run "
+            "ended.",
         ),
         (
             "--no-ha --fault 'stall_disk node=3 duration=5s' --fault 'write node=3 count=600 interval=1ms'",
@@ -61,7 +62,31 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
         ),
         (
             "--no-ha --fault 'pause node=3 process=corosync duration=30s at=3s' --for 20s",
-            "pve3 left the membership, and pve1 and pve2 kept quorum.",
+            "corosync on pve3 hangs, pve3 was removed from the membership, and pve1 and pve2 kept quorum.",
+        ),
+        (
+            "--no-ha --fault 'kill node=3 process=corosync at=3s' --for 4s",
+            "corosync on pve3 isn't running, and pve1 and pve2 kept quorum.",
+        ),
+        (
+            "--no-ha --fault 'kill node=3 process=corosync at=3s' --fault 'restart node=3 at=3100ms' --for 3500ms",
+            "pve1 and pve2 have quorum at the end, and pve3 has no quorum.",
+        ),
+        (
+            "--no-ha --fault 'add_node at=5s' --for 7s",
+            "pve1, pve2, and pve3 have quorum at the end, and pve4 has no quorum.",
+        ),
+        (
+            "--no-ha --nodes 4 --qdevice --fault 'partition nodes=3,4 at=3s' --for 12s",
+            "No node lost quorum, and a new membership was still forming when the run ended.\n  Token:",
+        ),
+        (
+            "--no-ha --nodes 4 --qdevice --fault 'power_loss node=4 at=3s' --for 25s",
+            "pve4 went offline, pve1, pve2, and pve3 kept quorum, and ",
+        ),
+        (
+            "--no-ha --nodes 4 --qdevice --fault 'qdevice_power at=3s' --for 4s",
+            "No node lost quorum.\n  QDevice:    At the end, it votes for no node.",
         ),
         ("--no-ha --nodes 1 --fault 'add_node at=5s' --for 20s", "pve1 lost quorum for 3.55 s.\n"),
         (
@@ -85,6 +110,7 @@ def test_figures_agree_with_the_events() -> None:
     fenced = run.run_until("node_fenced")
     assert (counting.fenced, fenced.node) == ((), "pve3")
     assert counting.pending_resets_s["pve3"] == pytest.approx(fenced.time_s - counting.duration_s, abs=1)
+    assert "Without another watchdog update, pve3 will be fenced in" in str(counting)
     assert counting.watchdog_margin_s == pytest.approx(run.events("watchdog_expired")[0].time_s - 60, abs=1)
     lost = run.events("quorum_changed", node=3)[-1]
     assert run.outcome().without_quorum_s == {"pve3": pytest.approx(fenced.time_s - lost.time_s)}

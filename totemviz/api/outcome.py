@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import pairwise
 from statistics import median_low
 
@@ -16,7 +16,10 @@ from totemviz.session.simulation import Simulation
 from totemviz.state.fact_log import NEVER_NS, FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.guarantees import check_guarantees
-from totemviz.state.rings import has_removed
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.rings import FORMING_STATES, has_removed
+from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.votes import count_votes, is_connected_to_qdevice
 from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -77,17 +80,23 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         letters: The letter of each node, for all nodes.
         has_ha: Whether any guest is HA-managed. Otherwise, no node can be fenced.
         fenced: The nodes that their watchdog has reset.
-        removed: The nodes that left the membership or were removed from it at some time. A split without a larger side
-            doesn't count.
+        removed: The nodes that were removed from the membership at some time. A split without a larger side doesn't
+            count.
+        left: The nodes that left the membership with a leave message at some time, and were never removed.
         restarted: The nodes on which corosync stopped at some time, and is running again at the end.
         kept_quorum: The original nodes that have had quorum without interruption since they first got it.
         without_quorum_s: The total time that a node was running without quorum, for each node that lost it.
         partitions: The members of each membership at the end. There are several if the cluster is split.
-        quorate: The nodes that have quorum at the end.
+        forming: The nodes that are still forming a membership or counting its votes at the end. Until they finish,
+            their partition and their quorum are provisional.
+        quorate: The nodes that have quorum at the end, except those that have yet to notice their removal.
         inquorate: The nodes that are running without quorum at the end.
         offline: The nodes that have no power at the end, or haven't booted yet after being fenced.
+        without_corosync: The nodes that have power at the end, but on which corosync isn't running.
+        hanging: The nodes on which corosync is paused or blocked at the end.
         without_pmxcfs: The nodes on which pmxcfs is blocked, has failed, or has stopped at the end.
         qdevice_votes_for: The nodes that have the QDevice's vote at the end, or None if there is no QDevice.
+        needs_qdevice: Whether the nodes that have quorum at the end have too few votes without the QDevice.
         pending_resets_s: The time left until a reset, for each node whose watchdog is counting down at the end.
         watchdog_margin_s: The least time that any watchdog had left before it would have expired, or None if none was
             armed. It is about 50 s in a healthy cluster, and 0 if a watchdog expired.
@@ -106,15 +115,20 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     has_ha: bool
     fenced: tuple[str, ...]
     removed: tuple[str, ...]
+    left: tuple[str, ...]
     restarted: tuple[str, ...]
     kept_quorum: tuple[str, ...]
     without_quorum_s: dict[str, float]
     partitions: tuple[tuple[str, ...], ...]
+    forming: tuple[str, ...]
     quorate: tuple[str, ...]
     inquorate: tuple[str, ...]
     offline: tuple[str, ...]
+    without_corosync: tuple[str, ...]
+    hanging: tuple[str, ...]
     without_pmxcfs: tuple[str, ...]
     qdevice_votes_for: tuple[str, ...] | None
+    needs_qdevice: bool
     pending_resets_s: dict[str, float]
     watchdog_margin_s: float | None
     downtime_s: dict[str, float]
@@ -172,42 +186,43 @@ def build_outcome(session: Simulation) -> Outcome:
     outages_ns = {
         name: _measure_quorum_loss_ns(quorum_changes, node.info.nodeid, now_ns) for name, node in nodes.items()
     }
-    running = {name: node for name, node in nodes.items() if node.corosync_alive}
-    # A node that has yet to notice its removal has an outdated view of the members and of quorum.
-    current = {
-        name: node
-        for name, node in running.items()
-        if not any(has_removed(peer, node.info.nodeid) for peer in running.values() if peer.info.nodeid in node.members)
-    }
-    supported = tuple(name for name, node in running.items() if node.qdevice_vote == "granted")
     measured = [event for event in session.timeline if type(event.body) in _MEASURED_TYPES]
 
-    def list_affected(*kinds: str) -> tuple[str, ...]:
-        affected = {name for step in chain if step.kind in kinds for name in step.nodes}
-        return tuple(name for name in nodes if name in affected)
+    def select(condition: Callable[[NodeSnapshot], object]) -> tuple[str, ...]:
+        return tuple(name for name, node in nodes.items() if condition(node))
 
+    def list_affected(kind: str) -> tuple[str, ...]:
+        return select(lambda node: any(node.info.name in step.nodes for step in chain if step.kind == kind))
+
+    current = select(lambda node: node.corosync_alive and not _is_outdated(node, session))
+    quorate = {name: nodes[name] for name in current if nodes[name].quorate}
+    quorate_votes = count_votes(state, [node.info.nodeid for node in quorate.values()])
+    voters = select(lambda node: node.qdevice_vote == "granted" and is_connected_to_qdevice(state, node.info.nodeid))
+    hanging = select(lambda node: find_process_stall(node, "corosync", now_ns))
+    removed = list_affected("removed")
     return Outcome(
         duration_s=now_ns / SECOND,
         letters={name: node.info.letter or name for name, node in nodes.items()},
         has_ha=world.has_ha,
         fenced=list_affected("fenced"),
-        removed=list_affected("removed", "left"),
+        removed=removed,
+        left=tuple(name for name in list_affected("left") if name not in removed),
         restarted=restarted,
         kept_quorum=kept_quorum,
         without_quorum_s={name: outage_ns / SECOND for name, outage_ns in outages_ns.items() if outage_ns},
         partitions=tuple(
-            tuple(name for name, node in current.items() if node.members == members)
-            for members in dict.fromkeys(node.members for node in current.values() if node.members)
+            tuple(name for name in current if nodes[name].members == members)
+            for members in dict.fromkeys(nodes[name].members for name in current if nodes[name].members)
         ),
-        quorate=tuple(name for name, node in current.items() if node.quorate),
-        inquorate=tuple(name for name, node in running.items() if outages_ns[name] and not node.quorate),
-        offline=tuple(name for name, node in nodes.items() if node.is_powered_off),
-        without_pmxcfs=tuple(
-            name
-            for name, node in nodes.items()
-            if history.data.facts.get_fact(node.info.nodeid, Component.PMXCFS).status in _UNUSABLE_STATUSES
-        ),
-        qdevice_votes_for=None if state.qdevice is None else supported,
+        forming=select(lambda node: _is_forming(node) and node.info.name not in hanging),
+        quorate=tuple(quorate),
+        inquorate=select(lambda node: node.corosync_alive and not node.quorate),
+        offline=select(lambda node: node.is_powered_off),
+        without_corosync=select(lambda node: not (node.is_powered_off or node.corosync_alive)),
+        hanging=hanging,
+        without_pmxcfs=select(lambda node: _get_status(node, Component.PMXCFS, session) in _UNUSABLE_STATUSES),
+        qdevice_votes_for=None if state.qdevice is None else tuple(name for name in voters if name in current),
+        needs_qdevice=any(quorate_votes < node.quorum for name, node in quorate.items() if name in voters),
         pending_resets_s={
             name: watchdog.get_left_ns(now_ns) / SECOND
             for name, watchdog in watchdogs.items()
@@ -226,6 +241,25 @@ def build_outcome(session: Simulation) -> Outcome:
 
 _UNUSABLE_STATUSES = BLOCKED_STATUSES | {Status.FAILED, Status.KILLED, Status.CRASHED, Status.EXITED, Status.STOPPED}
 _MEASURED_TYPES = frozenset({ev.WriteStarted, ev.WriteFinished, ev.WatchdogChanged, ev.NodeFenced, ev.NodePoweredOff})
+
+
+def _get_status(node: NodeSnapshot, component: Component, session: Simulation) -> Status:
+    return session.history.data.facts.get_fact(node.info.nodeid, component).status
+
+
+def _is_outdated(node: NodeSnapshot, session: Simulation) -> bool:
+    """Return whether a node has yet to notice its removal, so that its view of the members and of quorum is outdated.
+
+    A member that is alone without quorum hasn't removed anyone, because it might have just restarted.
+    """
+    peers = (peer for nodeid, peer in session.cursor.state.nodes.items() if nodeid in node.members)
+    is_removed = any(peer.quorate and not _is_forming(peer) and has_removed(peer, node.info.nodeid) for peer in peers)
+    return is_removed or _get_status(node, Component.QUORUM, session) is Status.QUORUM_OUTDATED
+
+
+def _is_forming(node: NodeSnapshot) -> bool:
+    """Return whether corosync is forming a membership, or hasn't decided yet whether its new membership has quorum."""
+    return node.corosync_alive and (node.state in FORMING_STATES or node.quorum_ring_id != node.ring_id)
 
 
 def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tuple[str, ...]:

@@ -76,7 +76,9 @@ def list_broken_guarantees(outcome: Outcome) -> tuple[str, ...]:
 
 def count_quorate_partitions(outcome: Outcome) -> int:
     """Return the number of partitions that have quorum at the end of a run. More than one is a split brain."""
-    return sum(not set(members).isdisjoint(outcome.quorate) for members in outcome.partitions)
+    # A node keeps reporting its previous quorum until it has counted the votes of its new membership.
+    confirmed = set(outcome.quorate).difference(outcome.forming, outcome.hanging)
+    return sum(not confirmed.isdisjoint(members) for members in outcome.partitions)
 
 
 def describe_broken_guarantees(names: Collection[str]) -> str:
@@ -93,7 +95,13 @@ def summarize_outcome(outcome: Outcome) -> str:
         clauses.append(f"{name_nodes(fenced, outcome)} {pluralize(fenced, 'was', 'were')} fenced")
     if offline := [name for name in outcome.offline if name not in fenced]:
         clauses.append(f"{name_nodes(offline, outcome)} went offline")
+    if outcome.without_corosync:
+        clauses.append(f"corosync on {name_nodes(outcome.without_corosync, outcome)} isn't running")
+    if outcome.hanging:
+        clauses.append(f"corosync on {name_nodes(outcome.hanging, outcome)} hangs")
     clauses += _describe_quorum(outcome)
+    if outcome.forming:
+        clauses.append("a new membership was still forming when the run ended")
     if outcome.without_pmxcfs:
         clauses.append(f"/etc/pve is unusable on {name_nodes(outcome.without_pmxcfs, outcome)}")
     if pending:
@@ -125,8 +133,7 @@ def _describe_quorum(outcome: Outcome) -> list[str]:
         )
     if (count := count_quorate_partitions(outcome)) > 1:
         return [f"the cluster is split into {count} partitions that each have quorum"]
-    needs_vote = bool(outcome.qdevice_votes_for) and len(quorate) < len(outcome.letters)
-    with_vote = " with the QDevice's vote" if needs_vote else ""
+    with_vote = " with the QDevice's vote" if outcome.needs_qdevice else ""
     if not set(inquorate) <= set(outcome.fenced):
         return [
             f"{name_nodes(quorate, outcome)} {pluralize(quorate, 'has', 'have')} quorum{with_vote} at the end",
@@ -135,17 +142,27 @@ def _describe_quorum(outcome: Outcome) -> list[str]:
     clauses = []
     if spared := {name: time_s for name, time_s in lost.items() if name not in outcome.fenced}:
         clauses.append(f"{name_nodes(spared, outcome)} lost quorum for {format_time_range(spared.values())}")
-    if left := [name for name in outcome.removed if name not in (*lost, *outcome.fenced, *outcome.offline)]:
-        has_returned = set(left) <= set(quorate)
-        clauses.append(f"{name_nodes(left, outcome)} left the membership{' and rejoined' if has_returned else ''}")
+    departed = {*outcome.removed, *outcome.left}.difference(lost, outcome.fenced, outcome.offline)
+    clauses += _describe_departures(departed, outcome)
     # If all nodes stop at the same time, none is left to remove the others.
-    if restarted := [name for name in outcome.restarted if name not in (*outcome.fenced, *left)]:
+    if restarted := [name for name in outcome.restarted if name not in (*outcome.fenced, *departed)]:
         clauses.insert(0, f"corosync restarted on {name_nodes(restarted, outcome)}")
-    if not (clauses or outcome.fenced or outcome.offline):
+    if not (clauses or outcome.fenced or outcome.offline or outcome.without_corosync or outcome.hanging):
         return ["no node lost quorum"]
-    if kept := [name for name in outcome.kept_quorum if name not in (*lost, *outcome.removed)]:
+    if kept := [name for name in outcome.kept_quorum if name not in (*lost, *outcome.removed, *outcome.hanging)]:
         clauses.append(f"{name_nodes(kept, outcome)} kept quorum{with_vote}")
     return clauses
+
+
+def _describe_departures(departed: Collection[str], outcome: Outcome) -> Iterator[str]:
+    """Yield a clause for those of the `departed` nodes that were removed, and one for those that left cleanly."""
+    for names, singular, plural in (
+        (outcome.removed, "was removed from", "were removed from"),
+        (outcome.left, "left", "left"),
+    ):
+        if nodes := [name for name in names if name in departed]:
+            rejoined = " and rejoined" if set(nodes) <= set(outcome.quorate) else ""
+            yield f"{name_nodes(nodes, outcome)} {pluralize(nodes, singular, plural)} the membership{rejoined}"
 
 
 def _describe_downtime(outcome: Outcome) -> str:
@@ -159,7 +176,7 @@ def _describe_downtime(outcome: Outcome) -> str:
 
 def _describe_write_trouble(writes: WriteTimes) -> str:
     if writes.hanging:
-        return f"{format_count(writes.hanging, 'write')} to /etc/pve never returned"
+        return f"{format_count(writes.hanging, 'write')} to /etc/pve hadn't returned when the run ended"
     if writes.failed:
         return f"{format_count(writes.failed, 'write')} to /etc/pve failed"
     if writes.longest_s is not None and writes.longest_s >= SLOW_WRITE_S:
@@ -208,11 +225,11 @@ def _iter_facts(outcome: Outcome) -> Iterator[tuple[str, str]]:
     if lost:
         parts = [f"{name_nodes(names, outcome)} had no quorum for {time}" for time, names in _group_by_time(lost)]
         sentences = [format_sentence(join_clauses(parts), outcome.letters)]
-        if inquorate := outcome.inquorate:
+        if inquorate := [name for name in outcome.inquorate if name in lost]:
             verb = pluralize(inquorate, "has", "have")
             sentences.append(f"At the end, {name_nodes(inquorate, outcome)} still {verb} no quorum.")
         yield "Quorum", " ".join(sentences)
-    if (supported := outcome.qdevice_votes_for) is not None:
+    if (supported := outcome.qdevice_votes_for) is not None and not outcome.forming:
         yield "QDevice", f"At the end, it votes for {name_nodes(supported, outcome) if supported else 'no node'}."
     if down:
         yield "Guests", _list_downtimes(down, outcome.guests_down)
@@ -238,13 +255,13 @@ def _group_by_time(times_s: dict[str, float]) -> list[tuple[str, list[str]]]:
 def _describe_watchdogs(outcome: Outcome) -> str:
     margin_s, pending = outcome.watchdog_margin_s, outcome.pending_resets_s
     if pending:
-        due = format_time_range(pending.values())
-        return f"If nothing changes, {name_nodes(pending, outcome)} will be fenced in {due}. Run for longer to see it."
+        names, due = name_nodes(pending, outcome), format_time_range(pending.values())
+        return f"Without another watchdog update, {names} will be fenced in {due}. Run for longer to see what happens."
     if margin_s is None or not 0 < margin_s < USUAL_WATCHDOG_MARGIN_S:
         return ""
     return (
         f"The closest watchdog had {format_time(margin_s)} of its {CLIENT_TIMEOUT_S} s left. An interruption that much "
-        "longer would fence a node. With other timing, the margin can be about 10 s smaller."
+        "longer could fence a node. With other timing, the margin can be about 10 s smaller."
     )
 
 
@@ -271,7 +288,7 @@ def _describe_writes(writes: WriteTimes) -> str:
     if writes.failed:
         sentences.append(f"{format_count(writes.failed, 'write')} failed.")
     if writes.hanging:
-        sentences.append(f"{format_count(writes.hanging, 'write')} never returned.")
+        sentences.append(f"{format_count(writes.hanging, 'write')} hadn't returned when the run ended.")
     return " ".join(sentences) or "No write to /etc/pve succeeded."
 
 

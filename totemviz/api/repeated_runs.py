@@ -152,11 +152,12 @@ class _Ending(NamedTuple):
     inquorate: int
     lost_quorum: int
     removed: int
+    left: int
 
 
 def _classify(outcome: Outcome) -> _Ending:
     """Return how a run ended. Once a node is fenced, the lesser consequences don't distinguish runs."""
-    lesser = outcome.pending_resets_s, outcome.inquorate, outcome.without_quorum_s, outcome.removed
+    lesser = outcome.pending_resets_s, outcome.inquorate, outcome.without_quorum_s, outcome.removed, outcome.left
     counts = [0 if outcome.fenced else len(nodes) for nodes in lesser]
     return _Ending(list_broken_guarantees(outcome), count_quorate_partitions(outcome) > 1, len(outcome.fenced), *counts)
 
@@ -206,10 +207,12 @@ def _describe_ending(outcomes: Sequence[Outcome]) -> list[str]:
         clauses.append("several partitions ended with quorum")
     if first.fenced:
         return clauses + describe(lambda outcome: outcome.fenced, "was fenced", "were fenced")
+    removed = "removed from the membership"
     clauses += (
         describe(lambda outcome: outcome.inquorate, "ended without quorum")
         or describe(lambda outcome: outcome.without_quorum_s, "lost quorum temporarily")
-        or describe(lambda outcome: outcome.removed, "left the membership")
+        or describe(lambda outcome: outcome.removed, f"was {removed}", f"were {removed}")
+        or describe(lambda outcome: outcome.left, "left the membership")
         or ["no node lost quorum"]
     )
     if first.pending_resets_s:
@@ -252,6 +255,6 @@ def _iter_ranges(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:
         longest = format_time(max(times.longest_s or 0 for times in writes))
         yield "Writes", f"{subject} took {format_time_range(medians_s)} (median), and at most {longest}."
     if unfinished := sum(bool(times.failed or times.hanging) for times in writes):
-        yield "Writes", f"In {format_count(unfinished, 'run')}, writes failed or never returned."
+        yield "Writes", f"In {format_count(unfinished, 'run')}, writes failed or hadn't returned at the end."
     if any(waits_s := [outcome.longest_token_wait_s for outcome in outcomes]):
         yield "Token", f"The longest wait for the token was {format_time_range(waits_s)}."
