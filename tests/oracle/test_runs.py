@@ -22,6 +22,7 @@ from tests.oracle.checks import (
     headline,
     labels,
     lanes,
+    outcome,
     ring_sentences,
     state,
     strip,
@@ -31,6 +32,7 @@ from tests.oracle.runs import Run, list_runs, make_busy_run, make_run
 from totemviz.analysis.history.history_data import HistoryData
 from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.time_series import LongestWaitSeries
+from totemviz.api import outcome as api_outcome
 from totemviz.narration import statements
 from totemviz.narration.statements import ring, writes
 from totemviz.pmxcfs.linux_errno import Errno
@@ -121,6 +123,12 @@ def blame_the_name_for_failed_writes(patch: pytest.MonkeyPatch) -> None:
 
 
 MUTATIONS = {
+    "the outcome has a split brain while the nodes wait for the QDevice": (
+        lambda patch: patch.setattr(api_outcome, "_is_forming", lambda _: False),
+        make_run(13, (3, "Run any", 1, "action=partition nodes=3,4"), nodes=4, has_qdevice=True),
+        outcome.check_outcome,
+        "the number of quorate partitions",
+    ),
     "a repair of the disk is ignored": (
         lambda patch: patch.setattr(NodeSnapshot, "is_disk_hung", lambda node, _: node.disk_hung_since_ns >= 0),
         make_run(9, (5, "Hang the disk", 3), (7, "Repair the disk", 3)),

@@ -1,0 +1,88 @@
+"""Checks of the `Outcome` that `totemviz run --headless` would print if the run ended at a sample."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from tests.oracle.actual import Actual
+from tests.oracle.checks.state import compare
+from tests.oracle.sample import Sample, sometimes
+from totemviz.api.outcome import Outcome, build_outcome
+from totemviz.api.outcome_text import count_quorate_partitions
+from totemviz.totem.states import OPERATIONAL
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+
+@sometimes(0.05)
+def check_outcome(sample: Sample) -> Iterator[str]:
+    outcome = build_outcome(sample.session)
+    yield from _compare_nodes(sample, outcome)
+    yield from _compare_partitions(sample, outcome)
+    for guest in sample.world.guests._running_on:
+        is_down = all(sample.actual[nodeid].is_frozen for nodeid in sample.find_guest_nodes(guest))
+        yield from compare(guest, "being in guests_down", guest in outcome.guests_down, is_down)
+
+
+def _compare_nodes(sample: Sample, outcome: Outcome) -> Iterator[str]:
+    fenced = {event.node for event in sample.list_events(ev.NodeFenced)}
+    # For each field, whether a node must be in it, and whether it may be in it. None means the same as the first.
+    rules: dict[str, tuple[Callable[[Actual], bool], Callable[[Actual], bool] | None]] = {
+        "fenced": (lambda node: node.nodeid in fenced, None),
+        "offline": (lambda node: not node.is_powered, None),
+        "without_corosync": (lambda node: node.is_powered and node.ring is None, None),
+        "hanging": (lambda node: node.measure_block_ns("corosync") > SECOND, lambda node: node.is_blocked("corosync")),
+        "forming": (
+            lambda node: (
+                node.ring is not None and node.ring.state is not OPERATIONAL and not node.is_blocked("corosync")
+            ),
+            lambda node: node.ring is not None and not _is_settled(node),
+        ),
+        "quorate": (
+            lambda node: node.quorum_verdicts == {True} and not _is_outvoted(sample, node),
+            lambda node: True in node.quorum_verdicts,
+        ),
+        "inquorate": (
+            lambda node: node.ring is not None and node.quorum_verdicts == {False},
+            lambda node: node.ring is not None and False in node.quorum_verdicts,
+        ),
+        "kept_quorum": (lambda _: False, lambda node: True in node.quorum_verdicts and node.nodeid not in fenced),
+        "pending_resets_s": (
+            lambda node: node.must_warn_of_reset,
+            lambda node: bool(node.watchdog_states & {"counting", "expired"}),
+        ),
+    }
+    for field, (must, may) in rules.items():
+        for nodeid, actual in sample.actual.items():
+            is_listed = actual.host.info.name in getattr(outcome, field)
+            yield from compare(nodeid, f"being in {field}", is_listed, *{must(actual), (may or must)(actual)})
+
+
+def _compare_partitions(sample: Sample, outcome: Outcome) -> Iterator[str]:
+    nodes = {actual.host.info.name: actual for actual in sample.actual.values()}
+    for partition in outcome.partitions:
+        memberships = {frozenset(nodes[name].ring.members) for name in partition if nodes[name].is_operational}
+        if len(memberships) > 1:
+            yield f"the partition {partition} has nodes from several memberships"
+    # A split brain needs memberships without a common node, each of which has counted its own votes.
+    quorate = [node for node in nodes.values() if _is_settled(node) and node.quorum_verdicts == {True}]
+    memberships = {frozenset(node.ring.members) for node in quorate}
+    is_split = any(first.isdisjoint(second) for first in memberships for second in memberships)
+    count = count_quorate_partitions(outcome)
+    if (count > 1) != is_split and not any(0 < node.measure_block_ns("corosync") <= SECOND for node in nodes.values()):
+        yield f"the number of quorate partitions is {count}, but these have quorum: {[*map(sorted, memberships)]}"
+
+
+def _is_settled(node: Actual) -> bool:
+    """Return whether a node is operational, and has counted the votes of its membership."""
+    if not node.is_operational:
+        return False
+    votes = node.host.daemon.votequorum
+    return votes.ring_id == node.ring.ring_id and not votes._syncing
+
+
+def _is_outvoted(sample: Sample, node: Actual) -> bool:
+    """Return whether a member of a node's membership has formed a membership without it, and not just by restarting."""
+    peers = (sample.actual[peer] for peer in node.ring.members if sample.actual[peer].ring is not None)
+    removers = [peer for peer in peers if node.nodeid not in peer.ring.members]
+    return any(not node.is_operational or peer.ring.members[1:] or True in peer.quorum_verdicts for peer in removers)
