@@ -99,14 +99,16 @@ def test_loss_of_qdevice_is_explained() -> None:
         assert render_statements(select_statements(state), state).endswith(expected)
 
 
-def test_a_command_that_first_takes_a_lock_names_the_lock() -> None:
+def test_a_command_that_first_takes_a_lock_does_not_yet_write_its_file() -> None:
     scenario = Scenario(ha=HaSpec((1,)))
     session = Simulation(scenario, build_cluster_conf(scenario))
     session.warm_up()
     session.intervene(do.RunHaManager(node=1, command="set vm:110 --state stopped"))
     session.advance(0)
     state = session.cursor.state
-    assert "creates the directory priv/lock/domain-ha." in render_statements(select_statements(state), state)
+    assert "resources.cfg" not in render_statements(select_statements(state), state)
+    session.advance(SECOND // 10)
+    assert "resources.cfg" in render_statements(select_statements(session.cursor.state), session.cursor.state)
 
 
 def test_message_of_crashed_sender_is_not_reported_as_received() -> None:

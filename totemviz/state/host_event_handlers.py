@@ -486,19 +486,19 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
         if body.new == "master" and node.first_master_ns < 0:
             node.first_master_ns = event.time_ns
     elif body.subject == "node" and {body.old, body.new} & {*_MEMBER_STATES}:
-        for node in state.nodes.values():
-            if node.info.name == body.name:
-                node.ha_offline_since_ns = -1 if body.new in _MEMBER_STATES else event.time_ns
-                if body.new == "online" and state.is_from_logs:
-                    outdated_facts.end_silence(state, node, event.time_ns)
-        if state.is_simulated and state.nodes[event.node].crm_since_ns == event.time_ns:
-            _mark_unlisted_nodes(state, event)
+        _record_node_state(state, event, body)
 
 
-def _mark_unlisted_nodes(state: ClusterData, event: ev.Event) -> None:
-    """Record that a new master misses all nodes outside its membership. It doesn't log those that its status lacks."""
+def _record_node_state(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:
+    """Record since when the HA master misses a node. A new master also misses the nodes that its status lacks."""
+    master = state.nodes.get(event.node) if state.is_simulated else None
+    is_first_round = master is not None and master.crm_since_ns == event.time_ns
     for nodeid, node in state.nodes.items():
-        if nodeid not in state.nodes[event.node].members and node.ha_offline_since_ns < 0:
+        if node.info.name == body.name:
+            node.ha_offline_since_ns = -1 if body.new in _MEMBER_STATES else event.time_ns
+            if body.new == "online" and state.is_from_logs:
+                outdated_facts.end_silence(state, node, event.time_ns)
+        elif master and is_first_round and nodeid not in master.members and node.ha_offline_since_ns < 0:
             node.ha_offline_since_ns = event.time_ns
 
 

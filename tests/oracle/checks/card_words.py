@@ -329,7 +329,9 @@ REPORTS: dict[str, Reporter] = {
     "write on NODES takes (?P<took>.+)": reported(
         ev.WriteFinished, lambda body, words: body.write > 0 and format_duration(body.took_ns) == words["took"]
     ),
-    "write on NODES fails": reported(ev.WriteFinished, lambda body, _: body.write > 0 > (body.result or 0)),
+    "write on NODES fails": reported(
+        ev.WriteFinished, lambda body, _: body.write > 0 > (body.result or 0) and body.result != -Errno.EEXIST
+    ),
     "write on NODES fails: name in use": reported(ev.WriteFinished, lambda body, _: body.result == -Errno.EEXIST),
     "NODES adopts? newer files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
     "write on NODES lost on every node": list_lost_writes,

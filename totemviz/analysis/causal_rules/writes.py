@@ -15,6 +15,7 @@ from totemviz.state.fact_log import BRIEF_NS
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
+from totemviz.units import SECOND
 
 MAX_HOPS_PER_WRITE = 100
 """An upper limit on the token hops that a write needs, used to decide whether latency explains a slow write."""
@@ -54,11 +55,7 @@ class WriteRules(NetworkRules, ProcessRules):
         if -body.result == Errno.EBUSY and (left := self._find_exit_from_group(event)) >= 0:
             return Cause(left, "pmxcfs can't send changes")
         if -body.result in (Errno.EACCES, Errno.EPERM):
-            lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
-            lacks_quorum = 0 <= lost == self._find_previous(corosync.QuorumChanged, event.node, event)
-            if lacks_quorum or 0 <= self._find_last_sync(event) < lost:  # pmxcfs can learn late that quorum is back.
-                return Cause(self._find_first_loss(lost), "/etc/pve is read-only without quorum")
-            return self._find_disconnection(event)
+            return self._find_read_only_cause(event)
         if -body.result == Errno.EBUSY and (disconnection := self._find_disconnection(event)):
             return disconnection
         started_ns, resume = event.time_ns - body.took_ns, event
@@ -109,6 +106,19 @@ class WriteRules(NetworkRules, ProcessRules):
         name = basename(change.path)  # A guest's file has the same name in the directory of every node.
         name = name.partition(".tmp.")[0] if change.operation == "rename" else name
         return self._find_previous(pmxcfs.ChangeApplied, (event.node, name), self.timeline[refused])
+
+    def _find_read_only_cause(self, event: Event) -> Cause | None:
+        """Find the loss of quorum or the exit of corosync because of which pmxcfs refuses a write."""
+        lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+        latest, synced = self._find_previous(corosync.QuorumChanged, event.node, event), self._find_last_sync(event)
+        if lost < 0:
+            return self._find_disconnection(event)
+        no_quorum = Cause(self._find_first_loss(lost), "/etc/pve is read-only without quorum")
+        if lost == latest or 0 <= synced < lost:
+            return no_quorum
+        # pmxcfs can learn late that quorum is back.
+        has_just_regained = synced >= 0 and event.time_ns - self.timeline[latest].time_ns < SECOND
+        return self._find_disconnection(event) or (no_quorum if has_just_regained else None)
 
     def _find_last_sync(self, event: Event) -> int:
         """Return the ID of the latest event in which pmxcfs on the event's node became synchronized, or -1."""

@@ -202,8 +202,8 @@ class EventBuilder:
             if self._observers[node := self._last_packets.pop(0)[1]].can_fail_unnoticed:
                 self._observers[node].handle_gap()
                 self._end_capture(quiet_ns, node)
-        for node, until_ns in [*self._alone_until_ns.items()]:
-            if until_ns < now_ns:
+        for node in [*self._alone_until_ns]:
+            if (until_ns := self._alone_until_ns[node]) < now_ns:
                 del self._alone_until_ns[node]
                 if self._observers[node].is_alone:
                     self.pending.add(max(until_ns, self._complete_until_ns), node, CaptureEnded())

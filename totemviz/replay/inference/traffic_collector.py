@@ -259,7 +259,7 @@ class TrafficCollector:
             if reassembled is None:
                 return
             data, seq, host = reassembled, knet_packet.seq, knet_packet.host
-        kind = data[3] if len(data) > 3 else UNKNOWN
+        kind = data[3] if data[3:4] else UNKNOWN
         header_end, ring, end = _FINGERPRINT_OFFSETS.get(kind, (13, 0, 0))
         repeated = flow.repeated_packets.get(fingerprint := data[:header_end] + data[ring:end])
         if kind == wire.ORF_TOKEN:
