@@ -14,7 +14,7 @@ from tests.tui.synthetic import Story
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.catalog import find_lesson
 from totemviz.narration.headline import render_headline
-from totemviz.narration.statements.nodes import report_partitions
+from totemviz.narration.statements.quorum import report_partitions
 from totemviz.session.input_loading import InputOpener
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, CutPower, RunHaManager, StallDisk

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.state.test_fact_log import A, B, Cluster
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.narration.statements.nodes import QdeviceKeepsQuorum, report_qdevice_keeps_quorum
+from totemviz.narration.statements.quorum import QdeviceKeepsQuorum, report_qdevice_keeps_quorum
 from totemviz.trace import events as ev
 
 

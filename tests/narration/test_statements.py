@@ -9,7 +9,7 @@ from totemviz.corosync.conf import parse
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.debugger.conditions import compile_condition
 from totemviz.narration.headline import render_statements, select_statements
-from totemviz.narration.statements import nodes, ring
+from totemviz.narration.statements import quorum, ring
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
@@ -26,7 +26,7 @@ def test_consequences_of_isolation_are_predicted_immediately() -> None:
     (prediction,) = [
         statement
         for statement in select_statements(session.cursor.state)
-        if isinstance(statement, nodes.QuorumLossPredicted)
+        if isinstance(statement, quorum.QuorumLossPredicted)
     ]
     assert (prediction.nodes, prediction.staying_quorate, [reset.node for reset in prediction.resets]) == (
         (2,),
@@ -53,7 +53,7 @@ def test_loss_of_qdevice_is_explained() -> None:
     (missed,) = [
         statement
         for statement in select_statements(session.cursor.state)
-        if isinstance(statement, nodes.QdeviceUnreachable)
+        if isinstance(statement, quorum.QdeviceUnreachable)
     ]
     assert missed.nodes == (1, 2)
     assert len(missed.render(session.cursor.state)) < 80, "the important words at the end must fit on one line"
@@ -68,9 +68,9 @@ def test_loss_of_qdevice_is_explained() -> None:
         read_only += [
             statement
             for statement in select_statements(state)
-            if isinstance(statement, nodes.NodesWithoutQuorum | nodes.NodesToStart)
+            if isinstance(statement, quorum.NodesWithoutQuorum | quorum.NodesToStart)
         ]
-    assert read_only[-2:] == [nodes.NodesWithoutQuorum((1,)), nodes.NodesToStart((2, 0), needs_all=False)]
+    assert read_only[-2:] == [quorum.NodesWithoutQuorum((1,)), quorum.NodesToStart((2, 0), needs_all=False)]
     (alone,) = [
         event for event, body in find_events(session.timeline, QuorumChanged, 1, after_s=8) if not body.quorate
     ][:1]
@@ -86,9 +86,9 @@ def test_loss_of_qdevice_is_explained() -> None:
             wait.obstacle for guest in state.guests.values() if (wait := find_guest_wait(state, guest, state.time_ns))
         }
         read_only += [
-            statement for statement in select_statements(state) if isinstance(statement, nodes.NodesWithoutQuorum)
+            statement for statement in select_statements(state) if isinstance(statement, quorum.NodesWithoutQuorum)
         ]
-    assert read_only[-1] == nodes.NodesWithoutQuorum((1,), is_vote_pending=True), (
+    assert read_only[-1] == quorum.NodesWithoutQuorum((1,), is_vote_pending=True), (
         "a node that is about to get the QDevice vote needs no other node"
     )
     assert RecoveryObstacle.NO_QUORUM in waiting
@@ -138,4 +138,4 @@ def test_there_is_no_advice_to_start_a_corosync_that_is_restarting() -> None:
     session.advance(6 * SECOND)
     session.intervene(do.StopClusterServices(node=2))
     session.advance(2 * SECOND)
-    assert nodes.NodesToStart((2,), needs_all=False, online=(2,)) in select_statements(session.cursor.state)
+    assert quorum.NodesToStart((2,), needs_all=False, online=(2,)) in select_statements(session.cursor.state)

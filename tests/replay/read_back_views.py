@@ -31,7 +31,7 @@ from tests.replay.exported_runs import (
 from tests.replay.read_back import collect_facts
 from totemviz.analysis.history import History
 from totemviz.narration.headline import select_statements
-from totemviz.narration.statements import EventOccurred, EventRecalled, Statement, guests, nodes, ring, watchdog
+from totemviz.narration.statements import EventOccurred, EventRecalled, Statement, guests, nodes, quorum, ring, watchdog
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import Component, Status
@@ -82,8 +82,8 @@ _LANES = {
 }
 """The conditions for a node's lane, if the simulation's own lane needn't have the same status."""
 _NODE_STATEMENTS: dict[type, str] = {
-    nodes.NodesWithoutQuorum: NO_QUORUM,
-    nodes.QdeviceLossLogged: "loses the QDevice",
+    quorum.NodesWithoutQuorum: NO_QUORUM,
+    quorum.QdeviceLossLogged: "loses the QDevice",
     watchdog.WatchdogsAtRisk: NOT_UPDATED,
 }
 """The conditions for each node of a statement."""
@@ -187,7 +187,7 @@ def _list_statement_claims(statement: Statement, state: ClusterState, ids: dict[
     named = [ids[node] for node in getattr(statement, "nodes", ())]
     if conditions := _NODE_STATEMENTS.get(type(statement)):
         # The words about the QDevice say neither when the loss happened nor that it lasts.
-        before_s = inf if isinstance(statement, nodes.QdeviceLossLogged) else DETECTION_S
+        before_s = inf if isinstance(statement, quorum.QdeviceLossLogged) else DETECTION_S
         return [Claim(node, conditions, before_s) for node in named]
     match statement:
         case EventOccurred() | EventRecalled() | ring.TokenLocated() | watchdog.WatchdogTimingExplained():
@@ -207,7 +207,7 @@ def _list_statement_claims(statement: Statement, state: ClusterState, ids: dict[
             return [Claim(node, conditions) for node in named]
         case nodes.NodesOffline():
             return _list_offline_claims(statement, named)
-        case nodes.ClusterPartitioned(partitions=partitions, quorate_partitions=quorate):
+        case quorum.ClusterPartitioned(partitions=partitions, quorate_partitions=quorate):
             return [
                 *(Claim(ids[each[0]], f"lacks {ids[other[0]]}") for each, other in permutations(partitions, 2)),
                 *(Claim(ids[each[0]], f"quorate: {each in quorate}") for each in partitions if quorate is not None),

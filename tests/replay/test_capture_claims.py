@@ -12,7 +12,7 @@ from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.headline import render_headline
-from totemviz.narration.statements.nodes import NodesWithoutQuorum, report_nodes_without_quorum
+from totemviz.narration.statements.quorum import NodesWithoutQuorum, report_nodes_without_quorum
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey

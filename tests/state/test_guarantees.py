@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from tests import invariants
 from tests.invariants.order import TotalOrder
-from totemviz.narration.statements.nodes import WritesLost, report_lost_writes
+from totemviz.narration.statements.quorum import WritesLost, report_lost_writes
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf, load_scenario
 from totemviz.sim.world import World

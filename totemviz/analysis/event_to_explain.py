@@ -6,7 +6,7 @@ from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.corosync.effects import ConfigReloaded
 from totemviz.narration.statements.guests import SHOW_RECOVERY_NS
-from totemviz.narration.statements.nodes import SHOW_LOST_WRITE_NS
+from totemviz.narration.statements.quorum import SHOW_LOST_WRITE_NS
 from totemviz.state.facts import DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status
 from totemviz.totem.effects import Log
 from totemviz.trace import events as ev

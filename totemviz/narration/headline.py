@@ -21,6 +21,7 @@ from totemviz.narration.statements import (
     guests,
     mechanisms,
     nodes,
+    quorum,
     ring,
     watchdog,
     writes,
@@ -142,7 +143,7 @@ def _omit_repetitions(problems: list[Statement], leading: list[Statement]) -> li
 def _repeats_step(problem: Statement, step: Statement) -> bool:
     """Return whether a statement about a problem adds nothing to the statement about the current step."""
     if isinstance(step, EventOccurred) and isinstance(step.event.body, QuorumChanged):
-        return isinstance(problem, nodes.NodesWithoutQuorum) and problem.nodes == (step.event.node,)
+        return isinstance(problem, quorum.NodesWithoutQuorum) and problem.nodes == (step.event.node,)
     if isinstance(step, EventOccurred) and isinstance(step.event.body, DaemonExited | ev.NodePoweredOff):
         return step.event.inferred and isinstance(problem, nodes.NodesOffline) and problem.nodes == (step.event.node,)
     if isinstance(step, EventOccurred) and isinstance(step.event.body, ev.WatchdogExpired):
@@ -150,7 +151,7 @@ def _repeats_step(problem: Statement, step: Statement) -> bool:
     if isinstance(step, writes.WriteFailed) and not step.is_pmxcfs_running:
         return isinstance(problem, nodes.PmxcfsUnavailable) and problem.node == step.node
     if isinstance(step, writes.WriteFailed) and not step.has_quorum:
-        return isinstance(problem, nodes.NodesWithoutQuorum) and problem.nodes == (step.node,)
+        return isinstance(problem, quorum.NodesWithoutQuorum) and problem.nodes == (step.node,)
     if isinstance(step, watchdog.NodesFenced):
         return isinstance(problem, nodes.NodesOffline) and problem.nodes == step.nodes
     # One node's view of a membership change is enough.
@@ -254,11 +255,11 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     """Return all problems, with the most urgent one first."""
     warnings = [*watchdog.report_fencing(state, now_ns, has_ring_problem=bool(ring_problems))]
     threatened = {node for each in warnings if isinstance(each, watchdog.FencingPredicted) for node in each.nodes}
-    losses = [*nodes.predict_quorum_loss(state, now_ns, threatened)]
-    partitions = [*nodes.report_partitions(state, now_ns)]
+    losses = [*quorum.predict_quorum_loss(state, now_ns, threatened)]
+    partitions = [*quorum.report_partitions(state, now_ns)]
     bad_links = [*ring.report_network_faults(state, now_ns)]
     splits = () if ring_problems or bad_links else partitions
-    repairs = [each for split in splits for each in nodes.report_restored_network(state, split)]
+    repairs = [each for split in splits for each in quorum.report_restored_network(state, split)]
     # Unless a link is cut, these faults are what keeps the partitions apart.
     split_causes = bad_links if partitions and not any(link.cut for link in state.links.values()) else []
     if losses or repairs or split_causes:
@@ -267,10 +268,10 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         return _order_ring_problems(state, now_ns, ring_problems, warnings, losses)
     down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
-    inquorate = [*nodes.report_nodes_without_quorum(state, now_ns)] or [*nodes.report_half_of_nodes(state, now_ns)]
+    inquorate = [*quorum.report_nodes_without_quorum(state, now_ns)] or [*quorum.report_half_of_nodes(state, now_ns)]
     # These statements already say which nodes have no quorum.
     if warnings or any(each.quorate_partitions is not None for each in partitions):
-        inquorate = [statement for statement in inquorate if isinstance(statement, nodes.NodesToStart)]
+        inquorate = [statement for statement in inquorate if isinstance(statement, quorum.NodesToStart)]
     broken = [*watchdog.report_broken_watchdogs(state)]
     clocks = [*watchdog.report_clocks_set_back(state, now_ns)]
     at_risk = [*watchdog.report_watchdogs_at_risk(state, now_ns)]
@@ -289,7 +290,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state),
         *(() if warnings else _report_pmxcfs_outages(state, now_ns)),
-        *nodes.report_lost_writes(state, now_ns),
+        *quorum.report_lost_writes(state, now_ns),
         *guests.report_ha_failures(state, now_ns),
         *(() if down else recovered),
         *nodes.report_blocked_node_outside_ring(state, now_ns),
@@ -301,10 +302,10 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *guests.report_migrations(state),
         *(each for each in broken if not each.lack_locks),
         *(() if is_fence_delayed else clocks),
-        *nodes.report_qdevice_keeps_quorum(state),
+        *quorum.report_qdevice_keeps_quorum(state),
         *bad_links,
         *nodes.report_link_down(state),
-        *nodes.report_unreachable_qdevice(state, now_ns),
+        *quorum.report_unreachable_qdevice(state, now_ns),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]
@@ -330,7 +331,7 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
     is_broken = any(hop[0] in down or (hop in state.links and state.links[hop].cut) for hop in hops)
     is_moving = state.token.status in ("at", "held", "flying") and not is_broken
     if is_moving and (is_brief or not topics.single_steps):
-        is_split = is_brief and any(nodes.report_partitions(state, now_ns))  # Each partition has its own token.
+        is_split = is_brief and any(quorum.report_partitions(state, now_ns))  # Each partition has its own token.
         return [] if is_split else [ring.TokenCirculating()]
     if not topics.stages:
         return [*ring.report_token_position(state, is_basic=True)]

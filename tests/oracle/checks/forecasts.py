@@ -10,7 +10,7 @@ from tests.oracle.actual import TOLERANCE_NS
 from tests.oracle.runs import REPAIRS
 from tests.oracle.sample import Sample
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
-from totemviz.narration.statements.nodes import QuorumLossPredicted
+from totemviz.narration.statements.quorum import QuorumLossPredicted
 from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.sim.interventions import WriteFile
 from totemviz.state.forecasts import Condition, Forecast, Outcome, list_forecasts

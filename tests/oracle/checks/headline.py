@@ -18,6 +18,7 @@ from totemviz.narration.statements import (
     guests,
     mechanisms,
     nodes,
+    quorum,
     ring,
     watchdog,
     writes,
@@ -181,7 +182,7 @@ def verify_blocked_and_removed(statement: nodes.BlockedNodeRemoved, truth: Groun
     return is_removed and truth.sample.actual[statement.node].is_blocked("corosync")
 
 
-def verify_partitions(statement: nodes.ClusterPartitioned, truth: GroundTruth) -> bool:
+def verify_partitions(statement: quorum.ClusterPartitioned, truth: GroundTruth) -> bool:
     """Check the partitions against the published quorum, which lags behind votequorum during sync."""
     rings = [{truth[node].ring_id for node in partition} for partition in statement.partitions]
     writers = {node for partition in statement.quorate_partitions or () for node in partition}
@@ -191,7 +192,7 @@ def verify_partitions(statement: nodes.ClusterPartitioned, truth: GroundTruth) -
     return all(len(ids) == 1 for ids in rings) and (statement.quorate_partitions is None or quorate <= writers)
 
 
-def verify_without_quorum(statement: nodes.NodesWithoutQuorum, truth: GroundTruth) -> bool:
+def verify_without_quorum(statement: quorum.NodesWithoutQuorum, truth: GroundTruth) -> bool:
     """Check that corosync considers each node inquorate."""
     return all(False in truth.sample.actual[node].quorum_verdicts for node in statement.nodes)
 
@@ -220,7 +221,7 @@ def verify_disk_problem(statement: nodes.LatentDiskProblem, truth: GroundTruth, 
     return bool(faults[statement.problem])
 
 
-def verify_writes_lost(statement: nodes.WritesLost, truth: GroundTruth) -> bool:
+def verify_writes_lost(statement: quorum.WritesLost, truth: GroundTruth) -> bool:
     """Check that no running pmxcfs has the content of some write to each file."""
     writes = truth.sample.state.writes.values()
     return all(
@@ -235,12 +236,12 @@ def verify_is_latest_event(statement: EventOccurred, truth: GroundTruth) -> bool
     return statement.event.id in (last.id, last.cause)
 
 
-def verify_qdevice_unreachable(statement: nodes.QdeviceUnreachable, truth: GroundTruth) -> bool:
+def verify_qdevice_unreachable(statement: quorum.QdeviceUnreachable, truth: GroundTruth) -> bool:
     """Check that the nodes have exactly enough votes for quorum. A member that has just failed is no spare vote."""
     return all(count_spare_votes(truth.sample, truth.sample.actual[node]) == 0 for node in statement.nodes)
 
 
-def verify_quorum_loss(statement: nodes.QuorumLossPredicted, truth: GroundTruth) -> bool:
+def verify_quorum_loss(statement: quorum.QuorumLossPredicted, truth: GroundTruth) -> bool:
     """Check that too few running nodes are reachable for quorum. `checks.forecasts` checks what follows."""
     return all(count_spare_votes(truth.sample, truth.sample.actual[node]) < 0 for node in statement.nodes)
 
@@ -269,10 +270,10 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
             ring.TokenOverdue,
             ring.MembershipLogged,
             EventRecalled,
-            nodes.HalfOfNodesRemain,
+            quorum.HalfOfNodesRemain,
             nodes.NicsFailed,
-            nodes.QdeviceLossLogged,
-            nodes.QdeviceVoteMissing,
+            quorum.QdeviceLossLogged,
+            quorum.QdeviceVoteMissing,
         ),
         lambda statement, truth: False,
     ),
@@ -302,7 +303,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ),
     writes.WriteBlocked: lambda statement, truth: truth.host(statement.node).processes.threads["pmxcfs"].blocked,
     writes.WritePending: verify_write_pending,
-    nodes.QdeviceKeepsQuorum: lambda statement, truth: all(
+    quorum.QdeviceKeepsQuorum: lambda statement, truth: all(
         len(truth[node].members) < truth.host(node).daemon.votequorum.quorum for node in statement.nodes
     ),
     ring.NodeGathering: verify_gathering,
@@ -324,15 +325,15 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     nodes.NodesOffline: verify_offline,
     nodes.NodesShuttingDown: lambda statement, truth: all(map(truth.sample.is_shutting_down, statement.nodes)),
     nodes.AllNodesDown: lambda statement, truth: not truth.running,
-    nodes.ClusterPartitioned: verify_partitions,
-    nodes.NetworkRestored: lambda statement, truth: (
+    quorum.ClusterPartitioned: verify_partitions,
+    quorum.NetworkRestored: lambda statement, truth: (
         len({truth[node].ring_id for node in statement.nodes}) > 1
         and not any(truth.world.network.links[pair].cut for pair in permutations(statement.nodes, 2))
     ),
-    nodes.NodesWithoutQuorum: verify_without_quorum,
-    nodes.NodesToStart: lambda statement, truth: all(truth[node] is None for node in statement.nodes if node),
-    nodes.QuorumLossPredicted: verify_quorum_loss,
-    nodes.WritesLost: verify_writes_lost,
+    quorum.NodesWithoutQuorum: verify_without_quorum,
+    quorum.NodesToStart: lambda statement, truth: all(truth[node] is None for node in statement.nodes if node),
+    quorum.QuorumLossPredicted: verify_quorum_loss,
+    quorum.WritesLost: verify_writes_lost,
     nodes.LatentDiskProblem: lambda statement, truth: all(
         verify_disk_problem(statement, truth, nodeid) for nodeid in statement.nodes
     ),
@@ -346,8 +347,8 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ),
     ring.NicsFlapping: lambda statement, truth: {*statement.nodes} == list_outages(truth.sample, FlapLink),
     ring.SwitchFailed: lambda statement, truth: {*(statement.nodes or [0])} <= list_outages(truth.sample, FailSwitch),
-    nodes.QdeviceUnreachable: verify_qdevice_unreachable,
-    nodes.QdeviceOffline: lambda statement, truth: all(map(truth.__getitem__, statement.nodes)),
+    quorum.QdeviceUnreachable: verify_qdevice_unreachable,
+    quorum.QdeviceOffline: lambda statement, truth: all(map(truth.__getitem__, statement.nodes)),
     watchdog.GuestsRunningTwice: lambda statement, truth: all(
         truth.sample.find_guest_nodes(guest) == tuple(sorted(where)) for guest, where in statement.guests
     ),

@@ -20,7 +20,7 @@ from tests.oracle.sample import Sample, also_mid_step
 from totemviz.corosync.effects import DaemonExited
 from totemviz.corosync.vote_table import NodeFlag
 from totemviz.narration.formatting import format_node
-from totemviz.narration.statements import nodes, ring, writes
+from totemviz.narration.statements import nodes, quorum, ring, writes
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.interventions import FailSwitch, FlapLink
 from totemviz.state.stall_detection import STALL_NS
@@ -197,7 +197,7 @@ def have_just_started(sample: Sample, named: Nodes) -> bool:
 
 
 def is_vote_pending(sample: Sample) -> bool:
-    devices = [sample.actual[node].host.qdevice for node in find_statement(sample, nodes.NodesWithoutQuorum).nodes]
+    devices = [sample.actual[node].host.qdevice for node in find_statement(sample, quorum.NodesWithoutQuorum).nodes]
     return any(device._server.powered and not device._vote for device in devices)
 
 

@@ -7,7 +7,8 @@ simulated daemons.
 The statements are grouped by subject:
 
 - `ring`: the token, messages, and the forming of a membership.
-- `nodes`: nodes that are blocked, down, or without quorum, and their disks and links.
+- `nodes`: nodes that are blocked or down, and their disks and links.
+- `quorum`: partitions, quorum, and the QDevice.
 - `watchdog`: nodes that are about to be fenced.
 - `writes`: the stages of a write to /etc/pve.
 - `guests`: guests that are down, have recovered, or couldn't be moved.

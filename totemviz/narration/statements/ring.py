@@ -471,6 +471,11 @@ def find_peers_with_node_as_member(state: ClusterState, nodeid: int) -> list[int
     return [other for other, node in others if is_corosync_running(node) and nodeid in node.members]
 
 
+def is_corosync_blocked(node: NodeSnapshot) -> bool:
+    """Return whether corosync on a node is paused or is waiting for something."""
+    return node.is_blocked and (not node.blocked_processes or "corosync" in node.blocked_processes)
+
+
 def is_corosync_running(node: NodeSnapshot) -> bool:
     """Return whether the node's corosync is known to be running."""
     return node.state not in ("DOWN", "")

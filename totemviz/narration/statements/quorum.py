@@ -1,0 +1,329 @@
+"""Statements about partitions, quorum, and the QDevice."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from itertools import accumulate
+
+from totemviz.corosync.vote_table import QDEVICE_NODEID
+from totemviz.narration.statements import Statement
+from totemviz.narration.statements.ring import is_corosync_blocked
+from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_facts import read_qdevice
+from totemviz.state.facts import Status
+from totemviz.state.forecasts import Forecast, forecast_fencing_after, forecast_quorum_loss
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.rings import is_network_restored
+from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.votes import (
+    count_missing_votes,
+    count_qdevice_votes,
+    count_reachable_votes,
+    count_votes,
+    find_unreachable_peers,
+    has_degraded_link,
+    is_awaiting_qdevice_vote,
+    is_connected_to_qdevice,
+)
+from totemviz.totem.effects import RingId
+from totemviz.units import SECOND
+
+SHOW_LOST_WRITE_NS = 60 * SECOND
+"""How long a lost write is reported."""
+
+
+# Partitions and quorum
+
+
+class ClusterPartitioned(Statement, frozen=True):
+    """A statement that the cluster is split into several rings, each with its own token.
+
+    Attributes:
+        partitions: The node IDs in each partition.
+        quorate_partitions: The partitions that have quorum, or None if that isn't known yet.
+        read_only: The IDs of the nodes in the other partitions, except for those on which pmxcfs isn't running.
+    """
+
+    partitions: tuple[tuple[int, ...], ...]
+    quorate_partitions: tuple[tuple[int, ...], ...] | None
+    read_only: tuple[int, ...] = ()
+
+
+class NetworkRestored(Statement, frozen=True):
+    """A statement that all links between `nodes` work again, but that the partitions haven't merged yet."""
+
+    nodes: tuple[int, ...]
+
+
+class NodesWithoutQuorum(Statement, frozen=True):
+    """A statement that some nodes have no quorum, so /etc/pve is read-only on them.
+
+    Attributes:
+        nodes: The IDs of these nodes.
+        is_vote_pending: Whether the QDevice is about to decide on their vote.
+        are_starting: Whether corosync has just started on all of them.
+        is_pmxcfs_running: Whether all of them have /etc/pve.
+        is_inferred: Whether a recording only implies that at least one of them has no quorum.
+    """
+
+    nodes: tuple[int, ...]
+    is_vote_pending: bool = False
+    are_starting: bool = False
+    is_pmxcfs_running: bool = True
+    is_inferred: bool = False
+
+
+class HalfOfNodesRemain(Statement, frozen=True):
+    """A statement that the membership of `nodes` has at most half of the nodes, and that its quorum is unknown."""
+
+    nodes: tuple[int, ...]
+
+
+class NodesToStart(Statement, frozen=True):
+    """A statement that starting certain offline nodes would restore quorum.
+
+    Attributes:
+        nodes: The IDs of these nodes, with 0 for the QDevice.
+        needs_all: Whether all of these nodes are needed. Otherwise, any one of them is enough.
+        online: The IDs of those nodes that have power, so that only corosync must be started there.
+    """
+
+    nodes: tuple[int, ...]
+    needs_all: bool
+    online: tuple[int, ...] = ()
+
+
+class QuorumLossPredicted(Statement, frozen=True):
+    """A statement that some nodes still report quorum but will lose it at the next membership change.
+
+    Attributes:
+        forecasts: The forecast for each of these nodes.
+        staying_quorate: The IDs of the nodes that can still reach enough votes.
+        resets: The forecasts of the resets that follow, for the nodes that have an armed watchdog.
+        now_ns: The current virtual time.
+        has_qdevice: Whether the cluster has a QDevice. If so, the deadline isn't shown. The deadline includes the
+            longest wait for the QDevice's vote, so it can be half a minute too late.
+    """
+
+    forecasts: tuple[Forecast, ...]
+    staying_quorate: tuple[int, ...]
+    resets: tuple[Forecast, ...]
+    now_ns: int
+    has_qdevice: bool
+
+    @property
+    def nodes(self) -> tuple[int, ...]:
+        """The IDs of the nodes that will lose quorum."""
+        return tuple(forecast.node for forecast in self.forecasts)
+
+
+class WritesLost(Statement, frozen=True):
+    """A statement that writes that had succeeded are no longer on any node. A real cluster doesn't report this.
+
+    Attributes:
+        paths: The paths of the files relative to /etc/pve, with the newest write first.
+        node: The ID of the node on which the newest write was made.
+    """
+
+    paths: tuple[str, ...]
+    node: int
+
+
+def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterPartitioned]:
+    """Yield a statement if the cluster is partitioned.
+
+    A node that is listed in a newer ring counts as a member of that ring, even if it hasn't reported the ring yet. A
+    node that has just started is alone until its links come up, which is no partition.
+    """
+    nodes = {
+        nodeid: node
+        for nodeid, node in state.nodes.items()
+        if node.state == "OPERATIONAL"
+        and (node.members or state.is_from_logs)  # A capture that doesn't show a ring's members can miss its end too.
+        and not is_corosync_blocked(node)
+        and not (node.is_starting(now_ns) and len(node.members) == 1)
+    }
+    memberships = [(node.ring_id, node.members) for node in nodes.values() if node.ring_id is not None]
+    rings: dict[RingId, tuple[int, ...]] = {}
+    for nodeid, node in nodes.items():
+        if node.ring_id is not None:
+            newer = [ring for ring, members in memberships if nodeid in members and ring.seq > node.ring_id.seq]
+            ring = max(newer, key=lambda ring_id: ring_id.seq, default=node.ring_id)
+            rings[ring] = (*rings.get(ring, ()), nodeid)
+    # Logs might not show the partition with the other nodes, which can be the one that has quorum.
+    is_incomplete = state.is_from_logs and any(node.state in ("", "SILENT") for node in state.nodes.values())
+    if len(rings) > 1 and not (is_incomplete and not any(node.quorate for node in nodes.values())):
+        partitions = tuple(rings.values())
+        quorate = tuple(
+            partition for partition in partitions if any(state.nodes[nodeid].quorate for nodeid in partition)
+        )
+        # A recording can show whether one partition has quorum without showing anything about the other.
+        is_known = all(any(nodes[nodeid].quorate is not None for nodeid in partition) for partition in partitions)
+        is_known &= not any(node.quorate and node.qdevice_vote == "asked" for node in state.nodes.values())
+        if state.is_simulated:  # A node that has yet to notice a change, or to count its votes, can't write.
+            is_known &= all(_has_settled(nodes[nodeid], partition) for partition in quorate for nodeid in partition)
+        others = sorted(nodeid for partition in partitions if partition not in quorate for nodeid in partition)
+        read_only = tuple(nodeid for nodeid in others if nodes[nodeid].pmxcfs_alive or not state.is_simulated)
+        yield ClusterPartitioned(partitions, quorate if is_known else None, read_only)
+
+
+def report_restored_network(state: ClusterState, split: ClusterPartitioned) -> Iterator[Statement]:
+    """Yield a statement if the links between the partitions have been restored."""
+    nodeids = {nodeid for partition in split.partitions for nodeid in partition}
+    if is_network_restored(state, nodeids):
+        yield NetworkRestored(tuple(sorted(nodeids)))
+
+
+def _has_settled(node: NodeSnapshot, partition: tuple[int, ...]) -> bool:
+    return node.quorum_ring_id == node.ring_id and set(node.members) <= set(partition)
+
+
+def report_nodes_without_quorum(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the nodes that have a membership but no quorum, if there are any.
+
+    If no node has quorum and no QDevice vote is pending, advice on which nodes to start can follow.
+    """
+    nodes, states = state.nodes.items(), ("OPERATIONAL", "")  # A log can show quorum without the membership.
+    if inquorate := tuple(nodeid for nodeid, node in nodes if node.quorate is False and node.state in states):
+        is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in inquorate)
+        without_quorum = [state.nodes[nodeid] for nodeid in inquorate]
+        are_starting = all(node.is_starting(now_ns) and len(node.members) <= 1 for node in without_quorum)
+        is_pmxcfs_running = not state.is_simulated or all(node.pmxcfs_alive for node in without_quorum)
+        is_inferred = any(node.is_quorum_inferred for node in without_quorum)
+        yield NodesWithoutQuorum(inquorate, is_vote_pending, are_starting, is_pmxcfs_running, is_inferred)
+        if not is_vote_pending and not any(node.quorate for _, node in nodes):
+            yield from suggest_nodes_to_start(state, inquorate, now_ns)
+
+
+def report_half_of_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement if quorum in a capture depends on a tie breaker, which only corosync.conf would show."""
+    has_other_rules = any(node.qdevice_vote or node.info.is_configured for node in state.nodes.values())
+    if state.is_simulated or state.is_from_logs or has_other_rules:
+        return
+    settled = (node for node in state.nodes.values() if node.state == "OPERATIONAL" and not node.is_starting(now_ns))
+    node = max(settled, key=lambda node: len(node.members), default=None)
+    if node is not None and node.quorate is None and 0 < 2 * len(node.members) <= len(state.nodes):
+        yield HalfOfNodesRemain(node.members)
+
+
+def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: int) -> Iterator[Statement]:
+    """Yield a statement that names the fewest offline nodes whose start would make one of `nodeids` quorate.
+
+    Nodes that start automatically are left out, as are those that couldn't join. Nothing is yielded for a
+    recording, if no votes are missing, if the offline nodes have too few votes, or if a stalled corosync or a degraded
+    link can keep a membership from forming.
+    """
+    if not state.is_simulated or _find_stalled_nodes(state, now_ns) or has_degraded_link(state, {*state.nodes}):
+        return
+    missing_votes, nodeid = min((count_missing_votes(state, nodeid), nodeid) for nodeid in nodeids)
+    votes = {
+        peer_id: peer.info.votes
+        for peer_id, peer in state.nodes.items()
+        if peer.state == "DOWN" and not (peer.is_returning or peer.is_boot_stalled or peer.has_outdated_conf)
+        if not ("corosync" in peer.restarting or peer.is_disk_hung(now_ns) or peer.disk_fault in ("full", "io_error"))
+    }
+    if state.qdevice is not None and not state.qdevice.powered:
+        votes[QDEVICE_NODEID] = count_qdevice_votes(state)
+    unreachable = find_unreachable_peers(state, nodeid)
+    votes = {peer_id: count for peer_id, count in votes.items() if peer_id not in unreachable}
+    if 0 < missing_votes <= sum(votes.values()):
+        enough = tuple(peer_id for peer_id, count in votes.items() if count >= missing_votes)
+        by_votes = sorted(votes, key=votes.__getitem__, reverse=True)
+        count = 1 + sum(total < missing_votes for total in accumulate(votes[peer_id] for peer_id in by_votes))
+        chosen = enough or tuple(by_votes[:count])
+        online = tuple(peer for peer in chosen if peer in state.nodes and not state.nodes[peer].is_powered_off)
+        yield NodesToStart(chosen, needs_all=not enough, online=online)
+
+
+def _find_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
+    return {nodeid for nodeid, node in state.nodes.items() if find_process_stall(node, "corosync", now_ns)}
+
+
+def predict_quorum_loss(state: ClusterState, now_ns: int, threatened: Collection[int] = ()) -> Iterator[Statement]:
+    """Yield a `QuorumLossPredicted` statement if a quorate node can no longer reach enough votes.
+
+    Nothing is yielded if all such nodes are among the IDs `threatened`, whose fencing another statement predicts.
+    """
+    forecasts = tuple(forecast_quorum_loss(state, now_ns))
+    if any(forecast.node not in threatened for forecast in forecasts):
+        excluded = _find_stalled_nodes(state, now_ns).union(threatened)
+        staying_quorate = tuple(
+            nodeid
+            for nodeid, node in state.nodes.items()
+            if node.quorate and nodeid not in excluded and count_reachable_votes(state, nodeid, excluded) >= node.quorum
+        )
+        resets = tuple(reset for loss in forecasts if (reset := forecast_fencing_after(state, loss, now_ns)))
+        yield QuorumLossPredicted(forecasts, staying_quorate, resets, now_ns, has_qdevice=state.qdevice is not None)
+
+
+def report_lost_writes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about successful writes to /etc/pve that no node has anymore, if there are any.
+
+    Only writes that were lost within `SHOW_LOST_WRITE_NS` before the virtual time `now_ns` count. A loss is no
+    longer reported once the user has started another write, because it would seem to be about that write.
+    """
+    last_start_ns = max((write.started_ns for number, write in state.writes.items() if number >= 0), default=0)
+    recent = (write for write in state.files.lost_writes if now_ns - write.lost_ns < SHOW_LOST_WRITE_NS)
+    lost = sorted((write for write in recent if last_start_ns <= write.lost_ns), key=lambda write: -write.write)
+    if lost:
+        yield WritesLost(tuple(write.path for write in lost), lost[0].node)
+
+
+# The QDevice
+
+
+class QdeviceUnreachable(Statement, frozen=True):
+    """A statement that the nodes with the IDs `nodes` can't reach the QDevice, and have no spare vote for quorum."""
+
+    nodes: tuple[int, ...]
+
+
+class QdeviceOffline(Statement, frozen=True):
+    """A statement that the simulated QNetd host is off. The nodes with the IDs `nodes` still count its last vote."""
+
+    nodes: tuple[int, ...]
+
+
+class QdeviceLossLogged(Statement, frozen=True):
+    """A statement that the logs of the nodes with the IDs `nodes` have reported the loss of the QDevice."""
+
+    nodes: tuple[int, ...]
+
+
+class QdeviceVoteMissing(Statement, frozen=True):
+    """A statement that, in a capture, the nodes with the IDs `nodes` don't have the QDevice's vote."""
+
+    nodes: tuple[int, ...]
+
+
+class QdeviceKeepsQuorum(Statement, frozen=True):
+    """A statement that the nodes with the IDs `nodes` have quorum only because of the QDevice's vote."""
+
+    nodes: tuple[int, ...]
+
+
+def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement if some nodes have quorum only because of the QDevice's vote."""
+    # Until the members of a new membership have exchanged their votes, the totals are those of the old one.
+    nodes = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorum_ring_id == node.ring_id]
+    if dependent := tuple(
+        nodeid
+        for nodeid, node in nodes
+        if node.quorate and node.qdevice_votes and count_votes(state, node.members) < node.quorum <= node.votes
+    ):
+        yield QdeviceKeepsQuorum(dependent)
+
+
+def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a warning if the QDevice is offline or lost. Mention if the quorate nodes have no spare vote left."""
+    if not state.is_simulated and (vote := read_qdevice(state, now_ns)).status is Status.VOTE_MISSING:
+        yield QdeviceVoteMissing(vote.nodes)
+    lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")
+    if logged := tuple(node.info.nodeid for node in lost if now_ns > node.qdevice_voted_ns):
+        yield QdeviceLossLogged(logged)
+    quorate = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and state.qdevice is not None]
+    disconnected = [(nodeid, node) for nodeid, node in quorate if not is_connected_to_qdevice(state, nodeid)]
+    if disconnected and all(count_reachable_votes(state, nodeid) == node.quorum for nodeid, node in disconnected):
+        yield QdeviceUnreachable(tuple(nodeid for nodeid, _ in disconnected))
+    elif state.qdevice is not None and not state.qdevice.powered:
+        yield QdeviceOffline(tuple(nodeid for nodeid, node in quorate if node.corosync_alive and node.qdevice_votes))
