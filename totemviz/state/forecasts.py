@@ -173,7 +173,7 @@ def _is_in_sound_majority(state: ClusterState, nodeid: int) -> bool:
 def _is_ready_to_disarm(state: ClusterState, nodeid: int) -> bool:
     """Return whether a simulated node is shutting down with only frozen guests, so that its LRM can disarm and exit."""
     guests = (guest for guest in state.guests.values() if guest.home == nodeid and guest.state)
-    is_idle = all(guest.state == "freeze" and nodeid not in guest.runs_on for guest in guests)
+    is_idle = all(guest.state == "freeze" for guest in guests)
     return state.is_simulated and state.nodes[nodeid].is_shutting_down and is_idle
 
 
