@@ -31,7 +31,7 @@ STARTUP_NS = 10 * SECOND
 """The time that the nodes take to start. Earlier log lines are irrelevant to the incident."""
 
 _DELAY_PREFIX = re.compile(r"→ (?:\S+ \S+ later, )?")
-_NODE_FIELDS = ("node", "nodes", "source", "target")
+_NODE_FIELDS = ("node", "nodes", "source", "target", "local_disks")
 _NODE_ID_IN_NAME = re.compile(r"(?<=\bpve)[1-9]\b|(?<=\b1)[1-9](?=0\b)")
 """Matches the node ID in a node name or guest ID, such as the 3 in `pve3` and `vm:130`."""
 
@@ -64,7 +64,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         end: The events that are the outcomes of the incident, in order, each given as an `EventPattern` (an event kind
             and the values of its fields). Their causal chains explain the incident.
         start: The virtual time of the problem report, or 0 for the lesson's start time.
-        staged: The number of initial interventions that are only setup, and aren't explained.
+        local_disks: The IDs of the nodes whose guests have their disks on local storage.
         prevented_by: The repairs that reduce the damage. If there are any, the learner can try every repair.
         as_hardware_faults: The same faults as failures of a switch or a port, which affect a second link and a QDevice
             correctly. They replace `interventions` when a repair is tried. If this is empty, nothing is replaced.
@@ -81,7 +81,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
     interventions: tuple[AnyIntervention, ...]
     start: Duration = Duration(0)
     node_count: int = 3
-    staged: int = 0
+    local_disks: tuple[int, ...] = ()
     prevented_by: tuple[Repair, ...] = ()
     as_hardware_faults: tuple[AnyIntervention, ...] = ()
 
@@ -90,8 +90,8 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         return self.fix if topic == "fix" else self.cause
 
     def find_intervention_events(self, timeline: Timeline) -> list[Event]:
-        """Return the intervention events in a timeline, except those that only set up the incident."""
-        return [event for event in timeline if isinstance(event.body, Intervened)][self.staged :]
+        """Return the intervention events in a timeline."""
+        return [event for event in timeline if isinstance(event.body, Intervened)]
 
     def render_text(self, text: str, timeline: Timeline) -> str:
         """Replace the `{variant:NAME}` placeholders in lesson text with the text of this variant.

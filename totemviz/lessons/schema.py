@@ -240,7 +240,8 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
             for step in self.steps
         )
         cluster = msgspec.structs.replace(self.scenario.cluster, nodes=remapped.node_count)
-        ha = msgspec.structs.replace(self.scenario.ha, nodes=tuple(range(1, remapped.node_count + 1)))
+        nodeids = tuple(range(1, remapped.node_count + 1))
+        ha = msgspec.structs.replace(self.scenario.ha, nodes=nodeids, local_disks=remapped.local_disks)
         interventions = _mark_scripted(remapped.interventions)
         scenario = msgspec.structs.replace(self.scenario, cluster=cluster, ha=ha, interventions=interventions)
         scenario, conf = resolve_scenario(scenario, str(self.path))
