@@ -153,7 +153,13 @@ def test_a_failed_migration_is_no_longer_pending_before_the_master_notices() -> 
     session = simulate(35, *faults, nodes=5)
     assert session.cursor.state.guests["vm:120"].state == "migrate"
     assert "requested the migration" not in read_headline(session)
+    assert not session.cursor.state.guests["vm:120"].is_migration_manual
     assert "120 ▸" not in read_cluster(session)
+
+
+def test_a_migration_that_ha_began_is_not_mistaken_for_the_users_move() -> None:
+    move = "rename node=1 path=nodes/pve2/qemu-server/120.conf to=nodes/pve3/qemu-server/120.conf at=10s"
+    assert "HA tried to migrate VM 120, but that failed." in read_headline(simulate(50, move, nodes=3))
 
 
 def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:

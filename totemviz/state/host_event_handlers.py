@@ -451,7 +451,7 @@ def on_guest_copy_changed(state: ClusterData, event: ev.Event, body: ev.GuestCop
     if (guest := state.guests.get(body.guest)) and event.node in guest.runs_on:
         _update_guest(state, body.guest, copy_target=body.target if body.is_copying else 0)
     if guest and body.is_copying:
-        _update_guest(state, body.guest, migration_failed_ns=-1)
+        _update_guest(state, body.guest, migration_failed_ns=-1, is_migration_manual=True)
 
 
 def on_guest_migration_failed(state: ClusterData, event: ev.Event, body: ev.GuestMigrationFailed) -> None:
@@ -473,7 +473,9 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
         if not state.is_simulated:
             outdated_facts.apply_guest_request(state, body)
         if new in MIGRATING_STATES and state.is_simulated:
-            _update_guest(state, body.name, migration_source=guest.home, migration_failed_ns=-1)
+            _update_guest(
+                state, body.name, migration_source=guest.home, migration_failed_ns=-1, is_migration_manual=False
+            )
         elif guest.migration_source:
             has_failed = guest.home == guest.migration_source and new not in ("fence", "ignored")
             _update_guest(state, body.name, migration_source=0, migration_failed_ns=event.time_ns if has_failed else -1)

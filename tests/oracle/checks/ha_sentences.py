@@ -435,6 +435,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA doesn't restart or move a guest in that state": is_general,
     "HA has requested the migration of <guests>": lambda claim: claim.ha_states & {"migrate", "relocate"},
     "The migration of <guests> failed": has_migration_failed,
+    "HA tried to migrate <guests>, but that failed": lambda claim: (
+        claim.sample.world.has_ha and has_migration_failed(claim)
+    ),
     "The migration of <guests> to <nodes> is in progress": lambda claim: (
         claim.sample.find_manual_migrations().get(claim.guest) == claim.node.nodeid
     ),

@@ -155,7 +155,7 @@ MOVE_BY_HAND = do.RenameFile(
 @pytest.mark.parametrize(
     ("at_s", "faults", "expected"),
     [
-        (30, (MIGRATE_TO_C, do.CutPower(at=at(9), node=3)), "The migration of VM 110 failed."),
+        (30, (MIGRATE_TO_C, do.CutPower(at=at(9), node=3)), "HA tried to migrate VM 110, but that failed."),
         (30, (do.RunHaManager(at=at(5), node=1, command="crm-command migrate vm:110 pve1"),), "ignored the command"),
         (70, (MOVE_BY_HAND,), "VM 120 is running, but in the HA state “error”."),
     ],

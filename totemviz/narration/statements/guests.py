@@ -114,9 +114,13 @@ class MigrationInProgress(Statement, frozen=True):
 
 
 class MigrationsFailed(Statement, frozen=True):
-    """A statement that the latest attempts to move the guests with the HA service IDs `guests` have failed."""
+    """A statement that the latest attempts to move the guests with the HA service IDs `guests` have failed.
+
+    `is_manual` is true if the user started these migrations, and false if HA did.
+    """
 
     guests: tuple[str, ...]
+    is_manual: bool
 
 
 def report_ha_failures(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -127,8 +131,11 @@ def report_ha_failures(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     since_ns, refusal = max(0, now_ns - SHOW_FAILURE_NS), state.refused_command
     if refusal is not None and isinstance(refusal.body, ev.HaCommandIgnored) and refusal.time_ns >= since_ns:
         yield EventOccurred(refusal)
-    if names := tuple(name for name, guest in state.guests.items() if guest.migration_failed_ns >= since_ns):
-        yield MigrationsFailed(names)
+    failed = [guest for guest in state.guests.values() if guest.migration_failed_ns >= since_ns]
+    for is_manual in sorted({guest.is_migration_manual for guest in failed}):
+        yield MigrationsFailed(
+            tuple(guest.name for guest in failed if guest.is_migration_manual == is_manual), is_manual
+        )
 
 
 def report_migrations(state: ClusterState) -> Iterator[Statement]:
