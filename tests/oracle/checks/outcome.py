@@ -39,7 +39,12 @@ def _compare_nodes(sample: Sample, outcome: Outcome) -> Iterator[str]:
             lambda node: node.ring is not None and not _is_settled(node),
         ),
         "quorate": (
-            lambda node: node.quorum_verdicts == {True} and not _is_outvoted(sample, node),
+            # The verdict of a node that has yet to count the votes of its new membership can be from before a removal.
+            lambda node: (
+                node.quorum_verdicts == {True}
+                and not _is_outvoted(sample, node)
+                and (_is_settled(node) or not node.is_operational)
+            ),
             lambda node: True in node.quorum_verdicts,
         ),
         "inquorate": (
