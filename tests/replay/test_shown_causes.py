@@ -379,3 +379,40 @@ def test_card_counts_only_the_timeouts_before_the_removal(tmp_path: Path, later_
     assert "timeout" in screen
     assert "twice" not in screen
     assert len(later_lines) == 1 or "from 18:53:26" not in screen
+
+
+def test_legend_does_not_deny_what_the_sentence_of_a_finding_says(tmp_path: Path) -> None:
+    line = "10:0{}:00+00:00 pve1 pvescheduler[9]: replication: cfs-lock 'file-replication_cfg' error: no quorum!"
+    inputs = open_log(tmp_path, line.format(0), line.format(1))
+    assert "had no quorum" in render_headline(fold(inputs.timeline))
+    assert not re.search("Unknown in this period: .*quorum", draw_lanes(inputs.timeline))
+
+
+@needs_lab_recordings
+def test_nodes_that_are_all_alone_are_a_split() -> None:
+    cards = list_cards(open_files(*sorted((TRACES / "ha" / "h-switch-off").glob("pve[23]*.log"))))
+    assert "cluster splits" in cards
+    assert not any("removed" in card for card in cards)
+
+
+def test_token_warning_and_unchanged_membership_are_shown(tmp_path: Path) -> None:
+    inputs = open_log(
+        tmp_path,
+        "10:00:00+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.9) was formed. Members joined: 2 3",
+        "10:00:00+00:00 pve1 corosync[8]:   [QUORUM] Members[3]: 1 2 3",
+        "10:01:00+00:00 pve1 corosync[8]:   [TOTEM ] Token has not been received in 2737 ms",
+        "10:01:02+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.d) was formed. Members",
+        "10:01:02+00:00 pve1 corosync[8]:   [QUORUM] Members[3]: 1 2 3",
+    )
+    history = History(inputs.timeline)
+    history.update()
+    assert history.data.token_waits.get_peak(0, seconds(100)) == 2_737_000_000
+    assert "membership forms again" in list_cards(inputs)
+
+
+def test_headline_after_a_stated_cause_is_a_sentence(tmp_path: Path) -> None:
+    inputs = open_log(
+        tmp_path,
+        "10:00:00+00:00 pve1 corosync[8]:   [MAIN  ] Could not open /etc/corosync/authkey: No such file or directory",
+    )
+    assert "corosync on pve1 can't start" in render_headline(fold(inputs.timeline))

@@ -74,8 +74,10 @@ class MembershipChanges:
             removed = failed
         elif rival_votes > own_votes:
             removed = members - self.departed
-        else:  # Only a simulation knows that the other half is still running.
-            removed = (failed | members) - self.departed if state.is_simulated else failed
+        elif state.is_simulated or _has_other_side(state, body, running):
+            removed = (failed | members) - self.departed
+        else:  # The recording doesn't show that the other half is still running.
+            removed = failed
         is_already_split = (
             not is_majority and bool(removed) and removed == failed and bool((running & self.departed) - members)
         )
@@ -121,6 +123,12 @@ def _has_joined_others(state: ClusterState, nodeid: int, observer: int) -> bool:
     """Return whether a simulated node has restarted and joined others before `observer` reports that it left."""
     node = state.nodes[nodeid] if state.is_simulated else None
     return node is not None and node.corosync_alive and len(node.members) > 1 and observer not in node.members
+
+
+def _has_other_side(state: ClusterState, body: MembershipInstalled, running: set[int]) -> bool:
+    """Return whether a running node that is missing from a membership is known to have formed another one."""
+    memberships = (state.nodes[nodeid].members for nodeid in running.intersection(body.unannounced))
+    return any(peers and set(peers).isdisjoint(body.members) for peers in memberships)
 
 
 def _might_be_running(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:

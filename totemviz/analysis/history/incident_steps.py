@@ -115,6 +115,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         inferred_verb: The `verb` of a step that a recording only implies, or "" if it is the same.
         undone_verb: The `verb` of a recovery after which the fault has returned, or "" if the step is no such recovery.
         is_outcome: Whether the step belongs in a one-line summary of the run.
+        also_about: A component other than `place` that the step's finding says something about, or "".
     """
 
     subject: str
@@ -127,6 +128,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     plural_verb: str = ""
     inferred_verb: str = ""
     undone_verb: str = ""
+    also_about: str = ""
     process: str = ""
 
 

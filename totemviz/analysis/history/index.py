@@ -67,7 +67,7 @@ class History(IncrementalIndex):
         ):
             self._handlers.setdefault(body_type, []).append(handler)
         if not data.is_simulation:
-            self._handlers[Log] = [data.add_log_line]
+            self._handlers.setdefault(Log, []).append(data.add_log_line)
 
     def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
         # This loop runs for every event, so it avoids the method call of the base class.

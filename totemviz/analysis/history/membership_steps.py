@@ -36,6 +36,8 @@ class MembershipSteps:
         """When each node formed its current membership, if the members are the same as in the previous one."""
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each recorded node was first seen in a membership with others."""
+        self._logged_members: dict[int, tuple[int, ...]] = {}
+        """The members of the latest membership in each node's log."""
 
     def add_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add the steps for a membership that a node has installed."""
@@ -45,8 +47,8 @@ class MembershipSteps:
             self._add_repeated_membership(event, body)
         elif self._data.source is TimelineSource.CAPTURE:
             self._note_captured_members(event, body)
-        elif self._data.source is TimelineSource.LOG and body.members[1:]:
-            self._member_since_ns.setdefault(event.node, event.time_ns)
+        elif self._data.source is TimelineSource.LOG:
+            self._note_logged_members(event, body)
 
     def forget_process(self, node: int) -> int | None:
         """Note that a node's corosync process has ended, and return since when a recording showed it as a member."""
@@ -97,11 +99,23 @@ class MembershipSteps:
             elif event.time_ns - latest[0].last_ns > SECOND:
                 latest[0].repeats_ns.append(event.time_ns)
 
-    def _note_captured_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        is_unchanged = not (body.left or body.joined or self._data.facts.state.nodes[event.node].is_ring_inherited)
+    def _add_unchanged_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Add a step if no node joined or left a recorded membership, and no other step explains that membership."""
+        is_unchanged = not (body.left or body.joined)
         if is_unchanged and not self._chain.find_recent(_REFORMING_KINDS, event.time_ns - RECURRENCE_WINDOW_NS):
             causes = self._chain.find_causes(event, can_add=False)
             self._chain.add("formed_again", event, causes=[cause for cause in causes if cause.kind == "token_timeout"])
+
+    def _note_logged_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        if body.members[1:]:
+            self._member_since_ns.setdefault(event.node, event.time_ns)
+            if not event.inferred and self._logged_members.get(event.node) == body.members:
+                self._add_unchanged_membership(event, body)
+        self._logged_members[event.node] = body.members
+
+    def _note_captured_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        if not self._data.facts.state.nodes[event.node].is_ring_inherited:
+            self._add_unchanged_membership(event, body)
         for node in set(body.left) - set(body.members):
             self._member_since_ns.pop(node, None)
         for node in body.members if body.members[1:] else ():

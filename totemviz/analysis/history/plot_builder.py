@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from operator import itemgetter
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
@@ -16,10 +17,13 @@ from totemviz.state.rings import find_rings
 from totemviz.totem import effects as totem
 from totemviz.totem.states import TOKEN_LOSS_REASONS, GatherReason
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 JOIN_SETTLING_NS = 2 * SECOND
 """For this long after a node joins, retransmits are normal, because some of its links are still coming up."""
+
+_TOKEN_WARNING = re.compile(r"Token has not been received in ([0-9]{1,9}) ms")
+"""The line that corosync logs about a late token (`timer_function_orf_token_warning`)."""
 
 
 class PlotBuilder:
@@ -68,6 +72,8 @@ class PlotBuilder:
             self.handlers[ev.DatagramSent] = self._on_packet_captured
         if data.source is TimelineSource.CAPTURE:
             self.handlers[totem.TokenPassed] = self._on_token_forwarded
+        if data.source is TimelineSource.LOG:
+            self.handlers[totem.Log] = self._on_line_logged
 
     def add_change(self, change: FactChange) -> None:
         """End the waits of a node that is offline. A corosync that is blocked doesn't wait for the token either."""
@@ -100,6 +106,14 @@ class PlotBuilder:
     def _on_token_forwarded(self, event: ev.Event, body: totem.TokenPassed) -> None:
         if event.cause == ev.NO_CAUSE and event.node in self._data.token_waits.open_waits:
             self._data.token_waits.restart(event.node, event.time_ns)  # The capture doesn't show the token's arrival.
+
+    def _on_line_logged(self, event: ev.Event, body: totem.Log) -> None:
+        """Record the wait that a token warning states. A warning after the timeout can be due to a pause instead."""
+        if event.inferred or not (warning := _TOKEN_WARNING.match(body.text)):
+            return
+        waited_ns, timeout_ns = int(warning[1]) * MS, self._data.get_timeout_ns("token", event.time_ns)
+        if waited_ns <= timeout_ns or not timeout_ns:
+            self._data.token_waits.add_wait(event.time_ns - waited_ns, event.time_ns)
 
     def _on_packet_captured(self, event: ev.Event, body: ev.DatagramSent) -> None:
         if body.kind == "mcast":  # If the sender's token visits are captured, they list its retransmits.
@@ -189,7 +203,7 @@ class PlotBuilder:
         if step.last_ns <= self._timed_out_ns.get(event.node, -1) < event.time_ns:
             step.repeats_ns.append(event.time_ns)
         self._timed_out_ns[event.node] = event.time_ns
-        # This is the only wait for the token that a log proves. A timer that fired late doesn't date it.
+        # A logged timeout proves a wait for the token, but a timer that fired late doesn't date that wait.
         if data.source is TimelineSource.LOG and late_since_ns is None:
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns

@@ -299,7 +299,8 @@ class StepBuilder:
             step.add_guest(event, body.guest)
         role, weight = (StepRole.WARNING, 4) if body.is_harmless else (StepRole.PROBLEM, 7)
         role = StepRole.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
-        step.custom_type = StepType(_to_template(body.subject), _to_template(body.summary), role, weight, body.lane)
+        subject, verb = _to_template(body.subject), _to_template(body.summary)
+        step.custom_type = StepType(subject, verb, role, weight, body.lane, also_about=body.also_about)
 
     def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
         cause = self._chain.by_event.get(event.cause)

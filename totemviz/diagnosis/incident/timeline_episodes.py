@@ -60,14 +60,18 @@ class CardText(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         summary: The second line of the card, "" if the finding gets no card, or None for the name of its kind.
         lane: The component of the node in whose lane the card is marked, such as `disk`, or "".
         summaries: The second line of the card for each case of the finding to which `summary` doesn't apply.
+        also_about: For each case of the finding whose sentence is also about a component other than `lane`, its name.
         origins: For each case of the finding whose lines state its cause, the two lines of a card for that cause.
+        effect: The sentence for the finding's own card, if the card of its origin has taken the finding's sentence.
     """
 
     subject: str = "{node}"
     summary: str | None = None
     lane: str = ""
     summaries: dict[str, str] = {}
+    also_about: dict[str, str] = {}
     origins: dict[str, tuple[str, str]] = {}
+    effect: str = ""
 
 
 CARD_TEXTS = defaultdict(
@@ -366,8 +370,9 @@ class EpisodeBuilder:
         templates = get_finding_templates(finding)
         text = render_finding(templates.onset or templates.template, finding, self.history)
         description = text.partition(". ")[0].removesuffix(".").replace("`", "")
+        body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, description=description)
         for guest in guests or [""]:
-            body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, guest, description)
+            body = replace(body, guest=guest, also_about=card.also_about.get(finding.case, ""))
             own_lines = (line for line in finding.evidence if guest and guest in line.values)
             line = entry or next(own_lines, finding.first_entry)
             cards += [self.events.add(line, node, body, inferred=line is None) for node in nodes]
@@ -392,7 +397,7 @@ class EpisodeBuilder:
                 subject, summary = spec.origins[finding.case]
                 body = replace(card.body, finding=finding.case, subject=subject, summary=summary, is_harmless=False)
                 origin = self.events.add_at(card.time_ns, card.position - 0.25, card.node, body, inferred=card.inferred)
-                card.body = replace(card.body, description="")  # The first event already has this text.
+                card.body = replace(card.body, description=spec.effect)
                 # The card has the time of its cause's line, although its own line can be later.
                 card.inferred |= any(line.time_ns - finding.time_ns >= SECOND for line in finding.evidence)
             self.add_episode(finding, [origin, card])

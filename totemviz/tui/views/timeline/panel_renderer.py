@@ -315,7 +315,8 @@ class PanelRenderer:
 
     def _draw_legend(self, y: int) -> None:
         parts = ["≈ means inferred, not recorded."]
-        known = {*self.rows.components, *(step.type.place for step in self._steps)}
+        known = {name for step in self._steps for name in (step.type.place, step.type.also_about)}
+        known.update(self.rows.components)
         nodes = self.surface.data.start.nodes
         if doubtful := ", ".join(node.name for node in nodes if node.might_be):
             parts.append(f"Might also appear under another name: {doubtful}.")

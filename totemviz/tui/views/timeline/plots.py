@@ -331,7 +331,7 @@ class TokenPlot:
     def _describe_calm_periods(self, verdicts: list[_Wait], peak: range) -> None:
         surface, bottom = self._surface, self._top + self._height - 1
         if surface.data.source is TimelineSource.LOG:
-            labels = ["logs show only the waits that time out"]
+            labels = ["only logged waits are shown"]
             _annotate(surface, bottom, [not wait_ns for wait_ns in self._waits_ns], labels, Tone.FAINT)
             return
         y = bottom - math.ceil(self._get_normal_wait_ns(surface.cursor_ns) / 1.2 / self._row_ns - 0.06)
