@@ -49,7 +49,9 @@ class WriteRules(NetworkRules, ProcessRules):
             stop = self._find_previous(ev.Intervened, ("stop_services", event.node), event)  # It unmounts first.
             return Cause(max(ended, stop), "pmxcfs isn't running")
         if -body.result == Errno.EEXIST:
-            return Cause(self._find_competing_change(event, body), "the name is already in use")
+            if (competing := self._find_competing_change(event, body)) >= 0:
+                return Cause(competing, "the name is already in use")
+            return Cause(self._find_previous(ev.WriteStarted, (event.node, body.write), event))
         if -body.result == Errno.EIO and (fault := self._find_database_fault(event)):
             return fault
         if -body.result == Errno.EBUSY and (left := self._find_exit_from_group(event)) >= 0:
