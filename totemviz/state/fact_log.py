@@ -40,7 +40,7 @@ BRIEF_NS = 250 * MS
 """A simulated or captured membership change that is shorter than this is routine, and so is a simulated block."""
 
 LINK_DETECTION_NS = 5 * SECOND
-"""The longest time that knet takes to notice a link failure that a recording dates by a late token."""
+"""The maximum delay between a late token in a recording and knet's detection of the link failure."""
 
 NEVER_NS = 2**62
 

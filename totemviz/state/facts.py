@@ -330,7 +330,7 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
 
 
 def _read_running_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
-    """Return whether a corosync that isn't known to have a problem is known to run."""
+    """Return whether corosync is known to be running. The caller must have ruled out any known problem."""
     is_isolated = node.state == "SILENT" and node.get_silence(now_ns) == "cut off"
     if is_isolated and not state.is_from_logs:
         return Fact(Status.RUNNING, is_inferred=True)  # A capture reports an isolation only if the node kept running.

@@ -148,7 +148,7 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
     """Return a forecast for each node whose watchdog is counting down, with the earliest reset first.
 
     The rounds of the nodes are seconds apart. A node whose watchdog gets no updates for the same reason is included
-    before its update is overdue, because it would otherwise seem to be spared, unless it probably is.
+    before its update is overdue, so that it doesn't look safe. Nodes that are likely to survive are omitted.
     """
     watchdogs = {nodeid: read_watchdog(node, now_ns) for nodeid, node in state.nodes.items()}
     causes = {dog.cause for dog in watchdogs.values()}

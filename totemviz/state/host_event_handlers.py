@@ -493,7 +493,7 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
 
 
 def _record_node_state(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:
-    """Record since when the HA master misses a node. A new master also misses the nodes that its status lacks."""
+    """Record when the HA master marks a node as missing. For a new master, this includes nodes not in its status."""
     master = state.nodes.get(event.node) if state.is_simulated else None
     is_first_round = master is not None and master.crm_since_ns == event.time_ns
     for nodeid, node in state.nodes.items():

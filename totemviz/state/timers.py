@@ -69,7 +69,8 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
     if node.state == "GATHER":
         join_ns, gather_ns = _find_gather_timer_starts(node, state, timeline)
         add(totem.TotemTimer.JOIN.value, "join", join_ns)
-        add(totem.TotemTimer.CONSENSUS.value, "consensus", gather_ns)
+        if gather_ns >= 0 and (length_ns := node.consensus_deadline_ns - gather_ns) > 0:  # A reload doesn't change it.
+            timers.append(RunningTimer(totem.TotemTimer.CONSENSUS.value, length_ns, node.consensus_deadline_ns))
     elif node.state in ("OPERATIONAL", "RECOVERY"):
         sent_ns, held_ns = _find_token_timer_starts(node, state, timeline)
         add(totem.TotemTimer.TOKEN_RETRANSMIT.value, "token_retransmit", sent_ns)

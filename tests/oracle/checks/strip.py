@@ -122,7 +122,6 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     ),
     f"(?:shortest(?: token timeout| timeout|)|token timeout|timeout|limit) {_DURATION}": is_timeout,
     "no token while a membership forms|membership forms|forming": is_forming,
-    "limit": lambda *_: True,  # This only names the line of the threshold.
     f"longest wait {_DURATION}": lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
     _DURATION: lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
 }

@@ -110,7 +110,7 @@ class WriteRules(NetworkRules, ProcessRules):
         return self._find_previous(pmxcfs.ChangeApplied, (event.node, name), self.timeline[refused])
 
     def _find_read_only_cause(self, event: Event) -> Cause | None:
-        """Find the loss of quorum or the exit of corosync because of which pmxcfs refuses a write."""
+        """Find the loss of quorum or the exit of corosync that made pmxcfs refuse a write."""
         lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
         latest, synced = self._find_previous(corosync.QuorumChanged, event.node, event), self._find_last_sync(event)
         if lost < 0:

@@ -384,7 +384,7 @@ class HostLabels:
         return LayerLabels(problem or self._label_pmxcfs_finding(), memdb)
 
     def _label_pmxcfs_finding(self) -> Label:
-        """Return the words of a card in the pmxcfs lane, but only at its own time, because its end is unknown."""
+        """Return the label for a pmxcfs finding, only at the time of its event, because its duration is unknown."""
         event = self._state.last_notable_event
         if event is None or (event.node, event.time_ns) != (self._nodeid, self._now_ns):
             return NO_LABEL

@@ -24,6 +24,8 @@ _FLAT_FILLS = {LaneSeverity.FAULT: "█", LaneSeverity.WARNING: "▒"}
 """The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
 
 _MAX_LEFT_LABEL_WIDTH = 30
+_LABEL_MARGINS = 7
+"""The columns that a label on a line needs besides its text, for spaces and a piece of the line on each side."""
 _MAX_ARROW_GAP = 3
 """The number of columns between a bar and a label that points to it, which leaves room for a step's number."""
 
@@ -220,18 +222,19 @@ class LanePainter:
     def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
         """Draw the label of a short bar at the start of the following span, and return the rest of that span.
 
-        The label points to the bar and says that its state is over. If the span's own label doesn't fit as well, it
-        gives way to a fault, because a line needs less explanation than a bar, but not to a mere warning.
+        The label points to the bar and says that its state is over. If only one label fits, the label of a fault
+        replaces that of the following span. The label of a warning is omitted instead.
         """
         surface = self._surface
         end = surface.axis.width if self._is_latest(following) else following.end
         room = surface.find_room(bar.y, following.start, end)
-        spare = min(room.stop, following.end) - room.start - min(map(cell_len, following.state.labels), default=0) - 7
+        own_width = min(map(cell_len, following.state.labels), default=0) + _LABEL_MARGINS
+        spare = min(room.stop, following.end) - room.start - own_width
         is_warning = bar.span.state.severity is LaneSeverity.WARNING
         # The shortest label of a warning, such as `pending`, is too vague to stand apart from its bar.
-        choices = bar.choices[:2][-1:] if is_warning else bar.choices[-2:]
+        choices = (bar.choices[1:2] or bar.choices) if is_warning else bar.choices[-2:]
         texts = [f"◂ {word}: {choice} " for word in ("earlier", "was") for choice in choices]
-        text = choose_label(texts, spare) or choose_label(texts[-1:], 0 if is_warning else len(room))
+        text = choose_label(texts, spare) or ("" if is_warning else choose_label(texts[-1:], len(room)))
         if not text or room.start > following.start + _MAX_ARROW_GAP:
             return following
         surface.put(room.start, bar.y, text, Tone.FAINT if bar.color is Tone.FAINT else Tone.DIM)

@@ -271,9 +271,9 @@ class TokenPlot:
     def _label_timeout(self, timeout_ns: int, columns: range) -> None:
         surface = self._surface
         limit = f"{timeout_ns / SECOND:g} s"
-        labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}", "limit")
+        labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}")
         if self._is_shortest[columns.start]:
-            labels = (f"shortest token timeout {limit}", f"shortest timeout {limit}", f"shortest {limit}", "limit")
+            labels = (f"shortest token timeout {limit}", f"shortest timeout {limit}", f"shortest {limit}")
         if surface.data.are_timeouts_assumed:
             labels = (f"token timeout unknown, {limit} assumed", f"assumed timeout {limit}", "timeout ?")
         if not timeout_ns:

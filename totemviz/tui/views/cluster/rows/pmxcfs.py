@@ -84,7 +84,7 @@ def _draw_header(card: Card) -> None:
 
 
 def _names_file_for_all(card: Card) -> bool:
-    """Return whether this card gives up its heading for the name of the file. The last card with no status does."""
+    """Return whether the file name replaces this card's heading. This applies to the last card without a status."""
     quiet = [node for node in card.scene.nodes.values() if node.value and not node.pmxcfs.state]
     return card.has_neighbors and bool(quiet) and card.node is quiet[-1]
 
