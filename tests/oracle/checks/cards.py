@@ -77,7 +77,7 @@ def check_causes(sample: Sample) -> Iterator[str]:
     """Check that both the arrows and the explanation of each problem lead back to an action.
 
     A write has no card, so there can't be an arrow to a write that fails before the first card of an action, or
-    because an earlier write has taken its name.
+    because an earlier write has taken its name. The creation of a guest has no card either.
     """
     history = sample.history
     first_id = min((step.event_id for step in history.steps if step.type.role is StepRole.ACTION), default=math.inf)
@@ -85,7 +85,8 @@ def check_causes(sample: Sample) -> Iterator[str]:
         card = " ".join(history.describe(step))
         has_arrow = any(cause.type.role is StepRole.ACTION for cause in history.explain(step.event_id, ""))
         is_due_to_write = step.kind == "name_in_use" or (step.kind == "write_failed" and step.event_id < first_id)
-        if not (has_arrow or is_due_to_write):
+        command = history.timeline[history.timeline[step.event_id].cause] if step.kind == "command_failed" else None
+        if not (has_arrow or is_due_to_write or (command and command.body.action == "create_guest")):
             yield f"no arrow leads from an action to “{card}” at {step.time_ns} ns"
         if (root_kind := build_causal_chain(history.graph, step.event_id).root_kind) != "done":
             yield f"the explanation of “{card}” at {step.time_ns} ns has the root {root_kind}"
