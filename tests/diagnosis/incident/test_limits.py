@@ -278,3 +278,14 @@ def test_two_disabled_services_are_not_merged_into_one_without_a_name(tmp_path):
     (tmp_path / "paste.txt").write_text("\n".join(map(status.format, ("pve-ha-lrm", "pve-ha-crm"))))
     report = run_totemviz("explain", tmp_path / "paste.txt").stdout
     assert "is disabled" in report and "?" not in report
+
+
+def test_the_summary_of_a_token_timeout_mentions_the_retransmits_before_it(tmp_path: Path) -> None:
+    log = tmp_path / "journal.txt"
+    log.write_text(
+        "Nov 22 22:13:40 pve1 corosync[900]: [TOTEM ] Retransmit List: a1 a2 a3\n"
+        "Nov 22 22:13:52 pve1 corosync[900]: [TOTEM ] A processor failed, forming new configuration: "
+        "token timed out (3650ms), waiting 4380ms for consensus.\n"
+    )
+    summary = run_totemviz("explain", log).stdout.partition("\n\n")[0]
+    assert "after retransmits of at least 3 messages" in " ".join(summary.split())
