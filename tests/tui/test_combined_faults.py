@@ -162,6 +162,12 @@ def test_a_migration_that_ha_began_is_not_mistaken_for_the_users_move() -> None:
     assert "HA tried to migrate VM 120, but that failed." in read_headline(simulate(50, move, nodes=3))
 
 
+def test_a_recovery_without_a_token_is_not_shown_as_working() -> None:
+    session = simulate(14, "drop_token count=40 at=10s", nodes=5)
+    assert "waits for the first token of the new membership" in read_headline(session)
+    assert not re.search(r"┆.*commit token", read_cluster(session))
+
+
 def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:
     session = simulate(30, "restart_service node=2 process=pmxcfs downtime=35s at=5s", nodes=3)
     assert "the restart ends before the deadline" in read_headline(session)

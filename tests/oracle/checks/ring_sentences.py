@@ -24,8 +24,8 @@ from totemviz.narration.statements import nodes, quorum, ring, writes
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.interventions import FailSwitch, FlapLink
 from totemviz.state.stall_detection import STALL_NS
-from totemviz.totem.effects import StateEntered, TotemTimer
-from totemviz.totem.states import COMMIT, GATHER
+from totemviz.totem.effects import StateEntered, TokenReceived, TotemTimer
+from totemviz.totem.states import COMMIT, GATHER, RECOVERY
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
@@ -343,6 +343,12 @@ def is_switch_down(sample: Sample, named: Nodes | None = None) -> bool:
     return all(world.network.links[pair].cut for pair in pairs)
 
 
+def waits_for_first_token(sample: Sample, named: Nodes) -> bool:
+    """Return whether a node is in recovery, and hasn't received a token of its new ring."""
+    tokens = (event for event in sample.list_events(TokenReceived) if event.node == named[0].nodeid)
+    return named[0].is_in(RECOVERY) and all(event.body.ring_id != named[0].ring.ring_id for event in tokens)
+
+
 def was_name_in_use(sample: Sample) -> bool:
     """Return whether the node's client got EEXIST for the write that has just ended, or else for the latest write."""
     results = [event for event in sample.list_events(ev.WriteFinished) if event.body.write > 0]
@@ -498,6 +504,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "The guests run from the start of the simulation": lambda sample: any(
         event.time_ns == 0 for event in sample.list_events(ev.GuestStarted)
     ),
+    "Recovery: @ waits for the first token of the new membership": waits_for_first_token,
     "Commit: @ waits for the commit token to return": each(lambda node: node.is_in(COMMIT)),
     # The token
     "@ resends it at least every #": resends_token,

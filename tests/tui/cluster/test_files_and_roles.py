@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from tests.sim.runs import run_cluster
 from tests.tui.cluster.situations import at, set_memory, simulate
 from tests.tui.cluster.test_combined_states import draw, get_scene
 from tests.tui.cluster.test_consistency import read_narration
+from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
+from totemviz.sim.scenario import ClusterSpec
+from totemviz.state.votes import count_qdevice_votes
 from totemviz.state.watched_line import WatchedLine
 
 
@@ -43,9 +47,16 @@ def test_pinned_line_does_not_get_the_status_of_another_file() -> None:
         assert not node.value.solid and not {label.kind for label in node.labels} & {"applied", "not_durable"}
 
 
+def test_the_votes_of_the_qdevice_follow_the_number_of_nodes() -> None:
+    world = run_cluster(15, do.AddNode(at=at(6)), cluster=ClusterSpec(nodes=3, qdevice=True))
+    cursor = Cursor(world.timeline)
+    cursor.move_to(len(world.timeline))
+    assert count_qdevice_votes(cursor.state) == 3
+
+
 @pytest.mark.parametrize("nodes", [4, 5, 6])
 def test_value_comes_with_its_key_and_its_file(nodes: int) -> None:
     text = draw(simulate(6, do.EditConf(at=at(4), node=1, key="totem.token", value="5000"), nodes=nodes))
     lines = [line for line in text.splitlines() if "client" not in line]
     assert "".join(lines).count("config_") >= nodes
-    assert any("corosync.conf" in line and "pmxcfs" in line for line in lines)
+    assert any("pmxcfs corosync…" in line or ("corosync.conf" in line and "pmxcfs" in line) for line in lines)

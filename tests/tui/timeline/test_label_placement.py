@@ -47,6 +47,12 @@ def test_a_clean_shutdown_has_its_own_bar_before_the_node_is_powered_off() -> No
     assert re.search(r"(stopping|stops) *▏ powered off", draw_lane(scene, "host", 120))
 
 
+def test_the_qdevice_is_not_counted_as_a_node() -> None:
+    cut = do.CutLinks(at=seconds(3), nodes=(1, 3, 5, 7, 9, 11))
+    history = simulate(4, cut, cluster=ClusterSpec(nodes=12, qdevice=True))
+    assert not any("7 nodes" in label for label in get_lane(history, 1, Component.NETWORK).current.labels)
+
+
 def test_a_complete_split_is_not_called_partial() -> None:
     cut = do.CutLinks(at=seconds(3), nodes=(1, 3, 5, 7, 9, 11))
     labels = get_lane(simulate(4, cut, cluster=ClusterSpec(nodes=12)), 1, Component.NETWORK).current.labels

@@ -12,7 +12,7 @@ from totemviz.analysis.history.state_lanes import LaneSeverity, LaneState, Speci
 from totemviz.narration.formatting import format_count, format_duration
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import OFFLINE_STATUSES, Component, Fact, Status
-from totemviz.trace.events import WatchdogExpired
+from totemviz.trace.events import WORLD, WatchdogExpired
 
 LANE_TEMPLATES = {
     Status(name): LaneState(
@@ -43,7 +43,8 @@ def _format_fields(
         amounts = {"percent": f"{fact.amount:g}%", "duration": format_duration(int(fact.amount))} if fact.amount else {}
         if fact.is_maximum:
             amounts = {field: f"up to {text}" for field, text in amounts.items()}
-        count = format_count(len(fact.nodes), "node")
+        has_qdevice = WORLD in fact.nodes
+        count = format_count(len(fact.nodes) - has_qdevice, "node") + (" and QDevice" if has_qdevice else "")
         node_count = count if len(count) < len(nodes) and len(fact.nodes) > 1 else ""
         return {"nodes": nodes, "node_count": node_count, "name": fact.name.replace("{node}", nodes), **amounts}
     size = len(fact.memberships[0])

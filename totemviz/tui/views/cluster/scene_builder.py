@@ -14,7 +14,7 @@ from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
-from totemviz.state.stall_detection import measure_silence_ns
+from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
 from totemviz.state.watched_line import WatchedLine, find_watched_line
 from totemviz.state.write_checklist import MAX_CHECKLIST_MESSAGES, WriteChecklist, create_checklist, is_safe_everywhere
 from totemviz.state.writes import WriteProgress
@@ -267,8 +267,11 @@ class _SceneBuilder:
     def _build_token(self, ring: RingGroup) -> TokenScene | None:
         position = ring.position
         if position is None:
-            if self._state.nodes[ring.witness].state not in ("COMMIT", "RECOVERY") or ring.status is RingStatus.NONE:
+            witness = self._state.nodes[ring.witness]
+            if witness.state not in ("COMMIT", "RECOVERY") or ring.status is RingStatus.NONE:
                 return None
+            if self._now_ns - witness.state_since_ns > STALL_NS and "corosync" not in witness.waits:
+                return None  # The node passed the commit token on long ago.
             # A node enters commit and recovery when the commit token reaches it, so the latest one has that token.
             tag = create_label("commit_token", Tone.MEMBERSHIP, "commit token", "commit")
             return TokenScene(TokenMotion.VISITING, ring.witness, (tag,), tone=Tone.MEMBERSHIP)

@@ -62,6 +62,7 @@ def _draw_fuse(card: Card) -> None:
 def _draw_header(card: Card) -> None:
     scene, (state, memdb, _) = card.scene, card.node.pmxcfs
     name = scene.watched.file_name if scene.watched and card.node.value else ""
+    names = [name, f"{name.partition('.')[0]}…"] if "." in name else [name]
     if not scene.shows_ring:
         card.canvas.put(card.put_header("pmxcfs", NO_LABEL).start, card.y, name, Tone.DIM)
         return
@@ -74,19 +75,12 @@ def _draw_header(card: Card) -> None:
             if scene.explains_layers or (scene.names_write_path and has_room)
             else memdb._replace(wordings=memdb.wordings[-1:])
         )
+        if name and len(f" pmxcfs {names[-1]} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} "):
+            state = NO_LABEL  # The value can't be understood without its file, but it can without the version.
     free = card.put_header("pmxcfs", state)
-    card.canvas.put(free.start, card.y, choose_label([name], len(free)), Tone.INK if state.solid else Tone.DIM)
-    if len(name) > len(free) and _names_file_for_all(card):
-        versioned = f"{name.ljust(card.width - len(state.wordings[-1]) - 3)} {state.wordings[-1]}"
-        card.put_line(state._replace(wordings=(versioned, name), tone=Tone.DIM), NO_LABEL, "watched line")
-    elif "memdb" in state.wordings[0]:
+    card.canvas.put(free.start, card.y, choose_label(names, len(free)), Tone.INK if state.solid else Tone.DIM)
+    if "memdb" in state.wordings[0]:
         card.canvas.explain(free.stop, card.y, card.right - free.stop, "memdb")
-
-
-def _names_file_for_all(card: Card) -> bool:
-    """Return whether the file name replaces this card's heading. This applies to the last card without a status."""
-    quiet = [node for node in card.scene.nodes.values() if node.value and not node.pmxcfs.state]
-    return card.has_neighbors and bool(quiet) and card.node is quiet[-1]
 
 
 def _summarize_pmxcfs(_scene: ClusterScene, node: NodeScene) -> Label:
