@@ -17,6 +17,8 @@ from totemviz.api.outcome_text import format_outcome
 from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.narration.headline import render_headline
+from totemviz.narration.statements.quorum import QdeviceKeepsQuorum, report_qdevice_keeps_quorum
+from totemviz.narration.statements.ring import report_membership_phase
 from totemviz.session.simulation import Simulation
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
@@ -166,6 +168,20 @@ def test_a_recovery_without_a_token_is_not_shown_as_working() -> None:
     session = simulate(14, "drop_token count=40 at=10s", nodes=5)
     assert "waits for the first token of the new membership" in read_headline(session)
     assert not re.search(r"┆.*commit token", read_cluster(session))
+
+
+def test_the_vote_of_an_offline_qdevice_is_not_shown_as_lasting() -> None:
+    faults = "pause node=1 process=host duration=40s at=3s", "qdevice_power power=off at=30s"
+    session = simulate(33, *faults, nodes=2, qdevice=True)
+    assert QdeviceKeepsQuorum((2,), is_lapsing=True) in report_qdevice_keeps_quorum(session.cursor.state)
+
+
+@pytest.mark.slow
+def test_a_consensus_timeout_is_not_quoted_if_another_one_expires_much_earlier() -> None:
+    faults = "partition nodes=5 at=2s", "edit_conf node=2 key=totem.token value=8000 at=14s", "heal at=20s"
+    state = simulate(42, *faults, "power_loss node=3 at=35s", nodes=5).cursor.state
+    (gathering,) = report_membership_phase(state, 1, 42 * SECOND)
+    assert gathering.silent == (3,) and gathering.is_contested
 
 
 def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:

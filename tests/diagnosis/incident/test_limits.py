@@ -289,3 +289,13 @@ def test_the_summary_of_a_token_timeout_mentions_the_retransmits_before_it(tmp_p
     )
     summary = run_totemviz("explain", log).stdout.partition("\n\n")[0]
     assert "after retransmits of at least 3 messages" in " ".join(summary.split())
+
+
+def test_a_guest_that_only_failed_to_start_is_not_said_to_be_in_the_error_state(tmp_path: Path) -> None:
+    log = tmp_path / "journal.txt"
+    log.write_text(
+        "Nov 22 01:02:18 pve3 pve-ha-lrm[4]: unable to start service ct:103\n"
+        "Nov 22 01:03:17 pve1 pve-ha-crm[3]: service 'vm:105': state changed from 'started' to 'error'\n"
+    )
+    summary = " ".join(run_totemviz("explain", log).stdout.partition("\n\n")[0].split())
+    assert "start ct:103" in summary and "ct:103 and vm:105 in the error state" not in summary

@@ -177,6 +177,8 @@ def merge_for_template(
     merged, unknown = merge_findings(diagnosis, findings), list[None]()
     if len({*map(get_source, findings)}) == 1:  # Different cases can share a text that differs from the default.
         merged = replace(merged, case=findings[0].case)
+    elif any(finding.values.get("guests") != findings[0].values.get("guests") for finding in findings):
+        return findings[0]  # The default text isn't true of the guests to which another case applies.
     render_finding(get_source(merged), merged, diagnosis.history, unknown=unknown)
     return merged if not unknown and can_share_sentence(get_source(merged), findings) else findings[0]
 

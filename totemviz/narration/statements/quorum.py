@@ -297,9 +297,13 @@ class QdeviceVoteMissing(Statement, frozen=True):
 
 
 class QdeviceKeepsQuorum(Statement, frozen=True):
-    """A statement that the nodes with the IDs `nodes` have quorum only because of the QDevice's vote."""
+    """A statement that the nodes with the IDs `nodes` have quorum only because of the QDevice's vote.
+
+    `is_lapsing` is true if none of these simulated nodes can reach the QDevice, so that the vote will time out.
+    """
 
     nodes: tuple[int, ...]
+    is_lapsing: bool = False
 
 
 def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
@@ -311,7 +315,8 @@ def report_qdevice_keeps_quorum(state: ClusterState) -> Iterator[Statement]:
         for nodeid, node in nodes
         if node.quorate and node.qdevice_votes and count_votes(state, node.members) < node.quorum <= node.votes
     ):
-        yield QdeviceKeepsQuorum(dependent)
+        is_connected = any(is_connected_to_qdevice(state, nodeid) for nodeid in dependent)
+        yield QdeviceKeepsQuorum(dependent, state.is_simulated and not is_connected)
 
 
 def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -323,7 +328,10 @@ def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Sta
         yield QdeviceLossLogged(logged)
     quorate = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and state.qdevice is not None]
     disconnected = [(nodeid, node) for nodeid, node in quorate if not is_connected_to_qdevice(state, nodeid)]
-    if disconnected and all(count_reachable_votes(state, nodeid) == node.quorum for nodeid, node in disconnected):
+    if disconnected and all(
+        count_reachable_votes(state, nodeid) == node.quorum <= count_votes(state, node.members)
+        for nodeid, node in disconnected
+    ):
         yield QdeviceUnreachable(tuple(nodeid for nodeid, _ in disconnected))
     elif state.qdevice is not None and not state.qdevice.powered:
         yield QdeviceOffline(tuple(nodeid for nodeid, node in quorate if node.corosync_alive and node.qdevice_votes))

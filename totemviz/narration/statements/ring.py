@@ -24,7 +24,7 @@ from totemviz.state.votes import find_unreachable_peers
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 NEW_RING_NS = 100 * MS
 """How long a ring counts as new. By then, it has calculated quorum and synchronized its files."""
@@ -79,7 +79,7 @@ class NodeGathering(Statement, frozen=True):
         left_ns: The time until the consensus timeout, at which the `silent` nodes are considered failed.
         is_late: Whether the node has been in gather for longer than usual, so that `reason` is outdated.
         gathering: The IDs of all nodes that are in gather and whose corosync isn't stalled.
-        is_contested: Whether another node's consensus timeout expires first, and would exclude different nodes.
+        is_contested: Whether another node's consensus timeout expires much earlier, or first with another result.
     """
 
     node: int
@@ -167,6 +167,7 @@ def _is_exclusion_contested(state: ClusterState, nodeid: int, gathering: tuple[i
     rivals = (state.nodes[other] for other in gathering if peers - find_unreachable_peers(state, other))
     return any(
         {*rival.failed, *_find_unanswered(state, rival)} != {*node.failed, *_find_unanswered(state, node)}
+        or rival.consensus_deadline_ns < node.consensus_deadline_ns - SECOND
         for rival in rivals
         if now_ns <= rival.consensus_deadline_ns <= node.consensus_deadline_ns
     )

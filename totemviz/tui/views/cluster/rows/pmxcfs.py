@@ -75,7 +75,8 @@ def _draw_header(card: Card) -> None:
             if scene.explains_layers or (scene.names_write_path and has_room)
             else memdb._replace(wordings=memdb.wordings[-1:])
         )
-        if name and len(f" pmxcfs {names[-1]} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} "):
+        is_crowded = len(f" pmxcfs {names[-1]} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} ")
+        if name and is_crowded and len(scene.nodes) > 3:
             state = NO_LABEL  # The value can't be understood without its file, but it can without the version.
     free = card.put_header("pmxcfs", state)
     card.canvas.put(free.start, card.y, choose_label(names, len(free)), Tone.INK if state.solid else Tone.DIM)
