@@ -143,6 +143,12 @@ def test_no_arrow_leads_into_a_fold_that_hides_another_fault():
     assert re.search(r"frozen +▸ +stop requested +start requested", text), text
 
 
+def test_a_nic_that_is_down_again_does_not_work_again():
+    flap = do.FlapLink(at=seconds(5), node=1, interval=seconds(5), downtime=seconds(2))
+    for time_s, words in ((9, "works again"), (11, "had recovered"), (13, "works again")):
+        assert words in get_text(draw_timeline(show(simulate(time_s, flap)), 200, 34).canvas)
+
+
 def test_a_healthy_stretch_has_only_its_own_label():
     text = get_text(draw_timeline(show(lower_the_token_timeout()), 200, 54).canvas)
     assert {*re.findall(r"(?:network|quorum|membership) .*─ ([^─▏\n]+) ─*│$", text, re.MULTILINE)} == {

@@ -285,6 +285,8 @@ class StepBuilder:
             return
         if body.cut and event.time_ns > action.last_ns:
             action.repeats_ns.append(event.time_ns)
+            for node in action.nodes:  # The card of the previous recovery no longer describes the present.
+                action.reports_ns.setdefault(node, [action.time_ns]).append(event.time_ns)
         elif is_restored:
             step = self._chain.add("links_restored", event, action.nodes, causes=[], ends=action)
             step.process = "NIC on" if action.kind == "flap_link" else "switch port for" if action.nodes else "switch"
