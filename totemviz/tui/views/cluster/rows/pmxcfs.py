@@ -62,7 +62,7 @@ def _draw_fuse(card: Card) -> None:
 def _draw_header(card: Card) -> None:
     scene, (state, memdb, _) = card.scene, card.node.pmxcfs
     name = scene.watched.file_name if scene.watched and card.node.value else ""
-    names = [name, f"{name.partition('.')[0]}…"] if "." in name else [name]
+    names = [name]
     if not scene.shows_ring:
         card.canvas.put(card.put_header("pmxcfs", NO_LABEL).start, card.y, name, Tone.DIM)
         return
@@ -75,9 +75,11 @@ def _draw_header(card: Card) -> None:
             if scene.explains_layers or (scene.names_write_path and has_room)
             else memdb._replace(wordings=memdb.wordings[-1:])
         )
-        is_crowded = len(f" pmxcfs {names[-1]} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} ")
+        short_name = f"{name.partition('.')[0]}…" if "." in name else name
+        is_crowded = len(f" pmxcfs {short_name} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} ")
         if name and is_crowded and len(scene.nodes) > 3:
-            state = NO_LABEL  # The value can't be understood without its file, but it can without the version.
+            # The value can't be understood without its file, but it can without the version.
+            state, names = NO_LABEL, [name, short_name]
     free = card.put_header("pmxcfs", state)
     card.canvas.put(free.start, card.y, choose_label(names, len(free)), Tone.INK if state.solid else Tone.DIM)
     if "memdb" in state.wordings[0]:
