@@ -43,7 +43,7 @@ _DISTURBED = f"{NOT_WRITABLE}, {_LOSES_PEERS}, times out, token_timeout"
 
 NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "N dropped out of the cluster.*": ("is removed", 0, 2 * DETECTION_S),
-    "N left the cluster after HA had frozen guests.*": (f"{STOPPED}, host shutting_down", DETECTION_S, 30),
+    "HA froze guests, .* and N later left the cluster": (f"{STOPPED}, host shutting_down", DETECTION_S, 30),
     "corosync on N was (probably )?stopped cleanly.*": (f"{STOPPED}, leaves", DETECTION_S, 2 * DETECTION_S),
     "N shut down cleanly.*": (OFF, 0, LOCK_S),
     "corosync (started on N|on N restarted.*)": ("starts", 0, 0),

@@ -165,8 +165,8 @@ def test_reset_of_an_isolated_node_explains_neither_its_wait_nor_its_rejoin() ->
 def test_second_start_is_a_crash_only_if_the_logs_would_show_a_move() -> None:
     restart = (ERROR_CLEARED[0], *ERROR_CLEARED[-2:])
     master = "00:00 pve2 pve-ha-crm[7]: status change slave => master"
-    assert "found stopped" not in draw_lanes(replay(*restart))
-    assert "found stopped" in draw_lanes(replay(master, *restart))
+    assert "exited" not in draw_lanes(replay(*restart))
+    assert "exited" in draw_lanes(replay(master, *restart))
 
 
 def test_guests_of_an_idle_lrm_might_have_moved() -> None:

@@ -166,15 +166,17 @@ class FlushSocket(msgspec.Struct, frozen=True, gc=False):
     """A request to the host to discard all packets that wait in corosync's socket (`totemsrp.c: pause_flush`)."""
 
 
-class Log(Observation, frozen=True, gc=False, tag="log"):
+class Log(Observation, frozen=True, gc=False, tag="log", omit_defaults=True):
     """A message in a daemon's log, without the timestamp, host name, or PID.
 
     `subsystem` is the corosync subsystem, such as `TOTEM`, or the pmxcfs log domain, such as `dcdb`.
+    `token_wait_ns` is the wait that a token warning in a recorded log states, or None for any other message.
     """
 
     level: LogLevel
     subsystem: str
     text: str
+    token_wait_ns: int | None = None
 
 
 # Observations: the four stages of a token visit in order, followed by membership and message events

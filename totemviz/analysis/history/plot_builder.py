@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from operator import itemgetter
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
@@ -17,13 +16,10 @@ from totemviz.state.rings import find_rings
 from totemviz.totem import effects as totem
 from totemviz.totem.states import TOKEN_LOSS_REASONS, GatherReason
 from totemviz.trace import events as ev
-from totemviz.units import MS, SECOND
+from totemviz.units import SECOND
 
 JOIN_SETTLING_NS = 2 * SECOND
 """For this long after a node joins, retransmits are normal, because some of its links are still coming up."""
-
-_TOKEN_WARNING = re.compile(r"Token has not been received in ([0-9]{1,9}) ms")
-"""The line that corosync logs about a late token (`timer_function_orf_token_warning`)."""
 
 
 class PlotBuilder:
@@ -109,9 +105,9 @@ class PlotBuilder:
 
     def _on_line_logged(self, event: ev.Event, body: totem.Log) -> None:
         """Record the wait that a token warning states. A warning after the timeout can be due to a pause instead."""
-        if event.inferred or not (warning := _TOKEN_WARNING.match(body.text)):
+        if event.inferred or not (waited_ns := body.token_wait_ns):
             return
-        waited_ns, timeout_ns = int(warning[1]) * MS, self._data.get_timeout_ns("token", event.time_ns)
+        timeout_ns = self._data.get_timeout_ns("token", event.time_ns)
         if waited_ns <= timeout_ns or not timeout_ns:
             self._data.token_waits.add_wait(event.time_ns - waited_ns, event.time_ns)
 

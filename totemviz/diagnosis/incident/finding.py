@@ -112,6 +112,11 @@ class Finding(msgspec.Struct, eq=False, dict=True):
         """
         return self.time_ns - round(self.earlier_ms * MS)
 
+    @property
+    def is_time_estimated(self) -> bool:
+        """Whether no line states `began_ns`."""
+        return abs(self.earlier_ms) >= 1 and "is_time_logged" not in self.values
+
     @cached_property
     def is_current(self) -> bool:
         """Whether the finding comes from command output, and so describes the cluster's latest state."""

@@ -21,6 +21,7 @@ from totemviz.diagnosis.incident.templates import (
     DAY_NS,
     format_date,
     format_duration_ms,
+    format_nodes,
     format_time,
     get_finding_templates,
     mark_estimate,
@@ -159,9 +160,9 @@ def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
     """
     groups: list[list[Finding]] = []
     for finding in findings:
-        if group := next(
-            (each for each in groups if can_share_sentence(_get_summary(finding), [each[0], each[-1], finding])), None
-        ):
+        source = _get_summary(finding)
+        fitting = (each for each in groups if _get_summary(each[0]) == source or _have_same_guests([each[0], finding]))
+        if group := next((each for each in fitting if can_share_sentence(source, [each[0], each[-1], finding])), None):
             group.append(finding)
         elif len(groups) < _MAX_CLAUSES:
             groups.append([finding])
@@ -177,10 +178,14 @@ def merge_for_template(
     merged, unknown = merge_findings(diagnosis, findings), list[None]()
     if len({*map(get_source, findings)}) == 1:  # Different cases can share a text that differs from the default.
         merged = replace(merged, case=findings[0].case)
-    elif any(finding.values.get("guests") != findings[0].values.get("guests") for finding in findings):
+    elif not _have_same_guests(findings):
         return findings[0]  # The default text isn't true of the guests to which another case applies.
     render_finding(get_source(merged), merged, diagnosis.history, unknown=unknown)
     return merged if not unknown and can_share_sentence(get_source(merged), findings) else findings[0]
+
+
+def _have_same_guests(findings: Sequence[Finding]) -> bool:
+    return all(finding.values.get("guests") == findings[0].values.get("guests") for finding in findings)
 
 
 def _get_summary(finding: Finding) -> str:
@@ -305,10 +310,12 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, final:
 
 def _find_later_stops(diagnosis: Diagnosis, chain: IncidentChain) -> list[Finding]:
     """Return the clean stops during or soon after the incident that aren't part of its chain."""
+    # Each peer has its own finding about a stop.
+    described = {(each.kind, each.nodes, each.began_ns) for group in chain.groups for each in group}
     return [
         finding
         for finding in diagnosis.events
-        if finding.kind == "node_left_in_order" and not any(finding in group for group in chain.groups)
+        if finding.kind == "node_left_in_order" and (finding.kind, finding.nodes, finding.began_ns) not in described
         if finding.began_ns + SAME_MOMENT_S * SECOND >= chain.first.began_ns > NO_TIME
         and is_same_incident(finding, chain.first)
     ]
@@ -391,22 +398,24 @@ def _might_predate_packets(history: LogHistory, finding: Finding) -> bool:
 def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Finding:
     """Return the finding that reached its nodes last. A harmless event counts each time that it happens.
 
-    For a lasting problem or a disk fault, the result is a copy that has only the last line of evidence.
+    For a lasting problem, a disk fault, or repeated exits, the result is a copy with only the last line of evidence.
     """
-    if findings[0].kind in (*_LASTING_KINDS, "disk_fault"):
+    is_repeated = findings[0].kind == "corosync_gave_up" and "times" in findings[0].values
+    if is_repeated or findings[0].kind in (*_LASTING_KINDS, "disk_fault"):
         lines = (line for each in findings for line in each.evidence if line.process == each.evidence[0].process)
-        return replace(findings[0], evidence=[max(lines, key=lambda line: line.time_ns)])
+        return replace(findings[0], evidence=[max(lines, key=lambda line: line.time_ns)], earlier_ms=0.0)
     counted = findings if findings[0].type.category is FindingCategory.HARMLESS else _find_onsets(history, findings)
     return max(counted, key=lambda finding: finding.began_ns)
 
 
 def _find_onsets(history: LogHistory, findings: Sequence[Finding]) -> list[Finding]:
-    """Return the first finding, and each later one that names another node, in the order in which they began."""
+    """Return the first finding, and each later one that names another node or guest, in the order of their onsets."""
     onsets, named = list[Finding](), set[str]()
     for finding in sorted(findings, key=lambda finding: finding.began_ns):
-        if not (onsets and history.resolve_names(finding.nodes) <= named):
+        names = history.resolve_names(finding.nodes) or _as_set(finding.values.get("guests"))
+        if not (onsets and names <= named):
             onsets.append(finding)
-            named |= history.resolve_names(finding.nodes)
+            named |= names
     return onsets
 
 
@@ -432,6 +441,11 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool)
     if captured_ns is not None and all(end.entry.time_ns <= captured_ns[1] for end in open_ends.values()):
         end_time = format_time(entries[-1], (entries[-1].time_ns - captured_ns[1]) / MS).partition(".")[0]
         return f"{events} The capture ends at {end_time}, and it shows no node failure.".strip()
+    for host in history.hosts:
+        if (start := host.find_start_without_stop()) is not None:
+            node = format_nodes(history, [host.name])
+            gap_text = f"These lines don't show why corosync on {node} started again at {format_time(start)}."
+            return f"{events} {gap_text}".strip()
     has_crash = any(
         finding.case in ("crashed", "error_cleared")
         for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
@@ -457,7 +471,8 @@ def _format_time(finding: Finding, dates: bool, at: str = "at ") -> str:
     if at and finding.kind == "node_crashed" and "since" in finding.values and not finding.earlier_ms:
         at = "after "  # The node's last line can be hours older than its crash.
     date = f"{at and 'on '}{format_date(first)} " if dates and format_date(first) else ""
-    return f"{date}{at}{mark_estimate(finding.earlier_ms)}{format_time(first, finding.earlier_ms).partition('.')[0]}, "
+    time = format_time(first, finding.earlier_ms).partition(".")[0]
+    return f"{date}{at}{mark_estimate(finding.is_time_estimated)}{time}, "
 
 
 def _find_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> list[list[Finding]]:
@@ -557,9 +572,9 @@ def _describe_current_state(diagnosis: Diagnosis, happened: str) -> str:
     ]
     if problems:
         worst = problems[0]
-        text = describe_briefly(
-            diagnosis, [finding for finding in problems if (finding.kind, finding.case) == (worst.kind, worst.case)]
-        )
+        same = [each for each in problems if each.kind == worst.kind]
+        same = [each for each in same if each.case == worst.case or each.kind == "guest_failed"]
+        text = describe_briefly(diagnosis, same)
         is_healthy = worst.type.category is FindingCategory.HARMLESS and healthy
         text = f"{healthy[0]}. However, {text}" if is_healthy else text
         time = format_time(worst.first_entry) if worst.first_entry is not None and worst.time_ns != NO_TIME else ""

@@ -194,7 +194,7 @@ def _format_value(variables: Mapping[str, Any], value: FindingValue | None) -> s
     if isinstance(value, LogEntry | TimeRelativeToEntry):
         entry, earlier_ms = value if isinstance(value, TimeRelativeToEntry) else (value, 0.0)
         date = f"{format_date(entry)} " if variables["_dates"] else ""
-        return f"{mark_estimate(earlier_ms)}{date}{format_time(entry, earlier_ms)}"
+        return f"{mark_estimate(abs(earlier_ms) >= 1)}{date}{format_time(entry, earlier_ms)}"
     if isinstance(value, float):
         return format_duration_ms(value)
     if isinstance(value, str | int):
@@ -253,9 +253,9 @@ def format_time(entry: LogEntry, earlier_ms: float = 0.0) -> str:
     return f"{text}.{tenths}" if earlier_ms and entry.time_ns % SECOND else text
 
 
-def mark_estimate(earlier_ms: float) -> str:
-    """Return the prefix for a time that is `earlier_ms` before a log entry: "about " unless the entry states it."""
-    return "about " if abs(earlier_ms) >= 1 else ""
+def mark_estimate(is_estimated: bool) -> str:
+    """Return the prefix for a time: "about " if it is estimated, or else ""."""
+    return "about " if is_estimated else ""
 
 
 def format_date(entry: LogEntry) -> str:

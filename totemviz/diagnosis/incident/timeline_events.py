@@ -358,7 +358,7 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
     is_open |= "might_be_reachable" in finding.values and not episodes.history.is_captured(logged_ns)
     if is_open and not episodes.diagnosis.graph.find_causes(finding):
         unexplained = ()  # The log doesn't show which node failed, or whether any did.
-    if unexplained and (finding.kind == "split" or not _is_superseded_by_split(episodes, finding)):
+    if unexplained and not _is_silence_ruled_out(episodes, finding):
         # An isolated node notices that at the same time as its peers. One that hangs forms its own membership later.
         is_isolated = (finding.kind == "split" or shown is not finding) and all(
             episodes.history.is_captured(logged_ns)
@@ -376,9 +376,10 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         episodes.add_episode(finding, [timeout, *cards, *memberships])
 
 
-def _is_superseded_by_split(episodes: EpisodeBuilder, finding: Finding) -> bool:
-    superseding = episodes.diagnosis.graph.find_superseding(finding)
-    return superseding is not None and superseding.kind == "split"
+def _is_silence_ruled_out(episodes: EpisodeBuilder, finding: Finding) -> bool:
+    """Return whether another log shows that the removed nodes were in a partition or sent a leave message."""
+    superseding = None if finding.kind == "split" else episodes.diagnosis.graph.find_superseding(finding)
+    return superseding is not None and (superseding.kind == "split" or superseding.case == "leave_message")
 
 
 # Quorum

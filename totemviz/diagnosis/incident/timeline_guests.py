@@ -137,14 +137,16 @@ def _link_failed_starts(events: LogEvents) -> None:
 def _iter_failed_starts(events: LogEvents) -> Iterator[DraftEvent]:
     """Yield an event for each line of an LRM or the HA master about a failed start. It isn't in `events` yet.
 
-    The master reports a failure only after the LRM has given up, so the time of that line counts as inferred.
+    The master reports a failure only after the LRM has given up, so the time of that line is only a limit.
     """
     for entry in events.history.iter_entries(*catalog.GUEST_NOT_STARTED, *catalog.GUEST_START_FAILED_ON_NODE):
         is_own = entry.template in catalog.GUEST_NOT_STARTED
         node = events.node_ids[entry.node] if is_own else events.find_node_id(entry.values[1])
         summary = "fails on {node}" if node != ev.UNKNOWN else "fails"
         guest = entry.values[0].partition(" ")[0]
-        body = ev.ProblemReported(START_FAILED_FINDING, "start of {guest}", summary, "guest", guest=guest)
+        body = ev.ProblemReported(
+            START_FAILED_FINDING, "start of {guest}", summary, "guest", guest=guest, might_be_older=not is_own
+        )
         time_ns, position = events.locate(entry)
         yield DraftEvent(time_ns, position - 0.25, ev.WORLD if node == ev.UNKNOWN else node, body, inferred=not is_own)
 

@@ -124,7 +124,7 @@ class LogEvents:
             ]
             self.drafts += drafts
             if not is_captured:
-                line = Log(_LEVELS.get(entry.level, LogLevel.NOTICE), _name_writer(entry), entry.text)
+                line = _to_log_event(entry)
                 is_undated, cause = self._is_undated(entry, line), drafts[-1] if drafts else None
                 # The line might be from another log.
                 writer = ev.WORLD if is_undated and entry.is_node_assumed else node
@@ -217,6 +217,11 @@ class LogEvents:
         """
         self.drafts.append(DraftEvent(time_ns, position, node, body, inferred))
         return self.drafts[-1]
+
+
+def _to_log_event(entry: LogEntry) -> Log:
+    wait_ns = round(parse_number(entry.values[0]) * MS) if entry.template in catalog.TOKEN_LATE else None
+    return Log(_LEVELS.get(entry.level, LogLevel.NOTICE), _name_writer(entry), entry.text, wait_ns)
 
 
 def _name_writer(entry: LogEntry) -> str:

@@ -13,6 +13,7 @@ from itertools import takewhile
 
 import msgspec
 
+from totemviz.ha.cluster_fs import LOCK_LIFETIME_S
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
@@ -40,6 +41,8 @@ _MAX_REMOVAL_DELAY_S = 60
 """The longest time between the last contact with a node and the removal that confirms it."""
 _SAME_CHANGE_S = 10
 """The longest time between the lines with which two nodes log the same membership change."""
+_MAX_WAITS_AFTER_WARNING = 2.5
+"""A token warning comes after 0.75 token timeouts and the removal after 2.2, which is about 2 such waits later."""
 _MIN_BOOT_NS = 5 * SECOND
 _STILL_LOGGING_THRESHOLD_NS = 15 * SECOND
 _NODE_NAME_PATTERN = re.compile(r"\bnode = ([\w.-]+)")
@@ -444,9 +447,10 @@ def _estimate_contact_from_ha_ns(history: LogHistory, host: HostLog, ids: Iterab
         return NO_TIME  # The master was out of the cluster itself, so it missed the failure.
     if (contact_ns := _estimate_last_contact_ns(host, ids, missed_ns)) < missed_ns:
         return contact_ns
-    delay_s = MASTER_TAKEOVER_S if is_new_master else HA_DETECTION_DELAY_S
+    delay_s = LOCK_LIFETIME_S if is_new_master else HA_DETECTION_DELAY_S
     # A removed node whose name is unknown is probably this one.
-    window_s = max(delay_s, 2 * HA_DETECTION_DELAY_S)  # The wait for a QDevice can delay the master by a round.
+    # The wait for a QDevice can delay the master by a round.
+    window_s = MASTER_TAKEOVER_S if is_new_master else 2 * HA_DETECTION_DELAY_S
     removals = [ring for ring in host.rings.find_within(missed_ns, window_s, 0) if ring.gone - history.names.keys()]
     if not removals:
         return missed_ns - delay_s * SECOND
@@ -469,4 +473,10 @@ def _estimate_last_contact_ns(host: HostLog, ids: Iterable[str], missed_ns: int)
             times_ns.append(entry.time_ns - int(parse_number(entry.values[0]) * 1e6))
         elif entry.values[0] in ids:
             times_ns.append(entry.time_ns)
+    # A node logs only the warning if another node's timer expires first.
+    warning = host.select(*catalog.TOKEN_LATE).find_last_before(missed_ns)
+    if len(times_ns) == 1 and warning is not None and warning.time_ns > from_ns:
+        waited_ns = int(parse_number(warning.values[0]) * 1e6)
+        if missed_ns - warning.time_ns < _MAX_WAITS_AFTER_WARNING * waited_ns:
+            return warning.time_ns - waited_ns
     return min(times_ns)

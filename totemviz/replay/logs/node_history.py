@@ -192,6 +192,16 @@ class HostLog(msgspec.Struct, dict=True):
     def _pmxcfs_entries(self) -> TimeIndexedList[LogEntry]:
         return TimeIndexedList(entry for entry in self.entries if entry.process == PMXCFS and entry.pid)
 
+    def find_start_without_stop(self) -> LogEntry | None:
+        """Return the first start of corosync whose previous process logged a membership but no shutdown, or None."""
+        since_ns = NO_TIME
+        for start in self.starts:
+            ring, stop = self.rings.find_last_before(start.time_ns), self.stops.find_last_before(start.time_ns + 1)
+            if ring is not None and ring.time_ns > since_ns and (stop is None or stop.time_ns < since_ns):
+                return start
+            since_ns = start.time_ns
+        return None
+
     def is_starting(self, time_ns: int, before_s: float = 60.0) -> bool:
         """Return whether the log shows a start of corosync or the node near a time.
 

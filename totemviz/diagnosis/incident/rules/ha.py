@@ -81,6 +81,7 @@ def _make_reset_finding(
         caused_by={"clock_jumped": ("clock_stepped",), "services_stopped": ("node_left_in_order",)}.get(case),
         last_update=TimeRelativeToEntry(first, reset.last_update_ms),
         is_confirmed=is_reset_confirmed(history, host, reset) or None,
+        is_time_logged=any(entry.template in catalog.WATCHDOG_FIRES for entry in reset.entries) or None,
         has_expired=first.template not in catalog.WATCHDOG_FIRES or None,
         blocked_at=block,
         blocked_for=(reset.time_ns - block.time_ns) / MS if block is not None else None,
