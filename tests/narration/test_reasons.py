@@ -182,3 +182,8 @@ def test_master_that_took_over_after_its_clock_was_set_back_does_not_stop_ha() -
     cursor.seek_time(190 * SECOND)
     assert any(cursor.state.nodes[node].crm_state == "master" for node in (2, 3))
     assert [each.master for each in report_clocks_set_back(cursor.state, 190 * SECOND)] == [None]
+
+
+def test_advice_follows_the_outage_that_it_repairs() -> None:
+    faults = do.CutPower(at=seconds(3), node=2), do.CutPower(at=seconds(3), node=3)
+    assert "B and C are offline. To restore quorum, start B or C." in read(simulate(16, *faults), 15)

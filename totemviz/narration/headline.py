@@ -12,6 +12,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.narration.event_text import EVENT_TEXTS, is_milestone
 from totemviz.narration.statements import (
     EventOccurred,
@@ -272,6 +273,8 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     # These statements already say which nodes have no quorum.
     if warnings or any(each.quorate_partitions is not None for each in partitions):
         inquorate = [statement for statement in inquorate if isinstance(statement, quorum.NodesToStart)]
+    offline = [] if is_fence_reported else [*_omit_reported_causes(nodes.report_offline_nodes(state, now_ns), warnings)]
+    qdevice = [*quorum.report_unreachable_qdevice(state, now_ns)]
     broken = [*watchdog.report_broken_watchdogs(state)]
     clocks = [*watchdog.report_clocks_set_back(state, now_ns)]
     at_risk = [*watchdog.report_watchdogs_at_risk(state, now_ns)]
@@ -286,7 +289,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(each for each in broken if each.lack_locks),
         *(replace(each, is_brief=True, master=None) for each in clocks if is_fence_delayed),
         *partitions,
-        *inquorate,
+        *_put_outages_before_advice(inquorate, offline, qdevice),
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state),
         *(() if warnings else _report_pmxcfs_outages(state, now_ns)),
@@ -294,7 +297,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *guests.report_ha_failures(state, now_ns),
         *(() if down else recovered),
         *nodes.report_blocked_node_outside_ring(state, now_ns),
-        *(() if is_fence_reported else _omit_reported_causes(nodes.report_offline_nodes(state, now_ns), warnings)),
+        *offline,
         *at_risk,
         *down,
         *(recovered if down else ()),
@@ -305,10 +308,23 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *quorum.report_qdevice_keeps_quorum(state),
         *bad_links,
         *nodes.report_link_down(state),
-        *quorum.report_unreachable_qdevice(state, now_ns),
+        *qdevice,
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]
+
+
+def _put_outages_before_advice(
+    statements: list[Statement], offline: list[Statement], qdevice: list[Statement]
+) -> Iterator[Statement]:
+    """Yield the statements, and report what is offline before any advice to start it."""
+    for statement in statements:
+        if isinstance(statement, quorum.NodesToStart):
+            yield from (
+                each for each in offline if isinstance(each, nodes.NodesOffline) and {*each.nodes} & {*statement.nodes}
+            )
+            yield from qdevice if QDEVICE_NODEID in statement.nodes else ()
+        yield statement
 
 
 def _report_pmxcfs_outages(state: ClusterState, now_ns: int) -> Iterator[Statement]:

@@ -504,7 +504,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     r"The HA master waits until <locks> <is> more than 2 minutes old(?: \(now (?:<seconds>|\d+ to \d+ s)\))?": (
         waits_for_lock
     ),
-    "The HA master needs <locks> to move <guests>": lambda claim: claim.has_master and "fence" in claim.ha_states,
+    "The HA master must acquire <locks> to move <guests>": lambda claim: (
+        claim.has_master and "fence" in claim.ha_states
+    ),
 }
 """For the pattern of each sentence, a function that says whether it is true of each of its nodes and guests."""
 
