@@ -15,6 +15,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, generate_proxmox_conf
 from totemviz.sim.world import World
 from totemviz.state.facts import Component
+from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.units import SECOND
 
@@ -225,3 +226,16 @@ def test_full_disk_is_named_once_and_the_card_agrees_with_the_lane() -> None:
 
 def test_pending_ownership_says_what_is_happening() -> None:
     assert "◌ failover pending" in draw(simulate(100, do.CutPower(at=at(12), node=3), ha=True))
+
+
+@pytest.mark.parametrize("size", [(200, 46), (120, 26)])
+def test_a_running_guest_is_not_red_next_to_a_guest_that_is_down(size: tuple[int, int]) -> None:
+    move = do.MigrateGuest(at=at(5), node=3, vmid=130, target=1)
+    canvas = draw_scene(get_scene(simulate(40, move, do.CrashGuest(at=at(39), node=1, vmid=110), ha=True)), *size)
+    y, row = next((y, row) for y in range(canvas.height) if "110 down" in (row := canvas.get_text(y)))
+    assert [canvas._foregrounds[y][row.index(vmid)] for vmid in ("130", "110")] == [Tone.TEXT, Tone.PROBLEM]
+
+
+def test_spare_cells_keep_the_columns_of_the_rows_apart() -> None:
+    session = simulate(40, do.FailSwitch(at=at(15), duration=at(40)), nodes=6, ha=True)
+    assert re.search(r"read-only {2,}\d+ s", draw(session, 120, 26))

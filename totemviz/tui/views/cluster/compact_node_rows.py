@@ -6,7 +6,7 @@ is also drawn as a card, beside the rows or below them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
@@ -163,6 +163,12 @@ def _draw_focus_card(
             draw_token_labels(canvas, token, column, plan.rows[LayoutRow.TAGS], x, right)
 
 
+def _is_filled(column: Column, labels: Iterable[Label]) -> bool:
+    """Return whether the label of a problem needs all of a column's minimum width."""
+    width = column.width - 1
+    return any(label.tone is Tone.PROBLEM and len(label.fit(width)) == width for label in labels)
+
+
 class _RowPainter:
     """Draws the rows into the columns before `right`. Afterward, `focus_y` is the row of the node `focus`."""
 
@@ -221,10 +227,13 @@ class _RowPainter:
             if column.width <= available:
                 kept.add(column)
                 available -= column.width
-        extra = min(4, available // max(1, len(kept)))
-        for column in filter(kept.__contains__, shown):
+        placed = [column for column in shown if column in kept]
+        # Spare cells first widen the gaps, beginning with the columns that the label of a problem fills.
+        spaced = sorted(placed[:-1], key=lambda column: not _is_filled(column, labels[column].values()))[:available]
+        extra = min(3, (available - len(spaced)) // max(1, len(kept)))
+        for column in placed:
             yield _PlacedColumn(column, x, column.width + extra - 1, labels[column])
-            x += column.width + extra
+            x += column.width + extra + (column in spaced)
 
     def _fold(self, height: int, loops: list[bool]) -> list[list[list[int]]]:
         """Return the lines of each ring as lists of nodes. If the height requires it, uneventful nodes share a line."""
@@ -268,7 +277,7 @@ class _RowPainter:
             self._draw_cell(node, column, y)
         for left, right in pairwise(self._columns):
             first, second = left.labels[node.nodeid], right.labels[node.nodeid]
-            if second and not (first.solid or second.solid) and len(first.fit(left.width)) == left.width:
+            if second and not (first.solid or second.solid) and left.x + len(first.fit(left.width)) == right.x - 1:
                 canvas.put(right.x - 1, y, "│", Tone.FAINT)  # The two labels would read as one phrase.
 
     def _draw_cell(self, node: NodeScene, column: _PlacedColumn, y: int) -> None:
@@ -276,7 +285,9 @@ class _RowPainter:
         if label.solid:
             canvas.put_chip(column.x - 1, y, label.fit(column.width - 1), label.tone)
         else:
-            canvas.put(column.x, y, label.fit(column.width), label.tone, bold=label.tone in HUES)
+            text = label.fit(column.width)
+            canvas.put(column.x, y, text, label.tone, bold=label.tone in HUES)
+            canvas.put(column.x, y, label.find_unaffected(text))
         if column.column is _NETWORK and (link := self._scene.faulty_links.get(node.nodeid)):
             canvas.hotspots.append(Hotspot(Region(column.x, y, column.width, 1), "link", link=link))
 

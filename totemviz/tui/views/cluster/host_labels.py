@@ -211,7 +211,8 @@ class HostLabels:
         return create_label("guests", Tone.TEXT, *wordings, value=running)
 
     def _label_troubled_guest(self, guest: GuestSnapshot, others: list[GuestSnapshot]) -> Label:
-        lists = long, short = _format_guests([*others, guest])
+        running = [other for other in others if other.runs_on]
+        lists = long, short = _format_guests([*running, *(other for other in others if not other.runs_on), guest])
         more = f" +{len(others)}" if others else ""
         if guest.runs_on:
             verb = "runs" if read_guest_fact(self._state, guest).status is Status.RUNS_TWICE else "started"
@@ -221,7 +222,8 @@ class HostLabels:
         downtime_ns = self._now_ns - guest.down_since_ns
         wordings = [f"{names} down for {format_seconds(downtime_ns)}" for names in lists if downtime_ns >= SECOND]
         wordings += [*(f"{names} down" for names in lists), short, f"○{guest.vmid}{more}"]
-        return create_label("guest_down", Tone.PROBLEM, *wordings, value=guest.name)
+        label = create_label("guest_down", Tone.PROBLEM, *wordings, value=guest.name)
+        return label if self._node.is_frozen else label._replace(unaffected=_format_guests(running))
 
     def label_watchdog(self, *, is_countdown_implied: bool) -> tuple[Label, float]:
         """Return the label for the node's watchdog, and the fraction (0 to 1) of its countdown that has passed.

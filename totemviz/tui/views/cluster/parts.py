@@ -150,6 +150,7 @@ class Card:
             color = Tone.FAINT if self.node.is_offline else Tone.HEAD if state.tone in HUES else Tone.DIM
             canvas.put(x + margin, y, name, color, bold=not self.node.is_offline)
             canvas.put_right(x + width - margin, y, text, state.tone, bold=state.tone is Tone.PROBLEM)
+            canvas.put(x + width - margin - len(text), y, state.find_unaffected(text))
         canvas.explain(x, y, width, name)
         return range(x + len(name) + 2, x + width - len(text) - 1 - bool(text))
 

@@ -30,6 +30,7 @@ class Label(NamedTuple):
         wordings: The wordings, from the longest to the shortest.
         solid: Whether the label is drawn on a colored background, because its layer is acting or causes a problem.
         value: The number or the numbers that the wordings contain, if any.
+        unaffected: The beginnings of wordings that `tone` doesn't apply to, such as the guests that are still running.
     """
 
     kind: str = ""
@@ -37,6 +38,7 @@ class Label(NamedTuple):
     wordings: tuple[str, ...] = ("",)
     solid: bool = False
     value: object = None
+    unaffected: tuple[str, ...] = ()
 
     def __bool__(self) -> bool:
         return bool(self.kind)
@@ -44,6 +46,10 @@ class Label(NamedTuple):
     def fit(self, width: int) -> str:
         """Return the longest wording with at most `width` characters, or else the shortest wording, truncated."""
         return choose_fitting_wording(width, *self.wordings)
+
+    def find_unaffected(self, wording: str) -> str:
+        """Return the beginning of a wording that is drawn as ordinary text, or ""."""
+        return next(filter(wording.startswith, self.unaffected), "")
 
     def narrow_to(self, width: int) -> Label:
         """Return the label with only the wording that `fit` chooses for `width`."""
