@@ -204,7 +204,7 @@ def test_a_leave_message_that_a_blocked_node_reads_late_is_no_second_departure()
     )
     history = simulate(28, *faults)
     assert [(step.nodes, step.repeats_ns) for step in history.steps if step.kind == "left"] == [([1], [])]
-    assert "no timeout" not in get_text(draw_timeline(show(history), 200, 50).canvas), "B was removed"
+    assert "didn't time out" not in get_text(draw_timeline(show(history), 200, 50).canvas), "B was removed"
 
 
 def test_a_recovery_never_precedes_the_command_that_caused_it():

@@ -74,10 +74,10 @@ STORIES = {
         A B adopt newer files > write on A lost on every node""",
     6: """B services stop requested
         B services stop requested > B left cleanly
-        corosync.conf edit on A
+        edit of totem.token in corosync.conf on A
         B services start requested
         B services start requested > B rejoined
-        corosync.conf edit on A > B corosync exits
+        edit of totem.token in corosync.conf on A > B corosync exits
         B corosync exits > B left""",
     7: """C clock 70 s ahead
         C clock 70 s ahead > C watchdog warns

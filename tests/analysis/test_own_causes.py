@@ -91,12 +91,12 @@ CONFIG, MOVED_CONFIG = "nodes/pve2/qemu-server/120.conf", "nodes/pve1/qemu-serve
 @pytest.mark.parametrize(
     ("action", "card"),
     [
-        (do.DeleteFile(at=seconds(12), node=3, path=CONFIG), "VM 120 config deletion requested"),
+        (do.DeleteFile(at=seconds(12), node=3, path=CONFIG), "VM 120 config deleted"),
         (
             do.DeleteFile(at=seconds(12), node=2, path="/etc/pve/qemu-server/120.conf"),
-            "VM 120 config deletion requested",
+            "VM 120 config deleted",
         ),
-        (do.RenameFile(at=seconds(12), node=1, path=CONFIG, to=MOVED_CONFIG), "VM 120 config move requested"),
+        (do.RenameFile(at=seconds(12), node=1, path=CONFIG, to=MOVED_CONFIG), "VM 120 config moved"),
     ],
 )
 def test_an_ha_error_is_traced_to_the_removal_of_the_guests_configuration(action, card):
@@ -105,6 +105,17 @@ def test_an_ha_error_is_traced_to_the_removal_of_the_guests_configuration(action
     for state in ("migrate", "error"):
         change = next(event for event in history.timeline if getattr(event.body, "new", "") == state)
         assert history.data.graph.trace_back(change.id)[-1][0].id == history.steps[0].event_id
+
+
+def test_only_the_move_that_succeeds_at_once_is_called_moved():
+    moves = (do.RenameFile(at=seconds(12), node=node, path=CONFIG, to=MOVED_CONFIG) for node in (3, 1))
+    history = simulate(13, do.CutLinks(at=START, nodes=(3,)), *moves, ha=HaSpec((2,)))
+    verbs = {step.nodes[0]: history.describe(step)[1] for step in history.steps if step.kind == "rename"}
+    assert verbs == {3: "move requested", 1: "moved"}
+
+
+def test_a_move_to_the_same_path_has_no_card():
+    assert not simulate(13, do.RenameFile(at=seconds(12), node=1, path=CONFIG, to=CONFIG), ha=HaSpec((2,))).steps
 
 
 def test_a_migration_is_not_traced_to_the_first_start_or_to_a_restored_configuration():

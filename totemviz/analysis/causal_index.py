@@ -134,7 +134,7 @@ def find_removed_guest(body: ev.Intervened) -> str:
     """Return the service ID of the guest whose configuration file an intervention deletes or renames, or ""."""
     path = body.arguments.get("path", "") if body.action in ("delete", "rename") else ""
     match = re.search(r"(?:^|/)(qemu-server|lxc)/(\d+)\.conf$", path)
-    return f"{'ct' if match[1] == 'lxc' else 'vm'}:{match[2]}" if match else ""
+    return f"{'ct' if match[1] == 'lxc' else 'vm'}:{match[2]}" if match and path != body.arguments.get("to") else ""
 
 
 def _get_intervention_keys(event: Event, body: ev.Intervened, _timeline: Timeline) -> tuple[object, ...]:

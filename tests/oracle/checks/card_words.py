@@ -161,9 +161,7 @@ def list_partitions(sample: Sample, words: re.Match[str]) -> list[Report]:
 def list_lock_expiries(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List when an HA lock was found expired. It “expires” only if that is at most a few rounds after 120 s."""
     paths = {f"priv/lock/ha_agent_{node.host.info.name}_lock": nodeid for nodeid, node in sample.actual.items()}
-    events = (
-        event for event in sample.list_events(pmxcfs.LockExpired) if event.body.age_s <= 150 or "found" in words[0]
-    )
+    events = (event for event in sample.list_events(pmxcfs.LockExpired) if event.body.age_s <= 150 or "has" in words[0])
     return [Report(event.time_ns, (paths.get(event.body.path, 0),)) for event in events]
 
 
@@ -178,6 +176,19 @@ def list_failed_migrations(sample: Sample, _words: re.Match[str]) -> list[Report
             reports.append(Report(event.time_ns, (body.name,)))
         elif body.new in ("migrate", "relocate"):
             sources[body.name] = homes.get(body.name)
+    return reports
+
+
+def list_config_removals(sample: Sample, words: re.Match[str]) -> list[Report]:
+    """List the requests to move or delete a guest's file or, if the words claim success, when they succeeded."""
+    successes = {each.body.write: each for each in sample.list_events(ev.WriteFinished) if each.body.result == 0}
+    ends = {each.cause: successes.get(each.body.write) for each in sample.list_events(ev.WriteStarted)}
+    reports = []
+    for event in sample.list_events(ev.Intervened):
+        is_match = event.body.action == ("rename" if "move" in words[0] else "delete")
+        if is_match and (dated := event if "requested" in words[0] else ends.get(event.id)):
+            guests = (name for name in sample.state.guests if f"/{name[3:]}.conf" in event.body.arguments["path"])
+            reports.append(Report(dated.time_ns, tuple(guests)))
     return reports
 
 
@@ -294,7 +305,7 @@ REPORTS: dict[str, Reporter] = {
     "(?:(?:cut|selected) links restored|network has no cut link)": list_link_repairs,
     "NODES can't boot": reported(ev.BootStalled),
     "(?:switch|(?:NIC on|switch port for) NODES) (?:works again|had recovered)": list_link_changes,
-    "(?:OTHERS)?(?P<qdevice>(?: and | )?QDevice)? (?:isolated|split off)": list_partitions,
+    "(?:OTHERS)?(?P<qdevice>(?: and )?QDevice)? (?:isolated|split off)": list_partitions,
     "NIC on NODES flaps": list_link_changes,
     r"link \d down, knet uses link (?P<link>\d)": reported(ev.HostLinkChanged, uses_link),
     r"link (?P<link>\d) up again": reported(
@@ -344,7 +355,8 @@ REPORTS: dict[str, Reporter] = {
     "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),
     "NODES watchdog updates stop": reported(ev.WatchdogExpired, lambda body, _: not body.silent_s),
     "NODES fenced": reported(ev.NodeFenced),
-    "NODES HA lock (?:expires|found expired)": list_lock_expiries,
+    "NODES HA lock (?:expires|has expired)": list_lock_expiries,
+    "GUESTS config (?:moved|deleted|move requested|deletion requested)": list_config_removals,
     "GUESTS in recovery": reported(ev.HaStateChanged, lambda body, _: body.new == "recovery"),
     "GUESTS HA error state": reported(ev.HaStateChanged, lambda body, _: body.new == "error"),
     "GUESTS started on NODES": reported(ev.GuestStarted, lambda body, _: not body.source),
@@ -397,7 +409,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "reordering requested": {"action": "reorder_packet"},
     "token drop requested": {"action": "drop_token"},
     "message drop requested": {"action": "drop_message"},
-    "corosync.conf edit on NODES": {"action": "edit_conf"},
+    r"edit of (?P<key>\S+) in corosync.conf on NODES": {"action": "edit_conf"},
     "corosync.conf reload on NODES": {"action": "reload_conf"},
     r"totem\.\w+ set to (?P<value>\d+)": {"action": "set_timeout"},
     "QNetd host powered (?P<power>on|off)": {"action": "qdevice_power"},

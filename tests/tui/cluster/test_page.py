@@ -68,4 +68,4 @@ async def test_history_strip_has_no_good_news_while_the_token_is_stuck() -> None
     async with drive(TotemvizApp(SITUATIONS["article"]())) as user:
         assert "token timeout in" in user.text
         assert "token wait" in user.text
-        assert "no timeout" not in user.text
+        assert "didn't time out" not in user.text

@@ -246,10 +246,11 @@ def test_the_healthy_row_does_not_leave_a_restarted_guest_out_of_its_count():
     assert summary.spans[-1].state.labels == ("no local fault",)
 
 
-def test_the_qnetd_host_is_not_counted_as_a_node():
-    history = simulate(6, do.CutLinks(at=START, nodes=(1, 2, 3, 4)), cluster=ClusterSpec(nodes=8, qdevice=True))
+@pytest.mark.parametrize(("nodes", "peers"), [(8, "E F G H"), (6, "E F")])
+def test_the_qnetd_host_is_not_counted_as_a_node(nodes, peers):
+    history = simulate(6, do.CutLinks(at=START, nodes=(1, 2, 3, 4)), cluster=ClusterSpec(nodes=nodes, qdevice=True))
     lane = history.data.lanes[FactKey(1, Component.NETWORK)]
-    assert lane.get_state(seconds(6)).labels[0] == "no link to E F G H and QDevice"
+    assert lane.get_state(seconds(6)).labels[0] == f"no link to {peers} and QDevice"
 
 
 def test_a_flapping_nic_is_not_blamed_on_its_peers_while_another_node_is_stopped():
@@ -374,3 +375,10 @@ def test_a_node_that_restarts_before_the_token_times_out_was_never_removed():
     faults = do.CutPower(at=seconds(20), node=3), do.StartNode(at=seconds(21), node=3)
     history = simulate(40, *faults, cluster=ClusterSpec(totem={"token": 10_000}))
     assert "2/3" not in list_labels(history, *MEMBERSHIP_KEY)
+
+
+def test_the_warnings_about_both_ha_daemons_are_not_counted_as_a_repetition():
+    hang = do.InjectDiskFault(at=seconds(26), node=1, fault="stuck")
+    history = simulate(85, hang, cluster=ClusterSpec(nodes=1), ha=HaSpec((1,)), seed=1)
+    assert history.data.chain.get_latest("watchdog_warned").repeats_ns
+    assert re.search(r"warns(?! at least)", draw(history))

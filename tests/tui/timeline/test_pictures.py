@@ -150,7 +150,7 @@ def test_no_card_says_that_the_token_is_fine_while_it_is_stuck():
     for model, expected in ((HostModel.MEASURED, True), (HostModel.ARTICLE, False)):
         history = simulate(7, *faults, host_model=model)  # Without HA, because pending fencing replaces this card.
         picture = draw_timeline(show(history, can_grow=True), *LARGE)
-        assert ("no timeout" in get_text(picture.canvas)) == expected
+        assert ("didn't time out" in get_text(picture.canvas)) == expected
 
 
 def test_a_run_that_has_not_started_has_an_axis():

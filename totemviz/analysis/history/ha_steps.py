@@ -61,7 +61,7 @@ class HaSteps:
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
             step = self._chain.add("lock_expired", event, nodes)
             if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
-                step.detail = "found expired"
+                step.detail = "has expired"  # Nobody asked for the lock when it expired.
             waiting = (
                 guest
                 for guest in state.guests.values()

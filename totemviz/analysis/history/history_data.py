@@ -123,11 +123,11 @@ class HistoryData:
         single node and the QDevice are always named.
         """
         ordered = sorted(nodes, key=lambda node: node or math.inf)
+        if ordered[1:] and not ordered[-1]:  # The QDevice isn't a node, so it must not be listed or counted as one.
+            return f"{self.format_nodes(ordered[:-1], max_width)} and QDevice"
         text = self._join([self.names.get(node) or (f"node {node}" if node else "QDevice") for node in ordered])
         if len(text) <= max_width or len(nodes) == 1:
             return text
-        if not ordered[-1]:  # The QDevice isn't a node, so it must not be counted as one.
-            return f"{self.format_nodes(ordered[:-1], max_width)} and QDevice"
         if self.source is TimelineSource.LOG:  # The cluster might have nodes that the logs don't mention.
             return f"{len(nodes)} nodes"
         if set(nodes) == set(self.names):

@@ -64,6 +64,9 @@ MAX_REBOOT_NS = 600 * SECOND
 
 _SILENCE_KINDS = ("node_silent", "node_missed", "node_isolated", "node_stalled")
 
+_COMPLETED_VERBS = {"rename": "moved", "delete": "deleted"}
+"""What a card says about a guest's configuration file after the request has succeeded."""
+
 _TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
 _KINDS_BY_EVENT: dict[type, str] = {
     ev.BootStalled: "boot_stalled",
@@ -97,6 +100,8 @@ class StepBuilder:
         self._cut_links: set[tuple[int, int]] = set()
         self._switch_back_ns = 0
         """When the failed switch works again. With a redundant link, its failure cuts no link."""
+        self._config_removals: dict[int, IncidentStep] = {}
+        """The requests to move or delete a guest's configuration file that are still running, by write ID."""
         self._restarts: dict[tuple[str, int], IncidentStep] = {}
         """The requests to restart a service that hasn't started yet, by (process, node ID)."""
         self._failovers: dict[int, IncidentStep] = {}
@@ -128,6 +133,7 @@ class StepBuilder:
             totem.MembershipInstalled: self._memberships.add_membership,
             QuorumChanged: self._on_quorum_changed,
             ev.QdeviceVoted: self._on_qdevice_voted,
+            ev.WriteStarted: self._on_write_started,
             ev.WriteFinished: self._on_write_finished,
             pmxcfs.DfsmModeChanged: self._on_dfsm_mode_changed,
             pmxcfs.ChangeCommitted: self._on_change_committed,
@@ -261,7 +267,12 @@ class StepBuilder:
         """Add a step if an intervention deletes or renames the configuration file of an HA-managed guest."""
         guest = self._data.facts.state.guests.get(find_removed_guest(body))
         if guest is not None and guest.state:
+            self._chain.close(body.action)  # Simultaneous requests can have different results.
             self._chain.add_action(body.action, event, [event.node], "", "").add_guest(event, guest.name)
+
+    def _on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
+        if (action := self._chain.find_causing_action(event)) is not None and action.kind in _COMPLETED_VERBS:
+            self._config_removals[body.write] = action
 
     def _on_tool_answered(self, event: ev.Event, body: ev.ToolAnswered) -> None:
         action = self._chain.find_causing_action(event)
@@ -422,6 +433,9 @@ class StepBuilder:
             return
         if body.result >= 0 and self._data.is_simulation:
             self._lost_writes.add_write(event.node)
+        # The card has the time of the request, so it can't report a success that came much later.
+        if (removal := self._config_removals.pop(body.write, None)) and body.result >= 0 and body.took_ns < SECOND:
+            removal.detail = _COMPLETED_VERBS[removal.kind]
         if body.result == -Errno.EEXIST:  # The cause is another write, which has no step.
             self._chain.add_on_node("name_in_use", event, [])
         elif body.result < 0:  # A failure that surfaces when a block ends is due to the block.

@@ -33,6 +33,9 @@ _TOKEN_THREATS = frozenset(
 _FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
 """The kinds of steps that count every repetition in a simulation. Other kinds skip rapid repetitions."""
 
+_UNCOUNTED_KINDS = frozenset({"reformed", "watchdog_warned"})
+"""The verb of the first kind already says that it is repeated, and one countdown has a warning for each HA daemon."""
+
 _MIN_WIDTH_FOR_LOWER_BOUNDS = 100
 """In a narrower picture, a card omits a count that isn't exact, because the words would displace other cards."""
 
@@ -315,7 +318,7 @@ def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:
     if surface.data.is_simulation and (step.kind in _FULLY_COUNTED_KINDS or is_one_guest):
         return f" ×{repeats + 1}"
     repeats = min(repeats, _count_repeats_before_effects(surface, step))
-    if step.kind == "reformed" or not repeats:  # The verb of that kind already says that it is repeated.
+    if step.kind in _UNCOUNTED_KINDS or not repeats:
         return ""
     if surface.canvas.width < _MIN_WIDTH_FOR_LOWER_BOUNDS:
         return " (repeated)"
