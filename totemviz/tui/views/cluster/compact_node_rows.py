@@ -163,9 +163,8 @@ def _draw_focus_card(
             draw_token_labels(canvas, token, column, plan.rows[LayoutRow.TAGS], x, right)
 
 
-def _is_filled(column: Column, labels: Iterable[Label]) -> bool:
-    """Return whether the label of a problem needs all of a column's minimum width."""
-    width = column.width - 1
+def _is_filled(width: int, labels: Iterable[Label]) -> bool:
+    """Return whether the label of a problem needs all `width` cells of a column."""
     return any(label.tone is Tone.PROBLEM and len(label.fit(width)) == width for label in labels)
 
 
@@ -228,9 +227,10 @@ class _RowPainter:
                 kept.add(column)
                 available -= column.width
         placed = [column for column in shown if column in kept]
-        # Spare cells first widen the gaps, beginning with the columns that the label of a problem fills.
-        spaced = sorted(placed[:-1], key=lambda column: not _is_filled(column, labels[column].values()))[:available]
-        extra = min(3, (available - len(spaced)) // max(1, len(kept)))
+        extra = min(4, available // max(1, len(kept)))
+        # The remaining cells widen the gaps after the columns that the label of a problem fills.
+        filled = [column for column in placed[:-1] if _is_filled(column.width + extra - 1, labels[column].values())]
+        spaced = filled[: available - extra * len(kept)]
         for column in placed:
             yield _PlacedColumn(column, x, column.width + extra - 1, labels[column])
             x += column.width + extra + (column in spaced)
