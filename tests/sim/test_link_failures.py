@@ -8,8 +8,19 @@ import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.corosync.conf import parse
-from totemviz.sim.interventions import CutLinkOneWay, CutPower, FailSwitch, FlapLink, RestoreLinks, StartNode
-from totemviz.sim.scenario import Scenario
+from totemviz.sim.interventions import (
+    AddNode,
+    CutLinkOneWay,
+    CutLinks,
+    CutPower,
+    FailSwitch,
+    FlapLink,
+    RestoreLinks,
+    SetLinkDelay,
+    SetPacketLoss,
+    StartNode,
+)
+from totemviz.sim.scenario import ClusterSpec, Scenario
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log, MembershipInstalled
 from totemviz.trace.events import DatagramDropped, LinkChanged
@@ -98,3 +109,40 @@ def test_failover_works_with_overlapping_failures_and_a_reboot() -> None:
 def test_flap_downtime_must_fit_the_interval(every_ms: int, down_ms: int) -> None:
     flap = FlapLink(node=1, interval=Duration(every_ms * 10**6), downtime=Duration(down_ms * 10**6))
     assert (flap.validate_fields(None) or "")[0] == "downtime"  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("fault", "peers"),
+    [
+        (FailSwitch(at=seconds(1), duration=seconds(3)), {0, 1, 2}),
+        (FailSwitch(at=seconds(1), duration=seconds(3), node=2), {2}),
+        (FlapLink(at=seconds(1), downtime=seconds(3), node=2), {2}),
+    ],
+)
+def test_an_outage_applies_to_a_new_node_until_it_ends(fault: FailSwitch | FlapLink, peers: set[int]) -> None:
+    timeline = run_cluster(5, fault, AddNode(at=seconds(2)), cluster=ClusterSpec(nodes=2, qdevice=True)).timeline
+    changes = [(event, link) for event, link in find_events(timeline, LinkChanged) if 3 in (link.source, link.target)]
+    pairs = [pair for peer in peers for pair in ((3, peer), (peer, 3))]
+    assert sorted((event.time_ns, link.cut, link.source, link.target) for event, link in changes) == sorted(
+        (seconds(at_s), at_s == 2, *pair) for at_s in (2, 4) for pair in pairs
+    )
+    assert {timeline[event.cause].time_ns for event, _ in changes} == {fault.at}
+
+
+@pytest.mark.parametrize(
+    ("faults", "expected"),
+    [
+        ([CutLinks(nodes=(3,))], {(3, 4), (4, 3)}),
+        ([SetPacketLoss(source=3, percent=50)], {(3, 4)}),
+        ([SetLinkDelay(nodes=(2,), delay=seconds(0.01))], {(2, 4), (4, 2)}),
+        ([SetPacketLoss(percent=5), SetPacketLoss(nodes=(1,), percent=0)], {(2, 4), (4, 2), (3, 4), (4, 3)}),
+        ([CutLinkOneWay(source=1, target=2)], set()),
+        ([CutLinks(nodes=(1, 2)), RestoreLinks(nodes=(3,))], set()),
+        ([FailSwitch(duration=seconds(9)), RestoreLinks()], set()),
+        ([CutLinks(nodes=(1,)), FailSwitch(duration=seconds(0.1), node=3)], {(1, 4), (4, 1)}),
+    ],
+)
+def test_a_new_node_inherits_only_the_faults_that_are_in_effect(faults: list, expected: set[tuple[int, int]]) -> None:
+    timeline = run_cluster(0.3, *faults, AddNode(at=seconds(0.2))).timeline
+    pairs = [(link.source, link.target) for _, link in find_events(timeline, LinkChanged)]
+    assert sorted(pair for pair in pairs if 4 in pair) == sorted(expected)

@@ -56,7 +56,6 @@ def on_rules_switched_off(state: ClusterData, event: ev.Event, body: ev.RulesSwi
 
 def on_node_added(state: ClusterData, event: ev.Event, body: ev.NodeAdded) -> None:
     """Add a node that joins the configuration during the run."""
-    state.switch_down_until_ns = {}  # The simulated links of a new node work, even while the switch is off.
     if event.inferred and event.node in state.nodes:
         return  # Logs named the node before a capture showed it.
     if state.run is not None:

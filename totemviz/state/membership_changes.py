@@ -82,6 +82,7 @@ class MembershipChanges:
             not is_majority and bool(removed) and removed == failed and bool((running & self.departed) - members)
         )
         left = {nodeid for nodeid in gone - failed if not _has_joined_others(state, nodeid, event.node)}
+        outsiders = running - self._cluster if self._cluster else set()  # These were added, but haven't joined yet.
         rejoined = self.departed & members if is_majority else set()
         self.departed = (self.departed | removed | left) - rejoined
         return MembershipChange(
@@ -89,7 +90,7 @@ class MembershipChanges:
             left=tuple(sorted(left)),
             rejoined=tuple(sorted(rejoined)) if body.joined or not state.is_from_logs else (),
             joined=self._find_newcomers(state, event, body),
-            is_split=bool(removed) and (running | members) <= self.departed,
+            is_split=bool(removed) and (running - outsiders | members) <= self.departed,
             removed_by=body.members if is_already_split and state.is_simulated else (),
         )
 

@@ -82,7 +82,8 @@ class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
     """Add a node to the cluster, as `pvecm add` does.
 
     The node gets the next node ID and the cluster's corosync.conf. It starts with an empty /etc/pve, and synchronizes
-    it from the other nodes.
+    it from the other nodes. Network faults that are in effect also apply to its links. In a partition, it is on the
+    side of the nodes that weren't listed.
     """
 
     settle_ns = IPC_NS

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.narration.formatting import PACKET_LABELS, join_with_and
 from totemviz.sim.interventions.base import QNETD, Endpoint, FieldError, Intervention
-from totemviz.sim.net.links import QNETD_ID, DropRule
+from totemviz.sim.net.links import QNETD_ID, DropRule, LinkRule
 from totemviz.totem.wire import MCAST, ORF_TOKEN
 from totemviz.trace import events as ev
 from totemviz.trace.events import EventId
@@ -26,10 +26,11 @@ if TYPE_CHECKING:
 
 def change_links(
     world: SimulationApi, event: EventId, is_selected: Callable[[int, int], bool], **state: object
-) -> None:
+) -> LinkRule:
     """Change the state of selected network links, record each change, and let knet react.
 
-    A link that already has the new values is skipped, so that it keeps its original cause.
+    A link that already has the new values is skipped, so that it keeps its original cause. The returned rule also
+    applies to the nodes that are added later.
 
     Args:
         world: The simulation to change.
@@ -37,13 +38,10 @@ def change_links(
         is_selected: Called with the source and target node IDs of each link. It returns whether to change that link.
         **state: The new values of `Link` fields, such as `cut=True`.
     """
-    for (source, target), link in world.network.links.items():
-        if is_selected(source, target) and any(getattr(link, field) != value for field, value in state.items()):
-            for field, value in state.items():
-                setattr(link, field, value)
-            body = ev.LinkChanged(source, target, link.cut, link.loss_percent, link.delay_ns, link.duplicate_percent)
-            link.changed_by = world.record(ev.WORLD, event, body)
+    rule = LinkRule(event, is_selected, state)
+    world.network.apply_rule(rule, partial(world.record, ev.WORLD))
     world.update_reachability(event)
+    return rule
 
 
 def _get_link_id(endpoint: Endpoint) -> int:
@@ -150,7 +148,7 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
         return "no link is cut; to end the packet loss, set it to 0" if is_only_lossy and not can_repair_switch else ""
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        change_links(world, event, lambda *link: self.selects(*link) and world.network.links[link].cut, cut=False)
+        change_links(world, event, self.selects, cut=False)
         if world.knet is not None and self.selects_all:
             world.knet.repair_switches(event)
 
@@ -191,10 +189,13 @@ def _cut_temporarily(
     world: SimulationApi, event: EventId, duration_ns: int, is_selected: Callable[[int, int], bool]
 ) -> None:
     """Cut the selected links for `duration_ns`. Links that were already cut stay cut afterward."""
-    affected = {pair for pair, link in world.network.links.items() if is_selected(*pair) and not link.cut}
-    change_links(world, event, lambda *pair: pair in affected, cut=True)
-    restore = partial(change_links, cut=False)
-    world.scheduler.after(duration_ns, restore, world, event, lambda *pair: pair in affected)
+    outage = change_links(world, event, is_selected, cut=True)
+
+    def restore() -> None:
+        repair = change_links(world, event, lambda *pair: pair in outage.changed, cut=False)
+        world.network.rules = [rule for rule in world.network.rules if rule not in (outage, repair)]
+
+    world.scheduler.after(duration_ns, restore)
 
 
 class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):

@@ -13,7 +13,7 @@ from random import Random
 
 import msgspec
 
-from totemviz.trace.events import KNET_LINK_DOWN_REASON, NORMAL_DELAY_NS, RANDOM_LOSS_REASON, EventId
+from totemviz.trace.events import KNET_LINK_DOWN_REASON, NORMAL_DELAY_NS, RANDOM_LOSS_REASON, EventId, LinkChanged
 from totemviz.units import US, Duration
 
 LOOPBACK_NS = 5 * US
@@ -56,6 +56,26 @@ class Link(msgspec.Struct):
     """The ID of the event that broke the knet link that the sender is still using, or -1."""
     knet_down_event: int = -1
     """The ID of the event at which the sender lost its last knet link to the target, or -1 if a link is up."""
+
+
+class LinkRule(msgspec.Struct, eq=False):
+    """A fault or a repair that sets some fields of the selected links, including those of nodes that are added later.
+
+    Attributes:
+        cause: The ID of the event that created the rule.
+        selects: Called with the source and target node IDs of a link. It returns whether the rule applies to that link.
+        state: The values of the `Link` fields, such as `{"cut": True}`.
+        changed: The (source, target) links that the rule has changed.
+    """
+
+    cause: EventId
+    selects: Callable[[int, int], bool]
+    state: dict[str, object]
+    changed: set[tuple[int, int]] = msgspec.field(default_factory=set)
+
+    def is_met_by(self, link: Link) -> bool:
+        """Return whether a link has the values of this rule."""
+        return all(getattr(link, field) == value for field, value in self.state.items())
 
 
 class DropRule(msgspec.Struct):
@@ -108,16 +128,50 @@ class Network:
         self.links = {pair: msgspec.structs.replace(link) for pair in permutations((*self._nodeids, *self._others), 2)}
         self._link, self._named_stream = link, streams
         self._streams = {pair: streams(f"network/{pair[0]}→{pair[1]}") for pair in self.links}
+        self.rules: list[LinkRule] = []
+        """The rules that the links of a new node inherit, oldest first."""
         self.drops: dict[int, DropRule] = {}
         """The active drop rules, by Totem packet type."""
         self.held: dict[tuple[int, int], list[tuple[int, int, int, bytes]]] = {}
         """The packets that are held until the next packet overtakes them, by (source, target)."""
 
-    def add_node(self, nodeid: int) -> None:
-        """Add the links of a new node, with the initial link settings."""
+    def apply_rule(self, rule: LinkRule, record: Callable[[EventId, LinkChanged], EventId]) -> None:
+        """Change the links that a rule selects, and forget the rules that no longer hold on any of their links.
+
+        `record` is called with the cause and the body of each change, and returns the ID of the new event.
+        """
+        for pair in self.links:
+            if rule.selects(*pair):
+                self._change_link(pair, rule, record)
+        self.rules = [*filter(self._is_in_effect, self.rules), rule]
+
+    def _is_in_effect(self, rule: LinkRule) -> bool:
+        links = [link for pair, link in self.links.items() if rule.selects(*pair)]
+        return not links or any(map(rule.is_met_by, links))
+
+    def _change_link(
+        self, pair: tuple[int, int], rule: LinkRule, record: Callable[[EventId, LinkChanged], EventId]
+    ) -> None:
+        """Apply a rule to a link. A link that already has the values is skipped, so that it keeps its cause."""
+        if not rule.is_met_by(link := self.links[pair]):
+            for field, value in rule.state.items():
+                setattr(link, field, value)
+            rule.changed.add(pair)
+            body = LinkChanged(*pair, link.cut, link.loss_percent, link.delay_ns, link.duplicate_percent)
+            link.changed_by = record(rule.cause, body)
+
+    def add_node(self, nodeid: int, record: Callable[[EventId, LinkChanged], EventId]) -> None:
+        """Add the links of a new node, and apply the faults that are in effect. `record` is as for `apply_rule`."""
         for pair in [pair for other in (*self._nodeids, *self._others) for pair in ((nodeid, other), (other, nodeid))]:
             self.links[pair] = msgspec.structs.replace(self._link)
             self._streams[pair] = self._named_stream(f"network/{pair[0]}→{pair[1]}")
+            deciding: dict[tuple[str, ...], LinkRule] = {}
+            for rule in self.rules:
+                fields = tuple(rule.state)
+                if rule.selects(*pair) and (fields not in deciding or deciding[fields].state != rule.state):
+                    deciding[fields] = rule
+            for rule in deciding.values():
+                self._change_link(pair, rule, record)
         self._nodeids = (*self._nodeids, nodeid)
 
     def send(self, source: int, target: int, datagram: bytes, sent: EventId) -> None:
