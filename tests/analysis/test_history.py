@@ -47,17 +47,17 @@ STORIES = {
         C services killed > C HA lock lost
         token timeout > C removed
         C removed > write on A takes 5.58 s""",
-    4: """network 5.0 ms delay
-        network 50% loss
-        network 50% loss > packets lost
+    4: """links from C 5.0 ms delay
+        links from C 50% loss
+        links from C 50% loss > packets lost
         packets lost > token resent
         packets lost > token timeout
         token timeout > C removed
         C removed > C no quorum
         C no quorum > C HA lock lost
-        network delay ends
-        network loss ends
-        network loss ends > C rejoined
+        links from C delay ends
+        links from C loss ends
+        links from C loss ends > C rejoined
         C rejoined > C quorate
         C rejoined > C HA lock regained""",
     5: """C isolated

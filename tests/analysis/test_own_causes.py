@@ -143,3 +143,21 @@ def test_a_node_with_bad_links_is_not_removed_because_another_node_loses_power(f
     history = simulate(12, do.CutPower(at=START, node=2), fault, cluster=ClusterSpec(nodes=6))
     removals = [step for step in history.steps if step.kind == "removed" and 5 in step.nodes]
     assert {cause.root.kind for step in removals for cause in step.causes} in ({"loss"}, {"delay"})
+
+
+@pytest.mark.parametrize(("second_s", "until_s", "letter"), [(7, 15, "D"), (12, 23, "B")])
+def test_a_node_rejoins_because_its_own_nic_works_again(second_s, until_s, letter):
+    flaps = do.FlapLink(at=seconds(5), node=2), do.FlapLink(at=seconds(second_s), node=4)
+    arrows = list_arrows(simulate(until_s, *flaps, cluster=FIVE_NODES))
+    assert [one for one in arrows if one.endswith("rejoined")] == [f"NIC on {letter} works again > {letter} rejoined"]
+
+
+def test_nics_that_flap_differently_have_their_own_cards():
+    flaps = (do.FlapLink(at=START, node=node, downtime=seconds(node)) for node in (1, 3))
+    arrows = list_arrows(simulate(4.1, *flaps))
+    assert [one for one in arrows if one.endswith("works again")] == ["NIC on A works again"]
+
+
+def test_the_links_of_a_new_node_do_not_repeat_an_outage():
+    history = simulate(4.1, do.FailSwitch(at=START, duration=seconds(9)), do.AddNode(at=LATER))
+    assert history.steps[0].repeats_ns == []

@@ -9,6 +9,7 @@ from tests.oracle.checks.cards import (
     check_arrows_of_shared_cards,
     check_causes,
     check_explain_why,
+    check_rejoin_is_credited_to_own_nic,
     check_removal_is_blamed_on_own_fault,
     check_removed_nodes,
 )
@@ -376,6 +377,19 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         ),
         check_removal_is_blamed_on_own_fault,
     ),
+    "the NICs of two nodes flap": (
+        make_run(16, (5, "Run any", 2, "action=flap_link"), (7, "Run any", 4, "action=flap_link"), nodes=5),
+        check_rejoin_is_credited_to_own_nic,
+    ),
+    "a card names the selected links": (
+        make_run(
+            8,
+            (5, "Run any", 3, "action=loss source=3 percent=5"),
+            (6, "Run any", 2, "action=duplicate target=2 percent=5"),
+            (7, "Run any", 1, "action=delay nodes=1,2 delay=2ms"),
+        ),
+        check_card_words,
+    ),
     "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
     "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),
     "a node with a longer token timeout waits": (
@@ -410,6 +424,25 @@ def test_views_match_simulated_daemons(name: str) -> None:
 @pytest.mark.parametrize("node", [0, 1, 2], ids=["no fault", "the source fails", "the target fails"])
 def test_views_match_a_manual_migration(node: int) -> None:
     run = make_manual_migration_run(*([(7, "Cut the power to {", node)] if node else []))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "has_qdevice"),
+    [
+        ("fail_switch node=0 duration=12s", False),
+        ("fail_switch node=0 duration=12s", True),
+        ("fail_switch duration=12s", True),
+        ("flap_link interval=14s downtime=9s", False),
+        ("partition nodes=2", True),
+        ("loss source=2 percent=30", False),
+        ("delay nodes=2 delay=300ms", True),
+    ],
+)
+def test_views_match_a_node_that_is_added_during_a_fault(fault: str, has_qdevice: bool) -> None:
+    steps = (5, "Run any", 2, f"action={fault}"), (10, "Run any", 1, "action=add_node")
+    run = make_run(26, *steps, nodes=2 if has_qdevice else 3, has_qdevice=has_qdevice)
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
 
 

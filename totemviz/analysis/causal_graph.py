@@ -101,7 +101,7 @@ class CausalGraph(HaRules):
         elif failed and node not in body.joined:  # The node is in a minority.
             reasons = self._find_link_problems(node, failed, event)
         else:
-            reasons = [self._find_reconnection(event, node)]
+            reasons = [self._prefer_own_repair(self._find_reconnection(event, node), event, [node])]
         return [reason for reason in reasons if reason >= 0]
 
     def list_interventions(self, after: Event, before: Event) -> list[Event]:

@@ -33,6 +33,7 @@ _FIELDS = {
     "NODES": f"(?P<nodes>{_NAMES})",
     "OTHERS": f"(?P<others>{_NAMES})",
     "GUESTS": r"(?P<guests>.. \d+|\d+ guests)",
+    "LINKS": r"(?P<links>network|\w+'s links|.+ ↔ others|\w+ → \w+|links (?:from|to) \w+)",
 }
 
 
@@ -128,8 +129,11 @@ def list_quorum_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
 def list_link_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List when the links of a flapping NIC or a failed switch were cut or restored. Each time counts once."""
     owners: dict[int, set[int]] = {}
+    added = {(event.time_ns, event.node) for event in sample.list_events(ev.NodeAdded)}
     for event in sample.list_events(ev.LinkChanged):
         action = getattr(sample.world.timeline[event.cause].body, "action", "")
+        if event.body.cut and added & {(event.time_ns, event.body.source), (event.time_ns, event.body.target)}:
+            continue  # The links of a new node join an outage that is in progress.
         if event.body.cut == ("flaps" in words[0]) and action in ("flap_link", "fail_switch"):
             owners.setdefault(event.time_ns, set()).update((event.body.source, event.body.target))
     starts = [event for event in sample.list_events(ev.Intervened) if event.body.action == "flap_link"]
@@ -399,10 +403,11 @@ ACTIONS: dict[str, dict[str, Any]] = {
     ".+ → .+ cut one way": {"action": "partition_one_way"},
     "switch fails": {"action": "fail_switch", "node": 0},
     "switch port for NODES fails": {"action": "fail_switch"},
-    "(?:network|.+'s links|.+ → .+) (?P<percent>.+)% loss": {"action": "loss"},
-    "(?:network|.+'s links|.+ → .+) loss ends": {"action": "loss", "percent": 0},
-    "(?:network|.+'s links|.+ → .+) .*(?:delay|jitter|delay ends)": {"action": "delay"},
-    "packets (?:no longer )?duplicated": {"action": "duplicate"},
+    "LINKS (?P<percent>.+)% loss": {"action": "loss"},
+    "LINKS loss ends": {"action": "loss", "percent": 0},
+    "LINKS .*(?:delay|jitter|delay ends)": {"action": "delay"},
+    "LINKS (?P<percent>.+)% duplicates": {"action": "duplicate"},
+    "LINKS duplication ends": {"action": "duplicate", "percent": 0},
     "packet drop requested": {"action": "drop_packet"},
     "packet delay requested": {"action": "delay_packet"},
     "duplicate packet requested": {"action": "duplicate_packet"},
@@ -434,9 +439,25 @@ def find_reports(sample: Sample, text: str) -> tuple[re.Match[str], list[Report]
     for pattern, fields in ACTIONS.items():
         if words := match_words(pattern, text):
             expected = fields | {name: value for name, value in words.groupdict().items() if name != "nodes"}
+            links = expected.pop("links", "")
             calls = [event for event in sample.list_events(ev.Intervened) if has_fields(event.body, expected)]
+            calls = [event for event in calls if not links or selects_links(sample, event.body, links)]
             return words, [Report(event.time_ns, (event.node,)) for event in calls]
     return None
+
+
+def selects_links(sample: Sample, body: ev.Intervened, text: str) -> bool:
+    """Return whether an intervention selects the links that a card names, such as `links from C`."""
+    source, target = (
+        end and ("QDevice" if end == "qnetd" else chr(64 + end))
+        for end in map(body.arguments.get, ("source", "target"))
+    )
+    if nodes := {*body.arguments["nodes"]}:
+        has_names = parse_nodes(sample, text.replace("QDevice", "")) in (None, nodes - {"qnetd"})
+        is_border = text.endswith(("'s links", "↔ others"))
+        return is_border and has_names and ("QDevice" in text) == ("qnetd" in nodes)
+    one_sided = f"links from {source}" if source else f"links to {target}" if target else "network"
+    return text == (f"{source} → {target}" if source and target else one_sided)
 
 
 def has_fields(body: ev.Intervened, expected: dict[str, Any]) -> bool:

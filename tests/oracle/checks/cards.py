@@ -56,6 +56,16 @@ def check_removal_is_blamed_on_own_fault(sample: Sample) -> Iterator[str]:
                     yield f"the removal of node {node.nodeid} at {step.time_ns} ns is blamed on “{blamed}”"
 
 
+def check_rejoin_is_credited_to_own_nic(sample: Sample) -> Iterator[str]:
+    """Check that a flapping node's return to a majority isn't credited only to the NIC of another node."""
+    flapping = list_outages(sample, FlapLink)
+    for step in list_new_steps(sample, "credited rejoins"):
+        is_checked = step.kind == "rejoined" and {*step.nodes} <= flapping and 2 * len(step.nodes) < len(sample.actual)
+        repaired = {node for cause in step.causes if cause.kind == "links_restored" for node in cause.nodes}
+        if is_checked and repaired and repaired.isdisjoint(step.nodes):
+            yield f"the rejoin of {step.nodes} at {step.time_ns} ns is credited to the NICs of {repaired}"
+
+
 def check_forecast_card(sample: Sample) -> Iterator[str]:
     """Check that the card of a pending reset names no way out for a node whose watchdog has expired."""
     if (step := sample.history.find_deadline()) is not None and step.detail:

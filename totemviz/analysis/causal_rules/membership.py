@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator
+from itertools import permutations, product
 
 from totemviz.analysis.causal_index import (
     FOREIGN_NODE_REASONS,
@@ -71,13 +72,39 @@ class MembershipRules(NetworkRules):
         is_stuck = bisect_left(gathers, event.id) - first > MAX_EXPLAINED_GATHERS
         return Cause(gathers[first], "the nodes can't agree") if is_stuck else None
 
-    def _find_reconnection(self, event: Event, peer: int) -> int:
-        """Return the ID of the latest event that reconnected two nodes since their last shared membership, or -1."""
-        pairs = (event.node, peer), (peer, event.node)
-        links_up = (self._find_previous(ev.HostLinkChanged, (*pair, "up"), event) for pair in pairs)
-        latest = max(self._find_end_of_fault(event, peer), *links_up)
+    def _find_reconnection(self, event: Event, peer: int, node: int = 0) -> int:
+        """Return the ID of the latest event that reconnected a peer to `node`, by default the event's node, or -1.
+
+        Only the events since the last membership that the peer shared with the event's node count.
+        """
+        node = node or event.node
+        links_up = (
+            self._find_previous(ev.HostLinkChanged, (*pair, "up"), event) for pair in permutations((node, peer))
+        )
+        latest = max(self._find_end_of_fault(event, node, peer), *links_up)
         shared = self._find_membership(event, lambda body: peer in body.members)
         return latest if latest > shared else -1
+
+    def _prefer_own_repair(self, reconnection: int, event: Event, nodes: Collection[int]) -> int:
+        """Return the ID of the event that brought some nodes back into a membership, which is usually `reconnection`.
+
+        If `reconnection` is due to the NIC or switch port of another node, the repair of their own takes precedence.
+        """
+        if self._find_repaired_node(reconnection) in (ev.WORLD, *nodes):
+            return reconnection
+        assert isinstance(event.body, totem.MembershipInstalled)
+        pairs = product(nodes, set(event.body.members).difference(nodes))
+        found = (self._find_reconnection(event, *(pair[::-1] if event.node in nodes else pair)) for pair in pairs)
+        return max((one for one in found if self._find_repaired_node(one) in nodes), default=reconnection)
+
+    def _find_repaired_node(self, reconnection: int) -> int:
+        """Return the ID of the node whose NIC or switch port works again at a reconnection, or 0 if there is none."""
+        if reconnection < 0:
+            return ev.WORLD
+        change = self.timeline[reconnection]
+        if isinstance(change.body, ev.HostLinkChanged) and (cause := self._why_host_link_changed(change, change.body)):
+            change = self.timeline[cause.event_id]
+        return self.timeline[change.cause].node if isinstance(change.body, ev.LinkChanged) else ev.WORLD
 
     def _find_membership(self, event: Event, is_match: Callable[[totem.MembershipInstalled], bool]) -> int:
         """Return the ID of the latest earlier membership of the event's node that matches, or -1."""
@@ -106,10 +133,18 @@ class MembershipRules(NetworkRules):
         if reconnection < 0 and peers:  # No fault had to end, so the merge only undoes the split.
             split = self._find_membership(event, lambda earlier: not set(peers).isdisjoint(earlier.left))
             return Cause(split, "the rings detect each other")
+        return self._explain_merge(event, body, reconnection)
+
+    def _explain_merge(self, event: Event, body: totem.MembershipInstalled, reconnection: int) -> Cause:
+        """Attribute a merge to the detection of the other ring, or else to the event `reconnection`."""
+        cause = reason = Cause(reconnection, "the nodes can reach each other again")
         discovery = self._find_previous(totem.StateEntered, "discovery", event)
-        if 0 <= reconnection < discovery and self.timeline[discovery].node in body.members:
-            return Cause(discovery, "the nodes agree on a membership")
-        return Cause(reconnection, "the nodes can reach each other again")
+        if 0 <= reconnection < discovery and (gather := self.timeline[discovery]).node in body.members:
+            cause = Cause(discovery, "the nodes agree on a membership")
+            reason = self._why_state_entered(gather, gather.body) or reason
+        peers = set(body.joined) - {event.node}
+        own = self._prefer_own_repair(reason.event_id, event, min(peers, set(body.members) - peers, key=len))
+        return cause if own == reason.event_id else Cause(own, "the nodes can reach each other again")
 
     def _find_masked_failure(self, event: Event, body: totem.MembershipInstalled) -> int:
         """Return the ID of the token timeout or fault behind a removal that coincides with another change, or -1."""

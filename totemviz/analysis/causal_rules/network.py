@@ -80,10 +80,10 @@ class NetworkRules(CausalIndex):
 
     _why_cpg_delivered = _why_packet_delivered
 
-    def _find_end_of_fault(self, event: Event, peer: int) -> int:
+    def _find_end_of_fault(self, event: Event, node: int, peer: int) -> int:
         """Return the ID of the latest repair of the links between two nodes, or end of a stall on either, or -1."""
-        pairs = (event.node, peer), (peer, event.node)
-        resumes = (self._find_previous(ev.ProcessResumed, ("stall", node), event) for node in (event.node, peer))
+        pairs = (node, peer), (peer, node)
+        resumes = (self._find_previous(ev.ProcessResumed, ("stall", each), event) for each in (node, peer))
         return max(*resumes, *(self._find_last_repair(pair, event) for pair in pairs))
 
     def _why_host_link_changed(self, event: Event, body: ev.HostLinkChanged) -> Cause | None:
@@ -104,7 +104,7 @@ class NetworkRules(CausalIndex):
                 return Cause(self._find_ongoing_block("corosync", body.host, event), "pings go unanswered")
             return Cause(fault, "pings are lost") if is_harmless or was_dead else None
         down = self._find_previous(ev.HostLinkChanged, (event.node, body.host, "down"), event)
-        ended = self._find_end_of_fault(event, body.host)
+        ended = self._find_end_of_fault(event, event.node, body.host)
         return Cause(ended, "knet's pings get through again") if ended > max(down, event.cause) else None
 
     def _find_last_repair(self, pair: tuple[int, int], before: Event) -> int:

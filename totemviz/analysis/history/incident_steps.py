@@ -350,8 +350,10 @@ class StepChain:
 
     def add_action(self, kind: str, event: ev.Event, nodes: list[int], process: str, detail: str) -> IncidentStep:
         """Add and return the step for an intervention. Only identical, simultaneous interventions share a step."""
-        if (latest := self._latest.get(kind)) is not None and (latest.process, latest.detail) != (process, detail):
-            self.close(kind)
+        if (latest := self._latest.get(kind)) is not None:
+            is_in_step = _get_rhythm(self._graph.timeline[latest.event_id]) == _get_rhythm(event)
+            if (latest.process, latest.detail) != (process, detail) or not is_in_step:
+                self.close(kind)
         step = self.add(kind, event, nodes, causes=[])
         step.process, step.detail = process, detail
         return step
@@ -472,6 +474,13 @@ class StepChain:
                 if any(cause.kind in ("delay", "loss") for cause in causes):  # A cut link is obviously down.
                     return self.add("link_down", event, causes=causes)
         return None
+
+
+def _get_rhythm(action: ev.Event) -> list[object]:
+    """Return the arguments that decide when a NIC or switch port fails and works again. Other actions have none."""
+    if not isinstance(action.body, ev.Intervened) or action.body.action not in ("fail_switch", "flap_link"):
+        return []
+    return [action.body.arguments.get(name) for name in ("duration", "interval", "downtime")]
 
 
 def _is_near(step: IncidentStep, nodes: list[int], time_ns: int) -> bool:

@@ -67,6 +67,7 @@ _SILENCE_KINDS = ("node_silent", "node_missed", "node_isolated", "node_stalled")
 _COMPLETED_VERBS = {"rename": "moved", "delete": "deleted"}
 """What a card says about a guest's configuration file after the request has succeeded."""
 
+_LINK_SETTINGS = ("delay", "duplicate", "loss")
 _TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
 _KINDS_BY_EVENT: dict[type, str] = {
     ev.BootStalled: "boot_stalled",
@@ -102,6 +103,8 @@ class StepBuilder:
         """When the failed switch works again. With a redundant link, its failure cuts no link."""
         self._config_removals: dict[int, IncidentStep] = {}
         """The requests to move or delete a guest's configuration file that are still running, by write ID."""
+        self._latest_addition: ev.Event | None = None
+        """The latest `NodeAdded` event. The links of that node are cut at once if an outage is in progress."""
         self._restarts: dict[tuple[str, int], IncidentStep] = {}
         """The requests to restart a service that hasn't started yet, by (process, node ID)."""
         self._failovers: dict[int, IncidentStep] = {}
@@ -119,6 +122,7 @@ class StepBuilder:
             ev.ToolAnswered: self._on_tool_answered,
             ev.DiskFaulted: self._on_disk_faulted,
             ev.LinkChanged: self._on_link_changed,
+            ev.NodeAdded: self._on_node_added,
             ev.ProblemReported: self._on_problem_reported,
             ev.NodePoweredOff: self._on_powered_off,
             ev.NodeBooted: self._on_booted,
@@ -250,6 +254,8 @@ class StepBuilder:
             process = self._data.format_nodes([node if node != "qnetd" else 0 for node in body.arguments["nodes"]])
         elif body.action == "heal" and not self._cut_links and event.time_ns >= self._switch_back_ns:
             process, detail = "network", "has no cut link"
+        elif body.action in _LINK_SETTINGS and is_described:
+            process = self._name_links(body)
         ends = (event.node, *body.arguments.get("nodes", ()), *map(body.arguments.get, ("source", "target")))
         nodes = [node for node in dict.fromkeys(ends) if node in facts.state.nodes]
         step = self._chain.add_action(body.action, event, nodes, process, detail)
@@ -262,6 +268,19 @@ class StepBuilder:
             self._switch_back_ns = max(self._switch_back_ns, event.time_ns + body.arguments.get("duration", 0))
         elif body.action == "heal" and not nodes:
             self._switch_back_ns = 0
+
+    def _name_links(self, body: ev.Intervened) -> str:
+        """Return the first line of the card of an intervention that selects links, such as `links from C`."""
+
+        def name(*ends: int | str) -> str:
+            return self._data.format_nodes([end if isinstance(end, int) else 0 for end in ends])
+
+        nodes, source, target = map(body.arguments.get, ("nodes", "source", "target"))
+        if nodes:
+            return f"{name(*nodes)} ↔ others" if nodes[1:] else f"{name(*nodes)}'s links"
+        if source and target:
+            return f"{name(source)} → {name(target)}"
+        return f"links from {name(source)}" if source else f"links to {name(target)}" if target else "network"
 
     def _add_removal_of_config(self, event: ev.Event, body: ev.Intervened) -> None:
         """Add a step if an intervention deletes or renames the configuration file of an HA-managed guest."""
@@ -288,13 +307,18 @@ class StepBuilder:
                 get_disk_fault_status(body.fault)
             ].labels[0]
 
+    def _on_node_added(self, event: ev.Event, body: ev.NodeAdded) -> None:
+        self._latest_addition = event
+
     def _on_link_changed(self, event: ev.Event, body: ev.LinkChanged) -> None:
         link = body.source, body.target
         is_restored = link in self._cut_links and not body.cut
         (self._cut_links.add if body.cut else self._cut_links.discard)(link)
         if (action := self._chain.find_causing_action(event)) is None or action.kind not in _TEMPORARY_FAULTS:
             return
-        if body.cut and event.time_ns > action.last_ns:
+        added = self._latest_addition
+        is_inherited = added is not None and added.time_ns == event.time_ns and added.node in link
+        if body.cut and event.time_ns > action.last_ns and not is_inherited:
             action.repeats_ns.append(event.time_ns)
             for node in action.nodes:  # The card of the previous recovery no longer describes the present.
                 action.reports_ns.setdefault(node, [action.time_ns]).append(event.time_ns)
