@@ -11,6 +11,8 @@ from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
 from totemviz.corosync.effects import QuorumChanged
+from totemviz.diagnosis.incident.report import select_actionable
+from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.narration.headline import render_headline
 from totemviz.narration.statements.quorum import NodesWithoutQuorum, report_nodes_without_quorum
 from totemviz.session.input_loading import Inputs
@@ -89,3 +91,32 @@ def test_failed_link_has_the_same_time_on_its_card_in_its_lane_and_in_the_diagno
     history = History(inputs.timeline)
     history.update()
     assert history.data.lanes[FactKey(2, Component.NETWORK)].get_state(history.steps[0].time_ns).is_problem
+
+
+def open_with_log(recording: str, capture: str, log: str) -> Inputs:
+    return open_files(*(ALL_CAPTURES / recording / name for name in (f"{capture}.pcap.gz", f"{log}.log", "authkey")))
+
+
+@needs_full_captures
+def test_log_of_a_peer_does_not_hide_that_the_capturing_node_kept_running() -> None:
+    assert "node 3 was isolated" in open_with_log("partition", "pve3", "pve1").build_report().headline
+
+
+@needs_full_captures
+def test_log_without_a_node_id_adds_no_node_to_a_capture() -> None:
+    assert [*fold(open_with_log("packet-loss", "pve3", "pve1").timeline).nodes] == [1, 2, 3]
+
+
+@needs_lab_recordings
+def test_failure_and_return_have_their_own_times_and_one_label() -> None:
+    inputs = open_files(TRACES / "k-secauth" / "pve2.pcap.gz", TRACES / "k-secauth" / "authkey")
+    assert re.search(r"16:26:43, node 3 stopped responding[^.]* at 16:26:58", inputs.build_report().headline)
+    assert not re.search("running ─+ running", draw_lanes(inputs.timeline))
+
+
+@pytest.mark.slow
+@needs_lab_recordings
+def test_restarts_get_their_advice_once_and_are_not_called_exits() -> None:
+    diagnosis = open_files(TRACES / "n-fast-restarts" / "pve3.pcap.gz").diagnosis
+    assert len(select_actionable(diagnosis)) == 1
+    assert "exited" not in summarize_incident(diagnosis)

@@ -175,7 +175,7 @@ def test_power_failure_of_all_nodes_names_all_of_them(tmp_path: Path, spacing_s:
     world = simulate(3, 50, *cuts, *starts)
     write_capture(tmp_path / "all.pcapng", iter_packet_blocks(world.timeline, range(len(world.timeline))))
     inputs = open_files(tmp_path / "all.pcapng")
-    assert "corosync on nodes 1, 2 and 3 exited" in inputs.build_report().headline
+    assert "nodes 1, 2 and 3 went silent" in inputs.build_report().headline
     assert "go silent" in draw_lanes(inputs.timeline)
 
 

@@ -113,7 +113,7 @@ def test_assumed_timeouts_get_no_countdown_until_a_log_states_them() -> None:
 def test_reboot_with_an_outdated_ring_number_is_no_split(tmp_path: Path) -> None:
     world = simulate(2, 32, act.CutPower(at=seconds(12), node=2), act.StartNode(at=seconds(24), node=2))
     headline = open_capture(world, tmp_path).build_report().headline
-    assert "node 2 stopped responding and came back with a new corosync process" in headline
+    assert "node 2 stopped responding, and came back with a new corosync process at" in headline
 
 
 @pytest.mark.slow

@@ -16,6 +16,7 @@ from totemviz.diagnosis.incident.diagnosis import (
     EVENT_CATEGORIES,
     NOTHING_BROKE,
     Diagnosis,
+    is_same_incident,
 )
 from totemviz.diagnosis.incident.failure_chain import build_incident_chain
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
@@ -497,10 +498,24 @@ def select_actionable(diagnosis: Diagnosis) -> list[Finding]:
         return not is_current, 0 if is_current else _CATEGORY_ORDER[kind.category], kind.rank
 
     ordered = sorted(groups.values(), key=get_priority)
-    by_advice: dict[str, Finding] = {}
+    selected: list[Finding] = []
     for finding in (merge_for_template(diagnosis, group, _join_advice) for group in ordered):
-        by_advice.setdefault(render_finding(get_finding_templates(finding).advice, finding, diagnosis.history), finding)
-    return [finding for advice, finding in by_advice.items() if advice][:MAX_ADVICE_ITEMS]
+        if len(selected) < MAX_ADVICE_ITEMS and _has_new_advice(diagnosis.history, finding, selected):
+            selected.append(finding)
+    return selected
+
+
+def _has_new_advice(history: LogHistory, finding: Finding, earlier: Sequence[Finding]) -> bool:
+    """Return whether a finding has advice that differs from the `earlier` advice in more than a nearby time."""
+
+    def render(each: Finding) -> str:
+        return render_finding(get_finding_templates(each).advice, each, history)
+
+    return bool(advice := render(finding)) and not any(
+        render(other) == advice
+        or (is_same_incident(finding, other) and render(other) == render(replace(finding, evidence=other.evidence)))
+        for other in earlier
+    )
 
 
 def _has_recovered(history: LogHistory, finding: Finding) -> bool:

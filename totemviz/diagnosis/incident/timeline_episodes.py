@@ -314,7 +314,7 @@ class EpisodeBuilder:
             timeout = None  # Another fault caused the timeout, because the links failed later.
         onsets = [link.order for link in failed_links.values()]
         if timeout is not None:
-            token_ns = infer_timeouts_ms(self.history, len(self.events.node_ids))["token"] * MS
+            token_ns = infer_timeouts_ms(self.history, self.events.node_count)["token"] * MS
             onsets += [timeout.order, (max(alive_ns + 1, timeout.time_ns - token_ns), timeout.position)]
         if onsets:
             return min(onsets), False

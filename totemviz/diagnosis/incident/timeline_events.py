@@ -256,7 +256,7 @@ def _estimate_exit_ns(episodes: EpisodeBuilder, last: LogEntry, start: LogEntry)
         return last_ns + round(uptime_ms * MS) - 1  # It precedes its effects.
     timeout = episodes.find_token_timeout(start_ns)
     if timeout is not None and timeout.time_ns > last_ns:  # The node was back before the other nodes removed it.
-        token_ms = infer_timeouts_ms(episodes.history, len(episodes.events.node_ids))["token"]
+        token_ms = infer_timeouts_ms(episodes.history, episodes.events.node_count)["token"]
         return max(last_ns, timeout.time_ns - token_ms * MS - 1)
     return max(last_ns, start_ns - 1)
 

@@ -97,6 +97,7 @@ class LogEvents:
     Attributes:
         history: The logs.
         node_ids: The ID of each node, by its name.
+        node_count: The number of nodes. A node can have one name in a log and another in a capture.
         drafts: All events, in the order in which they were added.
         has_times: Whether any line has a timestamp.
     """
@@ -104,6 +105,7 @@ class LogEvents:
     def __init__(self, history: LogHistory) -> None:
         self.history = history
         self.node_ids = assign_node_ids(history)
+        self.node_count = len({*self.node_ids.values()})
         self.drafts: list[DraftEvent] = []
         self._by_entry: dict[int, list[DraftEvent]] = {}
         self._places: dict[int, tuple[int, int]] = {}
@@ -144,7 +146,7 @@ class LogEvents:
 
         The timeouts after a reload are unknown, unless a line states them before the next reload.
         """
-        token_ms = infer_timeouts_ms(self.history, len(self.node_ids))["token"]
+        token_ms = infer_timeouts_ms(self.history, self.node_count)["token"]
         reload: DraftEvent | None = None
         for entry in sorted(self.history.iter_entries(*catalog.CONFIG_RELOAD, *catalog.TOKEN_LOST), key=self.locate):
             time_ns, position = self.locate(entry)

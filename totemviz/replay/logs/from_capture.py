@@ -165,15 +165,18 @@ def _iter_file_lines(recording: Recording, state: ClusterState) -> Iterator[tupl
 def add_capture_to_logs(logs: MergedLogs, recording: Recording, history: LogHistory) -> MergedLogs:
     """Return a copy of `logs` with added entries for what only a packet capture shows.
 
-    These are late tokens, a blocked pmxcfs, what happened to files, and the clean stop of a node without a log.
+    These are late tokens, a blocked pmxcfs, what happened to files, gaps, and everything about the nodes without a log.
     `history` must have been built from `logs`, and aligns the capture's clock and node names with them.
     """
     captured = convert_capture_to_logs(recording, history)
-    added = [
-        entry for entry in captured.entries if entry.template in (*CAPTURE_ONLY_TEMPLATES, *catalog.EXITS_NORMALLY)
-    ]
+    unlogged = {node: name for node, name in captured.names.items() if history.find_host(node) is None}
+    if not all(host.local_id for host in history.hosts):  # A log without a node ID might be that of any node.
+        unlogged = {}
+    templates = (*CAPTURE_ONLY_TEMPLATES, CAPTURE_GAP, *catalog.EXITS_NORMALLY)
+    added = [entry for entry in captured.entries if entry.template in templates or entry.node in unlogged.values()]
     entries = [*heapq.merge(logs.entries, added, key=lambda entry: entry.time_ns)]
-    return replace(logs, entries=entries, captured_ns=captured.captured_ns, captured_ids=tuple(captured.names))
+    names, ids = unlogged | logs.names, tuple(captured.names)
+    return replace(logs, entries=entries, names=names, captured_ns=captured.captured_ns, captured_ids=ids)
 
 
 def _is_part_of_cluster_shutdown(event: Event, recording: Recording) -> bool:

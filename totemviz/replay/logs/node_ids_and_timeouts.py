@@ -38,6 +38,7 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     ids = sorted((node for node in known if is_node_id(node)), key=int)
     named = _find_named_ids(history)
     numbers = {history.names[node]: int(node) for node in ids if node in history.names}
+    numbers |= _find_captured_hosts(history)  # Their IDs remain free for the hosts that have a log.
     unnamed = [node for node in ids if node not in named]
     suffixes = find_host_numbers(history)
     offsets = {suffixes[name] - number for name, number in numbers.items() if name in suffixes}
@@ -77,6 +78,11 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
     for name in sorted(hosts, key=lambda name: (suffixes.get(name, 0), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
+
+
+def _find_captured_hosts(history: LogHistory) -> dict[str, int]:
+    """Return the ID of each node whose entries come from a capture that uses this ID as its name, by name."""
+    return {host.name: int(host.name) for host in history.hosts if host.name in history.logs.captured_ids}
 
 
 def _is_qnetd_host(host: HostLog) -> bool:

@@ -146,7 +146,9 @@ def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
             end = count
         elif (next_ns := lane.times_ns[index + 1]) >= edges_ns[end]:
             end = min(count, bisect_right(edges_ns, next_ns) - 1)
-        if spans and spans[-1].state == lane.states[index] and spans[-1].since_ns == lane.times_ns[index]:
+        is_same = bool(spans) and spans[-1].state == lane.states[index]
+        # What interrupts a healthy state is either a problem, which gets a column, or too brief to matter.
+        if is_same and (spans[-1].since_ns == lane.times_ns[index] or spans[-1].state.severity is LaneSeverity.HEALTHY):
             spans[-1] = spans[-1]._replace(end=end)
         elif spans and spans[-1].state in _BEFORE_COUNTDOWN and lane.states[index].mark in _COUNTDOWN:
             spans[-1] = spans[-1]._replace(end=end, state=lane.states[index])  # It was the start of this countdown.
