@@ -72,11 +72,9 @@ class CausalIndex(IncrementalIndex):
     def get_handler(self, body_type: type) -> Callable[[Event, Any], None]:
         """Return the function that indexes the next event of a type in `INDEXED_EVENTS`, given the event and body."""
         if body_type in self._postponed_ids:
-            return self._postpone
+            postpone = self._postponed_ids[body_type].append
+            return lambda event, _: postpone(event.id)
         return self._add_nodes if body_type in (ev.RunStarted, ev.NodeAdded) else self._add_keys
-
-    def _postpone(self, event: Event, body: ev.Body) -> None:
-        self._postponed_ids[type(body)].append(event.id)
 
     def _add_nodes(self, event: Event, body: ev.RunStarted | ev.NodeAdded) -> None:
         infos = body.nodes if isinstance(body, ev.RunStarted) else (body.info,)

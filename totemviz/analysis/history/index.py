@@ -95,10 +95,10 @@ class History(IncrementalIndex):
 
     def _add_new_changes(self) -> None:
         data, changes = self.data, self.data.facts.changes
-        is_total_unknown = data.source is TimelineSource.LOG or not data.has_node_list
         while self._change_count < len(changes):
             change = changes[self._change_count]
             self._change_count += 1
+            is_total_unknown = data.source is TimelineSource.LOG or not data.has_node_list
             state = describe_change(change, data.format_nodes, is_total_unknown=is_total_unknown)
             data.lanes[change.key].append(change.time_ns, state)
             self._steps.add_change(change)

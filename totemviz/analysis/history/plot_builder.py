@@ -46,9 +46,8 @@ class PlotBuilder:
         self._captured_requests: tuple[int, ...] = ()
         self._repeats = RepeatedMulticasts()
         self.handlers: Handlers = {
-            totem.TokenReceived: self._on_token_received if data.is_simulation else self._on_token_captured,
             totem.TokenReleased: self._on_token_released,
-            totem.RetransmitChecked: self._on_retransmit_checked,
+            totem.RetransmitChecked: self._on_token_visit if data.is_simulation else self._on_recorded_check,
             totem.MessageSubmitted: self._on_message_submitted,
             totem.MessageOrdered: self._on_message_ordered,
             totem.StateEntered: self._on_state_entered,
@@ -65,6 +64,7 @@ class PlotBuilder:
             ev.WriteFinished: self._on_write_finished,
         }
         if not data.is_simulation:
+            self.handlers[totem.TokenReceived] = self._on_token_captured
             self.handlers[ev.DatagramSent] = self._on_packet_captured
         if data.source is TimelineSource.CAPTURE:
             self.handlers[totem.TokenPassed] = self._on_token_forwarded
@@ -87,12 +87,18 @@ class PlotBuilder:
         if body.result is not None and body.result >= 0:
             self._data.write_latency.add(event.time_ns, body.took_ns)
 
-    def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
-        self._data.token_waits.restart(event.node, event.time_ns)
+    def _on_token_visit(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
+        """Record a simulated token visit. Each has one retransmit check, at the time at which the token is received."""
+        data = self._data
+        data.token_waits.restart(event.node, event.time_ns)
+        if body.resent:
+            data.messages_resent.add(event.time_ns, len(body.resent))
+            if event.time_ns >= STARTUP_NS or data.chain.steps:
+                data.chain.add("messages_resent", event).repeats_ns += [event.time_ns] * (len(body.resent) - 1)
 
     def _on_token_captured(self, event: ev.Event, body: totem.TokenReceived) -> None:
         if event.node not in self._stalled:  # A capture also has the tokens that a stalled corosync doesn't read.
-            self._on_token_received(event, body)
+            self._data.token_waits.restart(event.node, event.time_ns)
         # A capture lacks the visits to other nodes, but `seq` counts their messages too.
         count = body.seq - self._highest_seqs.setdefault(body.ring_id, body.seq)
         if count > 0:
@@ -149,21 +155,16 @@ class PlotBuilder:
             repeats.requested.update(body.requested)
         return count
 
-    def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
-        data = self._data
-        count = len(body.resent) if data.is_simulation else self._count_recorded_retransmits(event, body)
-        if not count:
+    def _on_recorded_check(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
+        if not (count := self._count_recorded_retransmits(event, body)):
             return  # This is almost every token visit.
-        chain, is_logged = data.chain, not event.inferred
-        data.messages_resent.add(event.time_ns, count)
-        if not data.is_simulation:
-            causes = [cause for cause in chain.find_causes(event, max_steps=1) if cause.kind.startswith("finding:")]
-            if causes or event.time_ns >= self._settled_ns:
-                step = chain.add("messages_resent", event, causes=causes)
-                if not is_logged or step.event_id == event.id:
-                    step.detail = "requested again" if is_logged else ""
-        elif event.time_ns >= STARTUP_NS or chain.steps:
-            chain.add("messages_resent", event).repeats_ns += [event.time_ns] * (count - 1)
+        chain, is_logged = self._data.chain, not event.inferred
+        self._data.messages_resent.add(event.time_ns, count)
+        causes = [cause for cause in chain.find_causes(event, max_steps=1) if cause.kind.startswith("finding:")]
+        if causes or event.time_ns >= self._settled_ns:
+            step = chain.add("messages_resent", event, causes=causes)
+            if not is_logged or step.event_id == event.id:
+                step.detail = "requested again" if is_logged else ""
 
     def _on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
         self._submitted[event.node] = body.number
