@@ -59,4 +59,4 @@ def test_value_comes_with_its_key_and_its_file(nodes: int) -> None:
     text = draw(simulate(6, do.EditConf(at=at(4), node=1, key="totem.token", value="5000"), nodes=nodes))
     lines = [line for line in text.splitlines() if "client" not in line]
     assert "".join(lines).count("config_") >= nodes
-    assert any("pmxcfs corosync…" in line or ("corosync.conf" in line and "pmxcfs" in line) for line in lines)
+    assert any("pmxcfs coro….conf" in line or ("corosync.conf" in line and "pmxcfs" in line) for line in lines)
