@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import re
 import sys
 import time
@@ -55,4 +56,5 @@ def main(arguments: list[str]) -> int:
 
 
 if __name__ == "__main__":
+    gc.set_threshold(200_000, 20, 100)  # The program and `tests/conftest.py` use the same thresholds.
     sys.exit(main(sys.argv[1:]))
