@@ -55,7 +55,7 @@ def test_ha_master_misses_a_node_at_the_time_of_its_own_line(tmp_path: Path) -> 
 
 @needs_lab_recordings
 def test_failed_start_that_only_the_master_reports_has_no_exact_time() -> None:
-    assert "≈ 01:02:37" in draw(read_recording("g-start-fails", "pve1"))
+    assert "by 01:02:37" in draw(read_recording("g-start-fails", "pve1"))
 
 
 @needs_lab_recordings
