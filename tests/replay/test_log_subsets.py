@@ -5,6 +5,7 @@ from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.replay.test_log_claims import ERROR_CLEARED, EXPIRY, diagnose, read_history, replay
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.diagnosis.report import render_text
 from totemviz.session.input_loading import Inputs
 
 START = "pve3 corosync[{}]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
@@ -95,3 +96,12 @@ def test_node_whose_leave_message_reached_only_one_peer_does_not_go_silent() -> 
         "00:01 pve3 corosync[8]: [QUORUM] Members[2]: 2 3",
     )
     assert "node_silent" not in [step.kind for step in history.steps]
+
+
+@needs_lab_recordings
+def test_report_and_timeline_use_one_clock_if_two_clocks_differ() -> None:
+    inputs = open_files(*(TRACES / "l-late-nodes-slow-clock" / name for name in ("pve1.log", "pve5.log")))
+    report = " ".join(render_text(inputs.build_report()))
+    assert "On each node, run `chronyc tracking`" in report
+    assert "At about 00:51:01, node 3 dropped out" in report
+    assert "≈ 00:51:01" in draw_lanes(inputs.timeline)

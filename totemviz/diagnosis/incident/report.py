@@ -444,7 +444,8 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
             yield advice_text
     for node, ahead_ns in diagnosis.history.logs.ahead_ns.items():
         if abs(ahead_ns) > SETTLING_S * SECOND and not detect_time_zone_hours(ahead_ns):
-            yield f"On {node}, run `chronyc tracking` to check whether its clock is synchronized."
+            suspect = "each node" if diagnosis.history.logs.is_clock_ambiguous else node
+            yield f"On {suspect}, run `chronyc tracking` to check whether its clock is synchronized."
 
 
 def _collect_inferences(diagnosis: Diagnosis) -> Iterator[str]:
@@ -570,7 +571,7 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
         )
     for node, skew in _describe_clock_skews(history).items():
         if history.logs.is_clock_ambiguous:
-            yield f"{skew} The logs don't show which clock is correct, so each time is that of the node that logged it."
+            yield f"{skew} The logs don't show which clock is correct. The times from {node} are converted to match."
         elif _find_first_group_quoting(groups, node) is None:
             yield f"{skew} The times in this report are corrected for the difference."
     if unknown := sum(stats.unknown for stats in history.logs.file_stats):

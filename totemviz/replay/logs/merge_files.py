@@ -55,7 +55,7 @@ class MergedLogs(msgspec.Struct):
         ahead_ns: How far each skewed clock was ahead of the others, by node name.
         names: The host names by node ID that are known without reading any line.
         time_zones: How the timestamps were converted to one time zone.
-        is_clock_ambiguous: Whether no majority of the clocks agrees, so each entry displays its original time.
+        is_clock_ambiguous: Whether no majority of the clocks agrees, so the reference might be wrong.
         captured_ns: The first and last time that a packet capture covers, or None if there is no capture.
         other_errors: Errors from other programs or with a low log level, in time order. They aren't in `entries`.
         absent_at_start: The IDs or addresses of the nodes that were outside the membership when a capture began.
@@ -199,8 +199,7 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
     """Correct the times in place, and return each wrong clock's skew by node name and whether most clocks agree.
 
     All members log a new membership at the same time, which reveals the offsets between their clocks. The clock that
-    most nodes share is the reference. Without a majority, the entries are still aligned, but they display their
-    original times.
+    most nodes share is the reference. Without a majority, it is the clock of the log with the most memberships.
     """
     lines: dict[_ClockSource, list[LogEntry]] = defaultdict(list)
     rings: _RingTimes = defaultdict(dict)
@@ -230,7 +229,7 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
     for entry, ahead_ns in [*_iter_offsets(lines, rings, ring_times_ns, ahead)]:
         if abs(ahead_ns) >= _MIN_SKEW_NS:
             skews_ns[entry.node] = max(skews_ns.get(entry.node, 0), ahead_ns, key=abs)
-            entry.shift(-ahead_ns, is_reference_correct=has_majority)
+            entry.shift(-ahead_ns)
     for number, stats in enumerate(file_stats):
         offsets_ns = [ns for (file, _), ns in ahead.items() if file == number]
         if len(offsets_ns) == 1 and abs(offsets_ns[0]) >= _MIN_SKEW_NS:
@@ -319,7 +318,7 @@ def _delay_reactions(entries: list[LogEntry]) -> set[int]:
         if entry.time_ns % SECOND == 0 and (entry.process in _CLIENTS or entry.template in catalog.WATCHDOG_FIRES):
             cause = last.get((entry.node, entry.time_ns // SECOND), entry)
             if (cause.file, cause.channel) != (entry.file, entry.channel):
-                entry.shift(cause.time_ns - entry.time_ns, is_reference_correct=True)
+                entry.shift(cause.time_ns - entry.time_ns)
                 delayed.add(id(entry))
     return delayed
 

@@ -121,7 +121,7 @@ class LogEntry(msgspec.Struct, gc=False):
     display_offset_ns: int = 0
     """The amount to add to `time_ns` to get the time that reports show.
 
-    It is nonzero after a change of daylight saving time, and if it is unknown which of several clocks was right.
+    It is nonzero after a change of daylight saving time.
     """
     utc_offset_ns: int | None = None
     """The UTC offset of the time that reports show, or None if the timestamp doesn't state one."""
@@ -130,18 +130,11 @@ class LogEntry(msgspec.Struct, gc=False):
         """Return whether this entry is later than another one. For equal times, only the same file shows the order."""
         return (self.time_ns, self.line if self.file == other.file else 0) > (other.time_ns, other.line)
 
-    def shift(self, by_ns: int, *, is_reference_correct: bool) -> None:
-        """Add `by_ns` to the entry's times in place, to align it with other logs. An entry without a time is unchanged.
-
-        Args:
-            by_ns: The correction, which can be negative.
-            is_reference_correct: Whether the clock that the entry is aligned with is known to be right. If not, the
-                entry is sorted by its new time, but reports still show its original time.
-        """
+    def shift(self, by_ns: int) -> None:
+        """Add `by_ns` to the entry's times in place, to align it with other logs, unless it has no time."""
         if self.time_ns != NO_TIME:
             self.time_ns += by_ns
             self.until_ns += by_ns
-            self.display_offset_ns -= 0 if is_reference_correct else by_ns
 
 
 BOOT_MARKER = "-- Boot"

@@ -76,7 +76,7 @@ def _convert_stated_offsets(entries: list[LogEntry], file_stats: Sequence[ParseS
     for stats, shift_ns in zip(file_stats, shifts_ns, strict=True):
         stats.shift(shift_ns)
     for entry in entries:
-        entry.shift(shifts_ns[entry.file], is_reference_correct=True)
+        entry.shift(shifts_ns[entry.file])
     # The nodes in the reference zone show when that zone changes its offset.
     reference_nodes = {entry.node for entry in entries if entry.utc_offset_ns == reference_ns}
     offset_ns, is_mixed = reference_ns, False
@@ -164,7 +164,8 @@ def _shift_entries(entries: list[LogEntry], file_stats: Sequence[ParseStats], by
     first_times_ns: dict[int, int] = {}
     for entry in entries:
         first_times_ns.setdefault(entry.file, entry.time_ns)
-        entry.shift(by_ns, is_reference_correct=False)
+        entry.shift(by_ns)
+        entry.display_offset_ns -= by_ns
     for number, time_ns in first_times_ns.items():
         stats = file_stats[number]
         stats.last_ns += by_ns
