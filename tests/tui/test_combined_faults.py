@@ -255,3 +255,18 @@ def test_node_is_not_isolated_by_a_one_way_cut() -> None:
 @pytest.mark.parametrize("until_s", [7, 20])
 def test_headline_names_packet_loss(fault: str, expected: str, until_s: int) -> None:
     assert expected in read_headline(simulate(until_s, fault))
+
+
+def test_failed_write_is_blamed_on_quorum_and_not_on_a_node_that_was_removed_long_ago() -> None:
+    pauses = "pause node=4 duration=25s at=3s", "pause node=5 duration=12s at=6s"
+    faults = *pauses, "kill node=1 process=corosync at=12s", "write node=2 at=16s"
+    session = create_simulation(*build_scenario(ClusterOptions(nodes=5, ha=False, fault=faults)))
+    session.advance(22 * SECOND)
+    headline = read_headline(session)
+    assert "(EPERM). B has no quorum" in headline
+    assert "can't get past" not in headline
+
+
+def test_failed_migration_of_a_stopped_guest_is_not_attributed_to_ha() -> None:
+    guest = "create_guest node=3 vmid=500 at=2s", "migrate_guest node=3 vmid=500 target=2 duration=10s at=4s"
+    assert "The migration of VM 500 failed." in read_headline(simulate(18, *guest, "power_loss node=2 at=7s"))

@@ -451,12 +451,13 @@ def on_guest_copy_changed(state: ClusterData, event: ev.Event, body: ev.GuestCop
     if (guest := state.guests.get(body.guest)) and event.node in guest.runs_on:
         _update_guest(state, body.guest, copy_target=body.target if body.is_copying else 0)
     if guest and body.is_copying:
-        _update_guest(state, body.guest, migration_failed_ns=-1, is_migration_manual=True)
+        _update_guest(state, body.guest, migration_failed_ns=-1)
 
 
 def on_guest_migration_failed(state: ClusterData, event: ev.Event, body: ev.GuestMigrationFailed) -> None:
     """Record that a migration has failed. The HA master learns of that only in a later round."""
-    _update_guest(state, body.guest, migration_failed_ns=event.time_ns)
+    is_manual = not (body.guest in state.guests and state.guests[body.guest].migration_source)
+    _update_guest(state, body.guest, migration_failed_ns=event.time_ns, is_migration_manual=is_manual)
 
 
 def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:

@@ -583,7 +583,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         failed_start_node: The ID of the node on which the last start of a simulated guest failed, or 0.
         migration_source: The ID of the node that HA is moving a simulated guest away from, or 0.
         copy_target: The ID of the node to which a manual migration is copying the running guest, or 0.
-        is_migration_manual: Whether the user started the guest's latest migration, rather than HA.
+        is_migration_manual: Whether the user started the migration that failed, rather than HA.
         migration_failed_ns: When the latest attempt to move the guest failed, or when HA then noticed that, or -1.
     """
 

@@ -56,7 +56,8 @@ class NodeBlocked(Statement, frozen=True):
         duration_ns: How long they have been blocked.
         is_for_disk: Whether they are waiting for the disk. If not, they are paused.
         token_status: Where the token is: `held` (by the blocked corosync), `waiting` (in its socket), or `away` (on
-            another node). It is `none` if corosync isn't blocked, and `left` if the node isn't a member.
+            another node). It is `none` if corosync isn't blocked, and `left` if no other node expects a token
+            from it.
         gathering_nodes: The IDs of the nodes that have stopped waiting for the token and entered the gather state.
         syncing_nodes: The IDs of the other members whose synchronization of /etc/pve waits for the blocked pmxcfs.
         is_reported: Whether an earlier statement already reports the block. If so, only its effects are rendered.
@@ -125,12 +126,12 @@ def report_blocked_corosync(state: ClusterState, now_ns: int) -> Iterator[Statem
         if not is_corosync_blocked(node) or is_blocked_outside_ring(state, nodeid):
             continue
         fields = _get_blocked_fields(state, nodeid, now_ns)
+        peers = find_peers_with_node_as_member(state, nodeid)
+        gathering = tuple(peer for peer in peers if state.nodes[peer].state == "GATHER")
         if state.token.node == nodeid and state.token.status in ("at", "held", "waiting"):
-            peers = find_peers_with_node_as_member(state, nodeid)
-            gathering = tuple(peer for peer in peers if state.nodes[peer].state == "GATHER")
             yield NodeBlocked(*fields, "waiting" if state.token.status == "waiting" else "held", gathering)
         else:
-            yield NodeBlocked(*fields, "away")
+            yield NodeBlocked(*fields, "left" if len(gathering) == len(peers) else "away")
         return
 
 

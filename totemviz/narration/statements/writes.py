@@ -208,9 +208,11 @@ def report_failed_write(state: ClusterState, since_ns: int) -> Iterator[Statemen
     write = next(reversed(state.writes.values()), None)
     if write is not None and write.failed and write.finished_ns >= max(since_ns, state.last_intervention_ns):
         # The node's state might have changed since, so it explains the failure only if the error confirms it.
-        is_stopped = write.result == -Errno.ENOTCONN and not state.nodes[write.node].pmxcfs_alive
+        node = state.nodes[write.node]
+        is_stopped = write.result == -Errno.ENOTCONN and not node.pmxcfs_alive
+        is_read_only = write.result in (-Errno.EPERM, -Errno.EACCES) and node.quorate is False
         subject, seq = _name_write(write), _find_surviving_seq(state, write)
-        yield WriteFailed(write.node, subject, seq, write.result, has_quorum=True, is_pmxcfs_running=not is_stopped)
+        yield WriteFailed(write.node, subject, seq, write.result, not is_read_only, not is_stopped)
 
 
 def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Iterator[Statement]:
