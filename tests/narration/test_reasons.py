@@ -160,7 +160,7 @@ def test_two_guests_are_named_in_the_order_of_their_downtimes() -> None:
 def test_late_crm_is_not_described_as_a_missing_renewal_of_the_node_lock() -> None:
     simulation = Simulation(*build_scenario(ClusterOptions(nodes=5, fault=("delay nodes=2 delay=400ms jitter=200ms",))))
     simulation.advance(48 * SECOND)
-    assert "unless its CRM updates the watchdog in time" in read(Cursor(simulation.timeline), 47)
+    assert "unless its CRM updates or disarms the watchdog" in read(Cursor(simulation.timeline), 47)
 
 
 def test_pmxcfs_that_is_starting_is_not_described_as_faulty() -> None:

@@ -38,8 +38,11 @@ class Actual(NamedTuple):
 
     @property
     def is_frozen(self) -> bool:
+        """Whether the host is frozen. At the instant when a freeze ends, it lasts until the first process resumes."""
         processes = self.host.processes
-        return self.world.now_ns < processes._frozen_until_ns and any(map(self.is_blocked, processes.threads))
+        paused = [thread.paused for process, thread in processes.threads.items() if processes.is_alive(process)]
+        is_ending = self.world.now_ns == processes._frozen_until_ns and all(paused)
+        return (processes.is_frozen or is_ending) and any(map(self.is_blocked, processes.threads))
 
     def is_blocked(self, process: str) -> bool:
         return self.host.processes.is_alive(process) and self.host.processes.threads[process].blocked

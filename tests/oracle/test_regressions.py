@@ -166,6 +166,16 @@ FORECASTS = {
         (30, "Reboot", 3, "reboot=true policy=failover"),
         seed=60131,
     ),
+    "the CRM disarms its watchdog after a long membership change": make_random_run(186982)._replace(
+        duration_s=82, step_share=0
+    ),
+    "the CRM is stuck in a request without quorum": make_random_run(187300)._replace(duration_s=162, step_share=0),
+    "a lock is renewed before the votes are counted": make_random_run(187319)._replace(duration_s=102),
+    "a node without corosync is frozen": make_run(24, (5, "Kill corosync", 2), (8, "Freeze all", 2)),
+    "a freeze ends while the disk hangs": make_run(
+        32, (5, "Hang the disk", 3), (16, "Freeze all", 3), host_model=ARTICLE
+    ),
+    "a shutdown outruns an expired watchdog": make_random_run(188480)._replace(duration_s=64, step_share=0),
     "a node on the same side returns": make_run(
         28, (5, "Kill corosync", 3), (14, "Isolate", 2), (15, "Start {node}", 3)
     ),
@@ -223,6 +233,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_run(13, (5, "Restart a service", 2, "corosync")),
         check_node_lanes,
     ),
+    "a guest runs when the first process thaws": (make_random_run(188537)._replace(duration_s=16), check_guest_lanes),
+    "a node thaws before watchdog-mux": (make_random_run(188537)._replace(duration_s=16), check_labels_are_true),
+    "a stray token cancels the hold timer": (make_busy_run(187036)._replace(duration_s=17), check_labels_are_true),
+    "a writeback interrupts a change": (make_random_run(188455)._replace(duration_s=52), check_labels_are_true),
     "a guest is frozen with its node": (make_run(12, (6, "Freeze all", 2, "3s")), check_guest_lanes),
     "a node is frozen while its daemons are paused": (
         make_run(12, (5, "Pause pmxcfs", 1), (6, "Freeze all", 1, "3s"), host_model=ARTICLE),

@@ -309,4 +309,4 @@ def test_the_end_of_a_membership_change_is_a_condition_only_until_the_membership
     cluster.wait(25)
     assert list_conditions() == [Condition.MEMBERSHIP_FORMS]
     cluster.add(C, StateEntered("OPERATIONAL", 0, "", RingId(A, 99), (A, B, C), ()))
-    assert list_conditions() == [Condition.COROSYNC_SYNCS]
+    assert list_conditions() == [Condition.LOCK_IS_RENEWED]

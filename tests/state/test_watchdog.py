@@ -93,7 +93,7 @@ def test_countdown_starts_as_soon_as_pmxcfs_waits_for_a_hung_disk(cluster: Clust
 def test_older_update_of_the_crm_counts_only_if_the_crm_hangs(cluster: Cluster) -> None:
     update(cluster, crm_age_s=6)
     cluster.set_quorum(C, quorate=False)
-    cluster.wait(30)
+    cluster.wait(15)
     assert read(cluster).reset_ns == 82 * SECOND
     cluster.add(C, *HUNG_PMXCFS)
     assert read(cluster).reset_ns == 76 * SECOND
@@ -195,6 +195,7 @@ def test_second_fault_does_not_hide_that_the_disk_hangs(cluster: Cluster) -> Non
 
 
 def test_frozen_node_counts_down_even_if_the_reset_is_far_away(cluster: Cluster) -> None:
+    cluster.add(C, ev.ProcessBlocked(("corosync",), "the whole host is paused", is_frozen=True))
     cluster.add(C, ev.WatchdogChanged("paused", 100 * SECOND, 100 * SECOND))
     assert read(cluster) == Watchdog(WatchdogState.COUNTING, 100 * SECOND, FenceCause.FROZEN)
 
@@ -210,7 +211,7 @@ def test_blocked_corosync_is_not_hidden_by_another_paused_process(cluster: Clust
 def test_silent_crm_starts_the_countdown_even_if_the_lrm_has_just_sent_an_update(cluster: Cluster) -> None:
     update(cluster, crm_age_s=47)
     cluster.set_quorum(C, quorate=False)
-    assert read(cluster) == Watchdog(WatchdogState.COUNTING, 82 * SECOND, FenceCause.NO_QUORUM)
+    assert read(cluster) == Watchdog(WatchdogState.COUNTING, 35 * SECOND, FenceCause.NO_QUORUM)
 
 
 def test_corosync_that_has_exited_is_no_longer_blocked(cluster: Cluster) -> None:

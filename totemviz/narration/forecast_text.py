@@ -13,6 +13,7 @@ _CONDITIONS = {
     Condition.DISK_RESPONDS: ("the disk responds {when}", "the disks respond {when}"),
     Condition.DISK_CATCHES_UP: ("the disk catches up in time", "the disks catch up in time"),
     Condition.WATCHDOG_IS_DISARMED: ("its shutdown disarms the watchdog", "their shutdowns disarm the watchdogs"),
+    Condition.SHUTDOWN_COMPLETES: ("its shutdown completes first", "their shutdowns complete first"),
     Condition.NODE_IS_REPAIRED: ("its disk and services are fixed in time", "the disks and services are fixed in time"),
     Condition.PAUSE_ENDS: ("the pause ends {when}", "the pauses end {when}"),
     Condition.QUORUM_RETURNS: ("{node} regains quorum in time", "they regain quorum in time"),
@@ -20,9 +21,8 @@ _CONDITIONS = {
     Condition.SERVICES_START: ("corosync and pmxcfs start in time",),
     Condition.PMXCFS_RESTARTS: ("pmxcfs is restarted {when}",),
     Condition.MEMBERSHIP_FORMS: ("the membership change ends in time",),
-    Condition.COROSYNC_SYNCS: ("corosync finishes synchronizing in time",),
     Condition.LOCK_IS_RENEWED: ("{node} renews its HA lock in time", "they renew their HA locks in time"),
-    Condition.CRM_UPDATES: ("its CRM updates the watchdog in time", "their CRMs update the watchdogs in time"),
+    Condition.CRM_UPDATES: ("its CRM updates or disarms the watchdog", "their CRMs update or disarm the watchdogs"),
     Condition.UPDATE_IS_IN_TIME: ("the next update comes in time", "the next updates come in time"),
     Condition.NETWORK_RECOVERS: ("the network recovers",),
     Condition.NODE_RETURNS: ("the missing votes return",),
@@ -65,7 +65,7 @@ def format_unless(state: ClusterState, forecasts: Sequence[Forecast]) -> str:
 
 def format_time_left(forecasts: Sequence[Forecast], now_ns: int) -> str:
     """Return the time until the deadlines of one or more forecasts, such as `41 s`, `40 to 47 s`, or `about 11 s`."""
-    left_ns = [max(0, forecast.due_ns - now_ns) for forecast in forecasts]
+    left_ns = [max(0, due_ns - now_ns) for each in forecasts for due_ns in (each.due_ns, each.latest_ns)]
     # After a jump of the clock, the reset comes a second earlier if an HA daemon happens to wake watchdog-mux.
     is_estimate = any(each.is_inferred or each.unless is Condition.UPDATE_IS_IN_TIME for each in forecasts)
     about = "about " if is_estimate else ""

@@ -1,7 +1,7 @@
 """What is going to happen to the cluster, by when, and what could still prevent it.
 
 A forecast looks only at the current state, and doesn't run the simulation ahead. It therefore names a condition under
-which it no longer applies. Only a reset by an expired watchdog has none. A forecast whose deadline has passed is
+which it no longer applies. Only a reset by an expired watchdog can have none. A forecast whose deadline has passed is
 withdrawn. The oracle in `tests/oracle` checks that each forecast comes true or that its condition occurs.
 """
 
@@ -55,13 +55,13 @@ class Condition(StrEnum):
         PAUSE_ENDS: The paused processes continue in time.
         QUORUM_RETURNS: The node becomes quorate.
         WATCHDOG_IS_DISARMED: The LRM of a node that is shutting down has no active guests left, and exits.
+        SHUTDOWN_COMPLETES: A node that is shutting down powers off before its expired watchdog resets it.
         COROSYNC_STARTS: corosync is started.
         SERVICES_START: Both corosync and pmxcfs are started.
         PMXCFS_RESTARTS: A new pmxcfs process starts. A failed process doesn't recover without a restart.
         MEMBERSHIP_FORMS: corosync completes the new membership.
-        COROSYNC_SYNCS: corosync finishes synchronizing its services in the new membership.
         LOCK_IS_RENEWED: The HA daemons update the watchdog again.
-        CRM_UPDATES: The CRM of the HA master renews its own lock, and then updates the watchdog.
+        CRM_UPDATES: The CRM of the HA master updates the watchdog, or loses its own lock and disarms the watchdog.
         UPDATE_IS_IN_TIME: The next update reaches the watchdog before it expires, which can be at its next check.
         NETWORK_RECOVERS: A link that is cut works again.
         NODE_RETURNS: corosync starts on another node, or another node or the QNetd host can be reached again.
@@ -74,11 +74,11 @@ class Condition(StrEnum):
     PAUSE_ENDS = "pause_ends"
     QUORUM_RETURNS = "quorum_returns"
     WATCHDOG_IS_DISARMED = "watchdog_is_disarmed"
+    SHUTDOWN_COMPLETES = "shutdown_completes"
     COROSYNC_STARTS = "corosync_starts"
     SERVICES_START = "services_start"
     PMXCFS_RESTARTS = "pmxcfs_restarts"
     MEMBERSHIP_FORMS = "membership_forms"
-    COROSYNC_SYNCS = "corosync_syncs"
     LOCK_IS_RENEWED = "lock_is_renewed"
     CRM_UPDATES = "crm_updates"
     UPDATE_IS_IN_TIME = "update_is_in_time"
@@ -100,6 +100,7 @@ class Forecast(NamedTuple):
         repair_ns: The virtual time at which the condition is scheduled to occur, such as the end of a pause, or -1.
         is_repair_late: Whether that is too late to prevent the outcome.
         is_repair_early: Whether that leaves HA enough time to prevent the outcome, and no other fault is in the way.
+        slack_ns: How much later the reset comes if the CRM disarms its watchdog, so that the LRM's deadline applies.
     """
 
     outcome: Outcome
@@ -111,6 +112,12 @@ class Forecast(NamedTuple):
     repair_ns: int = -1
     is_repair_late: bool = False
     is_repair_early: bool = False
+    slack_ns: int = 0
+
+    @property
+    def latest_ns(self) -> int:
+        """The latest virtual time at which the deadline can be."""
+        return self.due_ns + self.slack_ns
 
 
 _CONDITION_BY_CAUSE = {
@@ -132,6 +139,12 @@ _CONDITION_BY_CAUSE = {
     FenceCause.CLOCK_JUMPED: Condition.UPDATE_IS_IN_TIME,
     FenceCause.UNKNOWN: Condition.LOCK_IS_RENEWED,
 }
+
+_CAUSES_WITHOUT_DISARMING = (
+    *(FenceCause.EXPIRED, FenceCause.HUNG_DISK, FenceCause.SLOW_DISK, FenceCause.CLOCK_JUMPED),
+    *(FenceCause.PAUSED, FenceCause.FROZEN, FenceCause.CRM_PAUSED, FenceCause.MUX_PAUSED),
+)
+"""The causes during which the CRM doesn't get to disarm its watchdog before the reset."""
 
 
 def list_forecasts(state: ClusterState, now_ns: int) -> list[Forecast]:
@@ -179,17 +192,31 @@ def _is_ready_to_disarm(state: ClusterState, nodeid: int) -> bool:
 
 def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause: FenceCause) -> Forecast:
     node, condition = state.nodes[nodeid], _get_condition(state, nodeid, cause)
+    reset = Forecast(Outcome.FENCED, nodeid, watchdog.reset_ns, condition, is_inferred=watchdog.is_inferred)
+    if cause not in _CAUSES_WITHOUT_DISARMING:
+        reset = _allow_for_disarming(node, reset)
     repairs_ns: dict[Condition | None, int] = {
         Condition.PAUSE_ENDS: node.pause_end_ns,
         Condition.DISK_RESPONDS: -1 if node.disk_fault == "stuck" else node.stalled_until_ns,
         Condition.COROSYNC_STARTS: node.starts_ns.get("corosync", -1),
         Condition.PMXCFS_RESTARTS: node.starts_ns.get("pmxcfs", -1),
     }
-    repair_ns = repairs_ns.get(condition, -1)
+    repair_ns = repairs_ns.get(reset.unless, -1)
     # A paused watchdog-mux can prevent the reset until the last moment. A running watchdog-mux gives up earlier.
-    is_mux_paused = cause in (FenceCause.FROZEN, FenceCause.MUX_PAUSED)
-    is_late = repair_ns >= watchdog.reset_ns - (0 if is_mux_paused else DEVICE_TIMEOUT_S * SECOND) and repair_ns >= 0
-    return Forecast(Outcome.FENCED, nodeid, watchdog.reset_ns, condition, "", watchdog.is_inferred, repair_ns, is_late)
+    is_mux_paused = node.watchdog is not None and node.watchdog.state == "paused"
+    is_late = repair_ns >= reset.latest_ns - (0 if is_mux_paused else DEVICE_TIMEOUT_S * SECOND) and repair_ns >= 0
+    return reset._replace(repair_ns=repair_ns, is_repair_late=is_late)
+
+
+def _allow_for_disarming(node: NodeSnapshot, reset: Forecast) -> Forecast:
+    """Return a forecast that also holds if the CRM loses its lock and disarms its watchdog, which can't be foreseen."""
+    if node.watchdog is None:
+        return reset
+    if node.watchdog.lrm_reset_ns < 0:
+        return reset._replace(unless=Condition.CRM_UPDATES)
+    if reset.unless is Condition.CRM_UPDATES:
+        return reset
+    return reset._replace(slack_ns=node.watchdog.lrm_reset_ns - reset.due_ns)
 
 
 def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int) -> bool:
@@ -230,7 +257,9 @@ def _get_condition(state: ClusterState, nodeid: int, cause: FenceCause) -> Condi
     if cause is FenceCause.NO_MEMBERSHIP and state.is_simulated and not can_keep_quorum(state, nodeid):
         return Condition.LOCK_IS_RENEWED  # The new membership won't help, because it has no quorum.
     if cause is FenceCause.NO_MEMBERSHIP and node.state == "OPERATIONAL":
-        return Condition.COROSYNC_SYNCS
+        return Condition.LOCK_IS_RENEWED  # A renewal from the old membership can arrive before the votes are counted.
+    if cause is FenceCause.EXPIRED and node.is_shutting_down and not node.is_frozen:
+        return Condition.SHUTDOWN_COMPLETES
     if cause is FenceCause.NO_QUORUM and _is_ready_to_disarm(state, nodeid):
         return Condition.WATCHDOG_IS_DISARMED
     return _CONDITION_BY_CAUSE[cause]
@@ -275,10 +304,11 @@ def forecast_fencing_after(state: ClusterState, quorum_loss: Forecast, now_ns: i
         return None
     if node.watchdog is None or read_watchdog(node, now_ns).state is not WatchdogState.ARMED:
         return None
-    reset_ns = get_reset_without_locks_ns(node, node.watchdog)
+    reset_ns = get_reset_without_locks_ns(node, node.watchdog, now_ns)
     if reset_ns != node.watchdog.reset_ns and find_process_stall(node, "pmxcfs", now_ns):
         return None  # The time depends on whether pmxcfs answers the CRM before its watchdog expires.
-    return Forecast(Outcome.FENCED, quorum_loss.node, reset_ns, Condition.LOCK_IS_RENEWED) if reset_ns >= 0 else None
+    reset = Forecast(Outcome.FENCED, quorum_loss.node, reset_ns, Condition.LOCK_IS_RENEWED)
+    return _allow_for_disarming(node, reset) if reset_ns >= 0 else None
 
 
 def _can_form_membership_in_time(state: ClusterState, nodes: list[NodeSnapshot], now_ns: int, due_ns: int) -> bool:

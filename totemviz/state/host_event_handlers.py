@@ -112,6 +112,8 @@ def on_process_blocked(state: ClusterData, event: ev.Event, body: ev.ProcessBloc
     If the whole host is frozen, the downtime of its guests begins.
     """
     node = state.get_or_add_node(event)
+    if body.disk:  # A process that was waiting for the disk before a freeze doesn't report that it has resumed.
+        _end_freeze(state, node, event)
     node.on_process_blocked(event, body)
     action = state.last_intervention
     if action and action.id == event.cause and isinstance(action.body, ev.Intervened) and action.body.action == "pause":
@@ -124,14 +126,20 @@ def on_process_blocked(state: ClusterData, event: ev.Event, body: ev.ProcessBloc
         node.waits = {process: wait for process, wait in node.waits.items() if is_alive.get(process, True)}
 
 
+def _end_freeze(state: ClusterData, node: NodeSnapshot, event: ev.Event) -> None:
+    """Record that a frozen host and its guests run again, because `event` shows that one of its processes does."""
+    if node.is_frozen:
+        node.thaw()
+        for guest in [*state.guests.values()]:
+            if event.node in guest.runs_on:
+                _end_outage(state, guest, event.time_ns)
+
+
 def on_process_resumed(state: ClusterData, event: ev.Event, body: ev.ProcessResumed) -> None:
     """Record that processes run again. If a log reports that, the node is no longer silent either."""
     node = state.get_or_add_node(event)
-    was_frozen = node.is_frozen
+    _end_freeze(state, node, event)
     node.on_process_resumed(event, body)
-    for guest in [*state.guests.values()] if was_frozen and not node.is_frozen else ():
-        if event.node in guest.runs_on:
-            _end_outage(state, guest, event.time_ns)
     if state.is_from_logs and node.state == "SILENT":
         outdated_facts.forget_membership(state, node, event.time_ns)
 
@@ -208,7 +216,8 @@ def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWritt
         return
     node = state.get_or_add_node(event)
     if node.version > node.committed_version and node.dcdb_mode != "ERROR":
-        node.durable_version = node.committed_version  # pmxcfs is still writing the latest change.
+        # pmxcfs is still writing the latest change, so only the earlier ones are durable.
+        node.durable_version, node.cached_changes = node.committed_version, 0
     else:
         _mark_durable(state, event, node)
 

@@ -304,6 +304,10 @@ class NodeSnapshot(msgspec.Struct):
         ends_ns = {wait.until_ns for wait in self.waits.values() if not wait.is_for_disk}
         return ends_ns.pop() if len(ends_ns) == 1 else -1
 
+    def thaw(self) -> None:
+        """Record that the host is no longer frozen. Each of its processes reports separately that it has resumed."""
+        self.waits = {process: msgspec.structs.replace(wait, is_frozen=False) for process, wait in self.waits.items()}
+
     def schedule_pause_end(self, processes: Collection[str], until_ns: int) -> None:
         """Extend the pause of each paused process in `processes` until at least the virtual time `until_ns`."""
         self.waits = self.waits | {

@@ -36,8 +36,13 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
 
 
 def on_token_ignored(state: ClusterData, event: ev.Event, body: totem.TokenIgnored) -> None:
-    """Record the copies of messages that the event's node discarded, although it ignored the token."""
-    kept_copies.record_ignored_token(state.get_or_add_node(event), body)
+    """Record the copies of messages that the event's node discarded, although it ignored the token.
+
+    An ignored token can also make an idle ring seem busy, which cancels the timer that ends a hold.
+    """
+    node = state.get_or_add_node(event)
+    node.hold_deadline_ns = -1
+    kept_copies.record_ignored_token(node, body)
 
 
 def _get_current_visit(state: ClusterData, event: ev.Event) -> TokenVisit | None:

@@ -152,13 +152,13 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     if report.state == WatchdogState.EXPIRED:
         return Watchdog(WatchdogState.EXPIRED, report.reset_ns, FenceCause.EXPIRED, is_inferred)
     if report.state == "paused":
-        # Only an HA daemon that is paused individually has a wait of its own.
-        pause = _classify_pause(node, now_ns) if "watchdog-mux" in node.waits else FenceCause.FROZEN
-        return Watchdog(WatchdogState.COUNTING, report.reset_ns, pause)
+        # The HA daemons have no waits of their own after a freeze, but they resume a moment after corosync.
+        pause = _classify_pause(node, now_ns) if "watchdog-mux" in node.waits else FenceCause.MUX_PAUSED
+        return Watchdog(WatchdogState.COUNTING, report.reset_ns, FenceCause.FROZEN if node.is_frozen else pause)
     if report.reset_ns < 0:
         return Watchdog(WatchdogState(report.state))
     cause = _find_fence_cause(node, now_ns)
-    reset_ns = get_reset_without_locks_ns(node, report) if cause in _LASTING_CAUSES else report.reset_ns
+    reset_ns = get_reset_without_locks_ns(node, report, now_ns) if cause in _LASTING_CAUSES else report.reset_ns
     if reset_ns < 0:
         return Watchdog(WatchdogState.ARMED)
     is_prevented = cause in _LASTING_CAUSES and _is_update_missed(reset_ns, now_ns)
@@ -206,12 +206,14 @@ def _is_update_missed(reset_ns: int, now_ns: int) -> bool:
     return 0 <= reset_ns <= now_ns + FULL_COUNTDOWN_NS - MISSED_UPDATE_NS
 
 
-def get_reset_without_locks_ns(node: NodeSnapshot, report: WatchdogChanged) -> int:
+def get_reset_without_locks_ns(node: NodeSnapshot, report: WatchdogChanged, now_ns: int) -> int:
     """Return the virtual time of the reset if the node can't renew any HA lock anymore, or -1 if there is none.
 
-    The CRM disarms its watchdog when it notices that it has lost its lock, but a failed pmxcfs never answers it.
+    The CRM disarms its watchdog when it notices that it has lost its lock, but a failed pmxcfs never answers it. A CRM
+    that has missed two updates might also be stuck in a request, so its own deadline applies until it has disarmed.
     """
-    return report.reset_ns if node.dcdb_mode == "ERROR" else report.lrm_reset_ns
+    is_crm_stuck = node.dcdb_mode == "ERROR" or report.reset_ns - now_ns < URGENT_NS
+    return report.reset_ns if is_crm_stuck else report.lrm_reset_ns
 
 
 def find_next_watchdog_change_ns(node: NodeSnapshot, now_ns: int) -> int | None:

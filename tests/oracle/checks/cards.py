@@ -67,10 +67,11 @@ def check_rejoin_is_credited_to_own_nic(sample: Sample) -> Iterator[str]:
 
 
 def check_forecast_card(sample: Sample) -> Iterator[str]:
-    """Check that the card of a pending reset names no way out for a node whose watchdog has expired."""
+    """Check that the card of a pending reset names no way out after an expiry, except for a shutdown in progress."""
     if (step := sample.history.find_deadline()) is not None and step.detail:
         for nodeid in step.nodes:
-            if set(sample.actual[nodeid].watchdog_states) == {"expired"}:
+            is_way_out = "shutdown" in step.detail and sample.is_shutting_down(nodeid)
+            if set(sample.actual[nodeid].watchdog_states) == {"expired"} and not is_way_out:
                 yield f"a card says “{step.detail}”, but the watchdog of node {nodeid} has expired"
 
 

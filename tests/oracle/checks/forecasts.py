@@ -55,20 +55,23 @@ def is_further_membership_change(event: ev.Event, forecast: Forecast) -> bool:
     )
 
 
+_DISARMS_CRM = on_node(Log, where=lambda body: body.subsystem == "pve-ha-crm" and "watchdog closed" in body.text)
+
 CONDITIONS: dict[Condition, Matcher] = {
     Condition.DISK_RESPONDS: on_node(ev.ProcessResumed, ev.DiskRepaired),
     Condition.DISK_CATCHES_UP: on_node(ev.ProcessResumed),
     Condition.NODE_IS_REPAIRED: on_node(ev.DiskRepaired),
-    Condition.PAUSE_ENDS: on_node(ev.ProcessResumed),
+    # A process that still waits for the disk after its pause reports that instead of resuming.
+    Condition.PAUSE_ENDS: on_node(ev.ProcessResumed, ev.ProcessBlocked, where=lambda body: getattr(body, "disk", True)),
+    Condition.SHUTDOWN_COMPLETES: on_node(ev.NodePoweredOff),
     Condition.QUORUM_RETURNS: on_node(QuorumChanged, where=lambda body: body.quorate),
     Condition.WATCHDOG_IS_DISARMED: on_node(ev.WatchdogDisarmed),
     Condition.COROSYNC_STARTS: on_node(ev.ProcessStarted, where=lambda body: body.process == "corosync"),
     Condition.SERVICES_START: on_node(ev.ProcessStarted, where=lambda body: body.process == "corosync"),
     Condition.PMXCFS_RESTARTS: on_node(ev.ProcessStarted, where=lambda body: body.process == "pmxcfs"),
     Condition.MEMBERSHIP_FORMS: on_node(MembershipInstalled, QuorumChanged),
-    Condition.COROSYNC_SYNCS: on_node(QuorumChanged),
     Condition.LOCK_IS_RENEWED: is_lock_renewal,
-    Condition.CRM_UPDATES: is_lock_renewal,
+    Condition.CRM_UPDATES: lambda event, forecast: is_lock_renewal(event, forecast) or _DISARMS_CRM(event, forecast),
     Condition.UPDATE_IS_IN_TIME: on_node(ev.WatchdogFed),
     Condition.NETWORK_RECOVERS: lambda event, _: isinstance(event.body, ev.LinkChanged) and not event.body.cut,
     Condition.NODE_RETURNS: is_return_of_votes,
@@ -84,7 +87,8 @@ _ENDS_QUORUM = on_node(
 def is_outcome(event: ev.Event, forecast: Forecast) -> bool:
     body = event.body
     if forecast.outcome is Outcome.FENCED:
-        return on_node(ev.NodeFenced)(event, forecast) and abs(event.time_ns - forecast.due_ns) <= TOLERANCE_NS
+        error_ns = min(abs(event.time_ns - due_ns) for due_ns in (forecast.due_ns, forecast.latest_ns))
+        return on_node(ev.NodeFenced)(event, forecast) and error_ns <= TOLERANCE_NS
     if event.time_ns > forecast.due_ns:
         return False
     if forecast.outcome is Outcome.QUORUM_LOST:
@@ -106,14 +110,22 @@ def has_new_fault(sample: Sample, since_ns: int) -> bool:
     return any(action.at >= since_ns and not isinstance(action, (*REPAIRS, WriteFile)) for action in actions)
 
 
+def list_pause_ends_ns(sample: Sample, nodeid: int) -> list[int]:
+    pauses = (each for each in sample.list_events(ev.Intervened) if each.node == nodeid and each.body.action == "pause")
+    return [pause.time_ns + pause.body.arguments["duration"] for pause in pauses]
+
+
 def check_forecasts_come_true(sample: Sample) -> Iterator[str]:
     promises: dict[Forecast, Promise] = sample.notes.setdefault("promises", {})
-    for forecast in [forecast for forecast in promises if forecast.due_ns + TOLERANCE_NS < sample.now_ns]:
+    for forecast in [forecast for forecast in promises if forecast.latest_ns + TOLERANCE_NS < sample.now_ns]:
         promise, timeline = promises.pop(forecast), sample.world.timeline
         is_condition = CONDITIONS[forecast.unless] if forecast.unless else lambda *_: False
         # The processes of a frozen host resume in separate steps of one instant, so the whole instant counts.
         first = bisect_left(range(promise.event_id + 1), promise.time_ns, key=lambda index: timeline[index].time_ns)
         events = map(timeline.__getitem__, range(first, len(timeline)))
+        if forecast.unless is Condition.PAUSE_ENDS:  # The end of a routine wait for the disk doesn't count.
+            ends_ns = list_pause_ends_ns(sample, forecast.node)
+            events = (each for each in events if each.time_ns in ends_ns or is_outcome(each, forecast))
         if forecast.is_repair_late:  # The scheduled end of the fault doesn't count.
             events = (each for each in events if each.time_ns < forecast.repair_ns or is_outcome(each, forecast))
         is_kept = any(is_outcome(event, forecast) or is_condition(event, forecast) for event in events)

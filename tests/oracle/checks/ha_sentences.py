@@ -107,9 +107,9 @@ def has_recovered(claim: Claim) -> bool:
     """Return whether a guest runs only on the node, and had an outage (a stop or a freeze) of the stated length."""
     sample = claim.sample
     freezes = [event for event in sample.list_events(ev.ProcessBlocked) if event.body.is_frozen]
-    thaws = [
-        event for event in sample.list_events(ev.ProcessResumed) if any(event.node == each.node for each in freezes)
-    ]
+    # A process that still waits for the disk after a freeze reports that instead of resuming.
+    signs = (each for each in sample.list_events(ev.ProcessResumed, ev.ProcessBlocked) if getattr(each.body, "disk", 1))
+    thaws = [event for event in signs if any(event.node == each.node for each in freezes)]
     starts, ends = freezes + claim.list_guest_events(ev.GuestStopped), thaws + claim.list_guest_events(ev.GuestStarted)
     outages_s = {(end.time_ns - start.time_ns) // SECOND for start in starts for end in ends}
     return claim.hosts == (claim.node.nodeid,) and claim.seconds in outages_s
@@ -324,13 +324,17 @@ _REST = "(?: for another <seconds>)?"
 
 SENTENCES: dict[str, Callable[[Claim], Any]] = {
     # Watchdogs
-    r"The watchdog will fence <nodes> in (?:(?:about )?[\d to]+|less than 1) s unless .*": is_update_late,
+    r"The watchdog will fence <nodes> in (?:(?:about )?[\d to]+|less than 1) s unless .*": lambda claim: (
+        is_update_late(claim)
+        or ("expired" in claim.node.watchdog_states and claim.sample.is_shutting_down(claim.node.nodeid))
+    ),
     r"The watchdog will reset <nodes> in (?:[\d to]+|less than 1) s": lambda claim: (
         "expired" in claim.node.watchdog_states
     ),
     "After its clock jump, <nodes> will be fenced unless HA updates the watchdog now": has_clock_jumped,
     "Nothing can prevent the reset now|Watchdogs expire after 60 s and reset the node about 10 s later": is_general,
     "The reset can't be prevented in the last 11 s": is_general,
+    "The watchdogs? on <nodes> ha(?:s|ve) expired": lambda claim: "expired" in claim.node.watchdog_states,
     f"<nodes> is frozen{_REST}, so the reset can't happen before the pause ends": lambda claim: (
         claim.node.is_frozen and ends_pause_in_time(claim)
     ),

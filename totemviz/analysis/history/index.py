@@ -18,7 +18,7 @@ from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.forecast_text import format_unless
 from totemviz.narration.formatting import format_guest, join_with_and
 from totemviz.state.fact_log import SLOW_EVENTS
-from totemviz.state.forecasts import forecast_fencing
+from totemviz.state.forecasts import Condition, forecast_fencing
 from totemviz.totem.effects import Log
 from totemviz.trace.events import UNNAMED_NODE, Event, NodeAdded
 from totemviz.trace.incremental_index import IncrementalIndex
@@ -144,10 +144,11 @@ class History(IncrementalIndex):
         forecasts = forecast_fencing(state, self.end_ns) if state.is_simulated else []
         if not forecasts or forecasts[0].is_repair_early:
             return None
-        forecasts = [forecast for forecast in forecasts if forecast.unless is None] or forecasts
+        expired = [each for each in forecasts if each.unless is Condition.SHUTDOWN_COMPLETES]
+        forecasts = [forecast for forecast in forecasts if forecast.unless is None] or expired or forecasts
         nodes, unless = [forecast.node for forecast in forecasts], format_unless(state, forecasts)
         step_type = STEP_TYPES["watchdog_due_unless"] if unless else None
-        due_ns, spread_ns = forecasts[0].due_ns, forecasts[-1].due_ns - forecasts[0].due_ns
+        due_ns, spread_ns = forecasts[0].due_ns, max(each.latest_ns for each in forecasts) - forecasts[0].due_ns
         return IncidentStep(
             "watchdog_due", due_ns, nodes=nodes, detail=unless, spread_ns=spread_ns, custom_type=step_type
         )

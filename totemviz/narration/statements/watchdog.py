@@ -75,7 +75,7 @@ class FencingPredicted(Statement, frozen=True):
         if self.is_expiring_after_jump:
             return False
         first = self.forecasts[0]
-        is_mux_running = self.causes[0][0] not in (FenceCause.FROZEN, FenceCause.MUX_PAUSED)
+        is_mux_running = self.causes[0][0] not in (FenceCause.FROZEN, FenceCause.MUX_PAUSED, FenceCause.EXPIRED)
         return first.unless is not None and is_mux_running and first.due_ns - self.now_ns < _NEAR_EXPIRY_NS
 
     def is_urgent(self, state: ClusterState) -> bool:
@@ -152,17 +152,18 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
         hosts = sorted({nodeid for _, nodeids in duplicates for nodeid in nodeids})
         yield GuestsRunningTwice(duplicates, tuple(nodeid for nodeid in hosts if state.nodes[nodeid].is_frozen))
     forecasts = forecast_fencing(state, now_ns)
-    for is_certain in (True, False):
-        if group := tuple(forecast for forecast in forecasts if (forecast.unless is None) == is_certain):
-            by_cause: dict[FenceCause, tuple[int, ...]] = {}
-            for forecast in group:
-                cause = explain_late_update(state.nodes[forecast.node], now_ns) or FenceCause.UNKNOWN
-                by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))
-            is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
-            is_unexplained = has_ring_problem and state.is_simulated and is_vague
-            is_brief = is_unexplained or (is_certain and group != tuple(forecasts))
-            costs_quorum = does_quorum_depend_on(state, [each.node for each in group if not each.is_repair_early])
-            yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, is_brief=is_brief)
+    final = (None, Condition.SHUTDOWN_COMPLETES)  # An update no longer helps these nodes.
+    groups = [tuple(each for each in forecasts if each.unless is condition) for condition in final]
+    for group in filter(None, (*groups, tuple(each for each in forecasts if each.unless not in final))):
+        by_cause: dict[FenceCause, tuple[int, ...]] = {}
+        for forecast in group:
+            cause = explain_late_update(state.nodes[forecast.node], now_ns) or FenceCause.UNKNOWN
+            by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))
+        is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
+        is_unexplained = has_ring_problem and state.is_simulated and is_vague
+        is_brief = is_unexplained or (group[0].unless in final and group != tuple(forecasts))
+        costs_quorum = does_quorum_depend_on(state, [each.node for each in group if not each.is_repair_early])
+        yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, is_brief=is_brief)
     managed = [guest for guest in state.guests.values() if guest.state != "ignored"]
     ha_nodes = {nodeid for guest in managed for nodeid in (guest.home, *guest.runs_on)}
     for forecast in forecasts if state.guests and state.is_simulated else ():
