@@ -75,9 +75,9 @@ def _draw_header(card: Card) -> None:
             if scene.explains_layers or (scene.names_write_path and has_room)
             else memdb._replace(wordings=memdb.wordings[-1:])
         )
-        # Without its extension, `corosync.conf` would look like the name of the daemon.
-        stem, dot, extension = name.partition(".")
-        short_name = min(name, f"{stem[:4]}…{dot}{extension}", key=len) if extension else name
+        short_name = f"{name.partition('.')[0]}…" if "." in name else name
+        if name == "corosync.conf":  # Without its extension, it would look like the name of the daemon.
+            short_name = "coro….conf"
         is_crowded = len(f" pmxcfs {short_name} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} ")
         if name and is_crowded and len(scene.nodes) > 3:
             # The value can't be understood without its file, but it can without the version.
