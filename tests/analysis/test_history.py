@@ -47,7 +47,7 @@ STORIES = {
         C services killed > C HA lock lost
         token timeout > C removed
         C removed > write on A takes 5.58 s""",
-    4: """links from C 5.0 ms delay
+    4: """links from C ≤ 10 ms delay
         links from C 50% loss
         links from C 50% loss > packets lost
         packets lost > token resent

@@ -462,6 +462,12 @@ def test_views_match_a_node_that_is_added_during_a_fault(fault: str, has_qdevice
 
 
 @pytest.mark.slow
+def test_views_match_links_with_jitter() -> None:
+    run = make_run(30, (5, "Run any", 3, "action=delay nodes=3 delay=1ms jitter=900ms"))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
 def test_views_match_commands_that_wait_for_a_lock() -> None:
     create = "action=create_guest storage=ceph duration=12s vmid="
     run = make_run(20, (5, "Run any", 1, f"{create}200"), (6, "Run any", 2, f"{create}201"))

@@ -270,3 +270,8 @@ def test_failed_write_is_blamed_on_quorum_and_not_on_a_node_that_was_removed_lon
 def test_failed_migration_of_a_stopped_guest_is_not_attributed_to_ha() -> None:
     guest = "create_guest node=3 vmid=500 at=2s", "migrate_guest node=3 vmid=500 target=2 duration=10s at=4s"
     assert "The migration of VM 500 failed." in read_headline(simulate(18, *guest, "power_loss node=2 at=7s"))
+
+
+def test_headline_includes_the_jitter_in_the_delay_of_a_link() -> None:
+    session = simulate(7, "delay nodes=3 delay=1ms jitter=900ms at=5s")
+    assert "The links to and from C have a delay of up to 901 ms." in read_headline(session)

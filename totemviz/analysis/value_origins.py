@@ -115,7 +115,8 @@ def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
     for number in sorted(cluster.writes, reverse=True)[:MAX_TRACED_WRITES]:
         yield from _iter_write_origins(cursor, number)
     for (source, target), link in sorted(cluster.links.items()):
-        state = "cut" if link.cut else f"{link.loss_percent:g} % lost, {format_duration(link.delay_ns)}"
+        delay = f"{'up to ' if link.jitter_ns else ''}{format_duration(link.max_delay_ns)}"
+        state = "cut" if link.cut else f"{link.loss_percent:g} % lost, {delay}"
         event = _find_latest(
             cursor, ev.LinkChanged, lambda body, endpoints=(source, target): (body.source, body.target) == endpoints
         )

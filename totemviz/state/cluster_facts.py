@@ -178,7 +178,7 @@ class _Network:
             if not state.is_simulated:
                 self._add_report(source, target, _ALL_LINKS, is_down=link.cut)
                 continue
-            delay_ns = link.delay_ns if link.delay_ns >= HIGH_LATENCY_NS else 0
+            delay_ns = link.max_delay_ns if link.max_delay_ns >= HIGH_LATENCY_NS else 0
             if not (link.cut or link.loss_percent or delay_ns):
                 continue
             for faults, amount in ((self._cuts, link.cut), (self._losses, link.loss_percent), (self._delays, delay_ns)):
@@ -282,13 +282,15 @@ class _Network:
             return Fact(Status.LINKS_CUT, peers, self._find_cut_direction(nodeid, peers))
         for status, faults, field in (
             (Status.PACKET_LOSS, self._losses, "loss_percent"),
-            (Status.HIGH_LATENCY, self._delays, "delay_ns"),
+            (Status.HIGH_LATENCY, self._delays, "max_delay_ns"),
         ):
             if faults[nodeid] and (peers := self._find_own_faults(faults, nodeid)):
-                links = (self._state.links.get(pair) for peer in peers for pair in ((nodeid, peer), (peer, nodeid)))
-                amounts = {getattr(link, field) for link in links if link is not None} - {0}
+                pairs = (pair for peer in peers for pair in ((nodeid, peer), (peer, nodeid)))
+                links = [self._state.links[pair] for pair in pairs if pair in self._state.links]
+                amounts = {getattr(link, field) for link in links} - {0}
+                has_jitter = status is Status.HIGH_LATENCY and any(link.jitter_ns for link in links)
                 named = () if self._affects_all_peers(faults, nodeid) else peers
-                return Fact(status, named, amount=max(amounts), is_maximum=len(amounts) > 1)
+                return Fact(status, named, amount=max(amounts), is_maximum=has_jitter or len(amounts) > 1)
         if peers := self._find_own_faults(self._reports, nodeid):
             return self._describe_reports(nodeid, peers)
         if peers := tuple(sorted({*self._cuts[nodeid], *self._reports[nodeid]})):

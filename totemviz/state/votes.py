@@ -113,7 +113,7 @@ def count_qdevice_votes(state: ClusterState) -> int:
 def has_degraded_link(state: ClusterState, nodeids: set[int]) -> bool:
     """Return whether a link between two of the nodes loses packets at random, or is slow enough to stall the ring."""
     links = (link for pair, link in state.links.items() if nodeids.issuperset(pair))
-    return any(link.loss_percent or link.delay_ns > STALL_NS for link in links)
+    return any(link.loss_percent or link.max_delay_ns > STALL_NS for link in links)
 
 
 def find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:

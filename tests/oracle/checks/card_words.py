@@ -405,7 +405,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "switch port for NODES fails": {"action": "fail_switch"},
     "LINKS (?P<percent>.+)% loss": {"action": "loss"},
     "LINKS loss ends": {"action": "loss", "percent": 0},
-    "LINKS .*(?:delay|jitter|delay ends)": {"action": "delay"},
+    "LINKS .*(?:delay|delay ends)": {"action": "delay"},
     "LINKS (?P<percent>.+)% duplicates": {"action": "duplicate"},
     "LINKS duplication ends": {"action": "duplicate", "percent": 0},
     "packet drop requested": {"action": "drop_packet"},

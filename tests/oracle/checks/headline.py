@@ -342,7 +342,9 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         == (statement.fallback_link < 0)
     ),
     ring.LinksDegraded: lambda statement, truth: any(
-        link.delay_ns == statement.delay_ns if statement.delay_ns else link.loss_percent == statement.percent
+        link.delay_ns + link.jitter_ns == statement.delay_ns
+        if statement.delay_ns
+        else link.loss_percent == statement.percent
         for link in truth.world.network.links.values()
     ),
     ring.NicsFlapping: lambda statement, truth: {*statement.nodes} == list_outages(truth.sample, FlapLink),

@@ -275,8 +275,10 @@ def blames_right_links(field: str) -> Callable[[Shown], bool]:
         links = shown.node.list_links(outgoing="outgoing" in shown.text)
         named = shown.text.partition(" from ")[2]
         peers = [peer for peer in links if shown.sample.scene.nodes[peer].short_name in re.findall(r"\w+", named)]
-        values = [getattr(links[peer], field) for peer in peers or links if not links[peer].cut]
-        is_exact = min(values) == shown.value or "≤" in shown.text
+        usable = [links[peer] for peer in peers or links if not links[peer].cut]
+        lowest = [getattr(link, field) for link in usable]
+        values = [link.delay_ns + link.jitter_ns for link in usable] if field == "delay_ns" else lowest
+        is_exact = min(lowest) == shown.value or "≤" in shown.text
         return is_exact and max(values) == shown.value and min(values) >= (MS if field == "delay_ns" else 0.001)
 
     return is_true

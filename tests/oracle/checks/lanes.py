@@ -149,7 +149,7 @@ def is_network_fact_true(sample: Sample, node: Actual, fact: Fact) -> bool:
         Status.LINKS_CUT: {*fact.nodes} == cut,
         Status.KNET_LINK_DOWN: {*fact.nodes} <= down,
         Status.PACKET_LOSS: all(any(link.loss_percent for link in pair) for pair in named),
-        Status.HIGH_LATENCY: all(any(link.delay_ns >= 5 * MS for link in pair) for pair in named),
+        Status.HIGH_LATENCY: all(any(link.delay_ns + link.jitter_ns >= 5 * MS for link in pair) for pair in named),
     }.get(fact.status, False)
 
 

@@ -314,9 +314,9 @@ def has_degraded_links(sample: Sample, *groups: Any) -> bool:
     direction, named, source, target, extent, up_to, percent, delay = groups
     links = {pair: sample.world.network.links[pair] for pair in permutations(sample.actual, 2)}
     values = {
-        pair: link.delay_ns if delay else link.loss_percent
+        pair: link.delay_ns + link.jitter_ns if delay else link.loss_percent
         for pair, link in links.items()
-        if (link.delay_ns > STALL_NS if delay else link.loss_percent)
+        if (link.delay_ns + link.jitter_ns > STALL_NS if delay else link.loss_percent)
     }
     nodeids = {node.nodeid for node in named or ()}
     senders, receivers = (nodeids if word in (direction or "").split() else () for word in ("from", "to"))
@@ -325,7 +325,8 @@ def has_degraded_links(sample: Sample, *groups: Any) -> bool:
     if not values or not (extent == "Some" or described == values.keys()):
         return False
     is_highest = delay.matches(max(values.values())) if delay else float(percent) == max(values.values())
-    return is_highest and bool(up_to) == (len({*values.values()}) > 1)
+    has_jitter = bool(delay) and any(links[pair].jitter_ns for pair in values)
+    return is_highest and bool(up_to) == (has_jitter or len({*values.values()}) > 1)
 
 
 def list_outages(sample: Sample, kind: type[FlapLink | FailSwitch]) -> set[int]:

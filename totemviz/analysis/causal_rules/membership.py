@@ -184,7 +184,7 @@ class MembershipRules(NetworkRules):
 
     def _find_degradation(self, pair: tuple[int, int], before: Event) -> int:
         """Return the ID of the change that made a link lossy or slow enough to break up a membership, or -1."""
-        limits = {"loss_percent": MIN_DISRUPTIVE_LOSS_PERCENT, "delay_ns": STALL_NS}
+        limits = {"loss_percent": MIN_DISRUPTIVE_LOSS_PERCENT, "max_delay_ns": STALL_NS}
         starts = ((field, self._find_start_of(field, pair, before)) for field in limits)
         severe = (one for field, one in starts if one >= 0 and getattr(self.timeline[one].body, field) >= limits[field])
         return next(severe, -1)

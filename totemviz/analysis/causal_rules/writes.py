@@ -94,10 +94,9 @@ class WriteRules(NetworkRules, ProcessRules):
         gather = self._find_previous(totem.StateEntered, ("gather", event.node), event)
         if gather > self._find_previous(totem.MembershipInstalled, event.node, event):
             return Cause(gather, "the write can't complete without a membership")
-        delays = (self._find_start_of("delay_ns", pair, event) for pair in permutations(self._node_ids.values(), 2))
-        long = (
-            one for one in delays if one >= 0 and self.timeline[one].body.delay_ns * MAX_HOPS_PER_WRITE > body.took_ns
-        )
+        starts = (self._find_start_of("max_delay_ns", pair, event) for pair in permutations(self._node_ids.values(), 2))
+        delays = {start: self.timeline[start].body.max_delay_ns for start in starts if start >= 0}
+        long = (start for start, delay_ns in delays.items() if delay_ns * MAX_HOPS_PER_WRITE > body.took_ns)
         return Cause(max(long, default=-1), "the token is slow")
 
     def _find_competing_change(self, event: Event, body: ev.WriteFinished) -> int:

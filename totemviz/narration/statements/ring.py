@@ -488,7 +488,7 @@ class LinksDegraded(Statement, frozen=True):
     Attributes:
         percent: The highest percentage of packets that a link loses, or 0 if the statement is about a delay.
         delay_ns: The longest delay of a link, or 0 if the statement is about packet loss.
-        is_maximum: Whether some affected links have a lower value.
+        is_maximum: Whether some affected links have a lower value, or the delay varies from packet to packet.
         is_everywhere: Whether all links are affected.
         nodes: The IDs of the nodes whose links are affected in both directions, if they account for all affected links.
         sources: The IDs of the nodes whose outgoing links are the affected ones. A single link also has `targets`.
@@ -525,8 +525,9 @@ def report_network_faults(state: ClusterState, now_ns: int) -> Iterator[Statemen
     links = {pair: link for pair, link in state.links.items() if state.nodes.keys() >= {*pair}}
     if losses := {pair: link.loss_percent for pair, link in links.items() if link.loss_percent}:
         yield LinksDegraded(max(losses.values()), 0, len({*losses.values()}) > 1, *_locate_links(state, {*losses}))
-    if delays := {pair: link.delay_ns for pair, link in links.items() if link.delay_ns > STALL_NS}:
-        yield LinksDegraded(0, max(delays.values()), len({*delays.values()}) > 1, *_locate_links(state, {*delays}))
+    if delays := {pair: link.max_delay_ns for pair, link in links.items() if link.max_delay_ns > STALL_NS}:
+        is_maximum = len({*delays.values()}) > 1 or any(links[pair].jitter_ns for pair in delays)
+        yield LinksDegraded(0, max(delays.values()), is_maximum, *_locate_links(state, {*delays}))
 
 
 def _locate_links(

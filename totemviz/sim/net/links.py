@@ -157,7 +157,9 @@ class Network:
             for field, value in rule.state.items():
                 setattr(link, field, value)
             rule.changed.add(pair)
-            body = LinkChanged(*pair, link.cut, link.loss_percent, link.delay_ns, link.duplicate_percent)
+            body = LinkChanged(
+                *pair, link.cut, link.loss_percent, link.delay_ns, link.duplicate_percent, link.jitter_ns
+            )
             link.changed_by = record(rule.cause, body)
 
     def add_node(self, nodeid: int, record: Callable[[EventId, LinkChanged], EventId]) -> None:

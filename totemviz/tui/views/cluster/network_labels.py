@@ -29,7 +29,7 @@ SLOW_LINK_NS = MS
 _IMPAIRMENTS = (
     ("loss_percent", 1e-9, "link_lossy", "packet loss"),
     ("duplicate_percent", 1e-9, "link_duplicates", "duplicates"),
-    ("delay_ns", SLOW_LINK_NS, "link_slow", "delay"),
+    ("max_delay_ns", SLOW_LINK_NS, "link_slow", "delay"),
 )
 """The field of `LinkChanged`, the lowest value that is labeled, the kind of label, and the noun, worst first."""
 
@@ -198,14 +198,16 @@ class NetworkLabels:
 
     @cached_property
     def _unusual_links(self) -> list[ev.LinkChanged]:
-        has_bad_defaults = self._defaults.loss_percent or self._defaults.delay >= SLOW_LINK_NS
+        defaults = self._defaults
+        has_bad_defaults = defaults.loss_percent or defaults.delay + defaults.jitter >= SLOW_LINK_NS
         pairs = permutations(self._state.nodes, 2) if has_bad_defaults else self._state.links
         return [self._find_link(*pair) for pair in pairs if all(end in self._state.nodes for end in pair)]
 
     def _label_impairment(self, nodeid: int, links: list[ev.LinkChanged], field: str, kind: str, noun: str) -> Label:
         sources, peer_count = [link.source for link in links if link.target == nodeid], len(self._state.nodes) - 1
         values = {getattr(link, field) for link in links}
-        value, bound = max(values), "≤ " if len(values) > 1 else ""
+        has_jitter = kind == "link_slow" and any(link.jitter_ns for link in links)
+        value, bound = max(values), "≤ " if has_jitter or len(values) > 1 else ""
         if kind == "link_slow":
             amount, tone = f"{bound}{format_duration(value)}", Tone.TEXT
         else:
@@ -221,8 +223,10 @@ class NetworkLabels:
         return create_label(kind, tone, *wordings, value=value)
 
     def _find_link(self, source: int, target: int) -> ev.LinkChanged:
-        link = self._state.links.get((source, target))
-        return link or ev.LinkChanged(source, target, False, self._defaults.loss_percent, int(self._defaults.delay))
+        link, defaults = self._state.links.get((source, target)), self._defaults
+        return link or ev.LinkChanged(
+            source, target, False, defaults.loss_percent, int(defaults.delay), jitter_ns=int(defaults.jitter)
+        )
 
     def _label_cut(self, nodeid: int, sources: list[int]) -> Label:
         state = self._state
