@@ -89,7 +89,7 @@ def test_healthy_cluster_has_no_forecast(cluster: Cluster) -> None:
 
 def test_only_an_expired_watchdog_has_no_condition(cluster: Cluster) -> None:
     cluster.add(C, *HUNG_PMXCFS)
-    assert forecast(cluster) == [Forecast(Outcome.FENCED, C, 82 * SECOND, Condition.DISK_RESPONDS)]
+    assert forecast(cluster) == [Forecast(Outcome.FENCED, C, 82 * SECOND, Condition.DISK_RESPONDS, lead_ns=11 * SECOND)]
     cluster.add(B, ev.WatchdogExpired(0))
     assert forecast(cluster)[0] == Forecast(Outcome.FENCED, B, 21 * SECOND, None)
 

@@ -192,7 +192,7 @@ def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:
 
 def test_headline_warns_that_quorum_can_return_too_late() -> None:
     session = simulate(59, "fail_switch duration=52s at=8s", nodes=5)
-    assert "unless they regain quorum in time. The reset can't be prevented in the last 11 s." in read_headline(session)
+    assert "unless they regain quorum within 6 to 8 s." in read_headline(session)
     session.advance(4 * SECOND)
     assert all(node.quorate for node in session.cursor.state.nodes.values())
     session.advance(15 * SECOND)

@@ -11,18 +11,24 @@ from totemviz.units import SECOND
 
 _CONDITIONS = {
     Condition.DISK_RESPONDS: ("the disk responds {when}", "the disks respond {when}"),
-    Condition.DISK_CATCHES_UP: ("the disk catches up in time", "the disks catch up in time"),
-    Condition.WATCHDOG_IS_DISARMED: ("its shutdown disarms the watchdog", "their shutdowns disarm the watchdogs"),
+    Condition.DISK_CATCHES_UP: ("the disk catches up {when}", "the disks catch up {when}"),
+    Condition.WATCHDOG_IS_DISARMED: (
+        "its shutdown disarms the watchdog {when}",
+        "their shutdowns disarm the watchdogs {when}",
+    ),
     Condition.SHUTDOWN_COMPLETES: ("its shutdown completes first", "their shutdowns complete first"),
-    Condition.NODE_IS_REPAIRED: ("its disk and services are fixed in time", "the disks and services are fixed in time"),
+    Condition.NODE_IS_REPAIRED: ("its disk and services are fixed {when}", "the disks and services are fixed {when}"),
     Condition.PAUSE_ENDS: ("the pause ends {when}", "the pauses end {when}"),
-    Condition.QUORUM_RETURNS: ("{node} regains quorum in time", "they regain quorum in time"),
+    Condition.QUORUM_RETURNS: ("{node} regains quorum {when}", "they regain quorum {when}"),
     Condition.COROSYNC_STARTS: ("corosync starts {when}",),
-    Condition.SERVICES_START: ("corosync and pmxcfs start in time",),
+    Condition.SERVICES_START: ("corosync and pmxcfs start {when}",),
     Condition.PMXCFS_RESTARTS: ("pmxcfs is restarted {when}",),
-    Condition.MEMBERSHIP_FORMS: ("the membership change ends in time",),
-    Condition.LOCK_IS_RENEWED: ("{node} renews its HA lock in time", "they renew their HA locks in time"),
-    Condition.CRM_UPDATES: ("its CRM updates or disarms the watchdog", "their CRMs update or disarm the watchdogs"),
+    Condition.MEMBERSHIP_FORMS: ("the membership change ends {when}",),
+    Condition.LOCK_IS_RENEWED: ("{node} renews its HA lock {when}", "they renew their HA locks {when}"),
+    Condition.CRM_UPDATES: (
+        "its CRM updates or disarms the watchdog {when}",
+        "their CRMs update or disarm the watchdogs {when}",
+    ),
     Condition.UPDATE_IS_IN_TIME: ("the next update comes in time", "the next updates come in time"),
     Condition.NETWORK_RECOVERS: ("the network recovers",),
     Condition.NODE_RETURNS: ("the missing votes return",),
@@ -41,7 +47,7 @@ _COMMON_CONDITIONS = {
 def format_condition(state: ClusterState, condition: Condition, nodeids: Sequence[int] = (), when: str = "") -> str:
     """Return a clause such as `unless C regains quorum in time`. `nodeids` has the nodes that it is about.
 
-    `when` replaces the words `in time` for a condition that can be scheduled, such as the end of a pause.
+    `when` replaces the words `in time`, as in `within 30 s`.
     """
     clause = _CONDITIONS[condition][-1 if len(nodeids) > 1 else 0]
     return "unless " + clause.format(
@@ -49,18 +55,32 @@ def format_condition(state: ClusterState, condition: Condition, nodeids: Sequenc
     )
 
 
-def format_unless(state: ClusterState, forecasts: Sequence[Forecast]) -> str:
-    """Return one `unless` clause for forecasts that have the same outcome, or "" if none of them can be prevented."""
+def format_unless(state: ClusterState, forecasts: Sequence[Forecast], now_ns: int | None = None) -> str:
+    """Return one `unless` clause for forecasts that have the same outcome, or "" if none of them can be prevented.
+
+    With the current virtual time `now_ns`, the clause also says how much time is left before a watchdog expires.
+    """
     conditions = [*dict.fromkeys(forecast.unless for forecast in forecasts if forecast.unless is not None)]
     if not conditions:
         return ""
     condition = conditions[0] if len(conditions) == 1 else _COMMON_CONDITIONS[forecasts[0].outcome]
     nodeids = [forecast.node for forecast in forecasts]
+    when = "in time" if now_ns is None else _format_time_to_act(forecasts, now_ns)
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
     if any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts) and not conditions[1:]:
-        return f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} in time"
-    when = "early" if all(forecast.is_repair_late for forecast in forecasts) else ""
-    return format_condition(state, condition, nodeids, when)
+        return f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
+    is_late = all(forecast.is_repair_late for forecast in forecasts)
+    return format_condition(state, condition, nodeids, "early" if is_late else when)
+
+
+def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
+    """Return a phrase such as `within 30 s` if the condition must occur before the deadline, or else `in time`."""
+    lead_ns = min(forecast.lead_ns for forecast in forecasts)
+    if not lead_ns:
+        return "in time"
+    if max(forecast.latest_ns for forecast in forecasts) - lead_ns - now_ns < SECOND:
+        return "immediately"
+    return f"within {format_time_left(forecasts, now_ns + lead_ns)}"
 
 
 def format_time_left(forecasts: Sequence[Forecast], now_ns: int) -> str:

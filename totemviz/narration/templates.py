@@ -115,9 +115,9 @@ def _count(items: int | Sized) -> int:
     return items if isinstance(items, int) else len(items)
 
 
-def _bind_cluster(function: Callable[[ClusterState, Any], str]) -> Callable[[Mapping[str, Any], Any], str]:
-    """Turn a function of the cluster state and a value into a context filter."""
-    return lambda variables, value: function(variables["cluster"], value)
+def _bind_cluster(function: Callable[..., str]) -> Callable[..., str]:
+    """Turn a function whose first parameter is the cluster state into a context filter."""
+    return lambda variables, *arguments: function(variables["cluster"], *arguments)
 
 
 ENGINE = TemplateEngine(

@@ -101,6 +101,7 @@ class Forecast(NamedTuple):
         is_repair_late: Whether that is too late to prevent the outcome.
         is_repair_early: Whether that leaves HA enough time to prevent the outcome, and no other fault is in the way.
         slack_ns: How much later the reset comes if the CRM disarms its watchdog, so that the LRM's deadline applies.
+        lead_ns: How long before the deadline the watchdog expires, after which the condition no longer helps, or 0.
     """
 
     outcome: Outcome
@@ -113,6 +114,7 @@ class Forecast(NamedTuple):
     is_repair_late: bool = False
     is_repair_early: bool = False
     slack_ns: int = 0
+    lead_ns: int = 0
 
     @property
     def latest_ns(self) -> int:
@@ -145,6 +147,9 @@ _CAUSES_WITHOUT_DISARMING = (
     *(FenceCause.PAUSED, FenceCause.FROZEN, FenceCause.CRM_PAUSED, FenceCause.MUX_PAUSED),
 )
 """The causes during which the CRM doesn't get to disarm its watchdog before the reset."""
+
+_CAUSES_WITHOUT_COUNTDOWN = FenceCause.EXPIRED, FenceCause.FROZEN, FenceCause.MUX_PAUSED, FenceCause.CLOCK_JUMPED
+"""The causes during which watchdog-mux isn't counting the seconds until an update is too late."""
 
 
 def list_forecasts(state: ClusterState, now_ns: int) -> list[Forecast]:
@@ -205,7 +210,9 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     # A paused watchdog-mux can prevent the reset until the last moment. A running watchdog-mux gives up earlier.
     is_mux_paused = node.watchdog is not None and node.watchdog.state == "paused"
     is_late = repair_ns >= reset.latest_ns - (0 if is_mux_paused else DEVICE_TIMEOUT_S * SECOND) and repair_ns >= 0
-    return reset._replace(repair_ns=repair_ns, is_repair_late=is_late)
+    can_expire = not is_mux_paused and cause not in _CAUSES_WITHOUT_COUNTDOWN
+    lead_ns = RESET_AFTER_EXPIRY_S * SECOND if can_expire else 0
+    return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, lead_ns=lead_ns)
 
 
 def _allow_for_disarming(node: NodeSnapshot, reset: Forecast) -> Forecast:

@@ -21,12 +21,6 @@ from totemviz.state.watchdog import (
 )
 from totemviz.units import SECOND
 
-_NEAR_EXPIRY_NS = 25 * SECOND
-"""The time before a reset within which a repair might come too late.
-
-HA needs up to 10 s to react, and the watchdog expires 11 s before the reset.
-"""
-
 
 class GuestsRunningTwice(Statement, frozen=True):
     """A statement that some guests run on more than one node.
@@ -65,18 +59,6 @@ class FencingPredicted(Statement, frozen=True):
         """Whether there is one node, and its clock has jumped so far that its watchdog expires at the next check."""
         is_due = self.forecasts[0].due_ns - self.now_ns <= (RESET_AFTER_EXPIRY_S + 1) * SECOND
         return is_due and [forecast.unless for forecast in self.forecasts] == [Condition.UPDATE_IS_IN_TIME]
-
-    @property
-    def is_near_expiry(self) -> bool:
-        """Whether the reset is still preventable, but so close that a countdown would overstate the time to act.
-
-        This doesn't apply while watchdog-mux is paused, because its device then counts down without an expiry.
-        """
-        if self.is_expiring_after_jump:
-            return False
-        first = self.forecasts[0]
-        is_mux_running = self.causes[0][0] not in (FenceCause.FROZEN, FenceCause.MUX_PAUSED, FenceCause.EXPIRED)
-        return first.unless is not None and is_mux_running and first.due_ns - self.now_ns < _NEAR_EXPIRY_NS
 
     def is_urgent(self, state: ClusterState) -> bool:
         """Return whether the warning precedes a problem of the ring.
@@ -177,7 +159,7 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
 def explain_watchdog_timing(state: ClusterState, warnings: list[Statement]) -> Iterator[Statement]:
     """Yield a statement about the usual timing of a watchdog if it helps to understand the first detailed forecast."""
     warning = next((each for each in warnings if isinstance(each, FencingPredicted) and not each.is_brief), None)
-    if warning is None or warning.is_near_expiry:
+    if warning is None:
         return
     others = (FenceCause.EXPIRED, FenceCause.PAUSED, FenceCause.FROZEN, *CAUSES_WITH_RENEWED_LOCK)
     if warning.causes[0][0] not in others or state.nodes[warning.forecasts[0].node].expiry_reason == "timeout":
