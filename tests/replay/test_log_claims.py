@@ -10,7 +10,7 @@ from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import RingStatus, find_rings
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -36,6 +36,13 @@ ISOLATION = (
     "00:00 pve1 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 2 3",
     "00:00 pve1 corosync[5]: [QUORUM] This node is within the non-primary component and will NOT provide any services.",
 )
+SYNCED = "pve1 corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service."
+QUORATE_PAIR = (
+    "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.9) was formed. Members joined: 2",
+    "00:00 pve1 corosync[5]: [QUORUM] This node is within the primary component and will provide service.",
+    "00:00 pve1 corosync[5]: [QUORUM] Members[2]: 1 2",
+    f"00:00 {SYNCED}",
+)
 EXPIRY = "00:54 pve1 watchdog-mux[3]: client watchdog expired - disable watchdog updates"
 
 
@@ -52,6 +59,12 @@ def read_history(*lines: str) -> History:
     history = History(replay(*lines))
     history.update()
     return history
+
+
+def list_statuses(key: FactKey, *lines: str) -> list[tuple[int, Status]]:
+    """Return (seconds since the first event, status) for each change of a fact."""
+    changes = read_history(*lines).data.facts.changes
+    return [(change.time_ns // SECOND, change.fact.status) for change in changes if change.key == key]
 
 
 def explain_expiry(timeline: Timeline) -> str:
@@ -246,3 +259,17 @@ def test_headline_names_the_latest_event_if_the_members_are_unknown() -> None:
 def test_headline_keeps_reporting_disk_errors_if_the_members_are_unknown() -> None:
     state = fold(replay("00:00 pve1 kernel: I/O error, dev nvme0n1, sector 2048 op 0x1:(WRITE)"))
     assert render_headline(state, state.time_ns + SECOND) == "pve1 has reported I/O errors on a disk."
+
+
+def test_quorum_of_a_smaller_membership_is_unknown_until_its_synchronization_ends() -> None:
+    key = FactKey(1, Component.QUORUM)
+    alone = (
+        *QUORATE_PAIR,
+        "00:20 pve1 corosync[5]: [QUORUM] Sync members[1]: 1",
+        "00:20 pve1 corosync[5]: [TOTEM ] A new membership (1.d) was formed. Members left: 2",
+    )
+    loss = ISOLATION[-1].replace("00:00", "00:25")
+    pending = [(0, Status.QUORATE), (20, Status.UNKNOWN)]
+    assert list_statuses(key, *alone, loss, f"00:25 {SYNCED}") == [*pending, (25, Status.NO_QUORUM)]
+    assert list_statuses(key, *alone, f"00:25 {SYNCED}") == [*pending, (25, Status.QUORATE)]
+    assert list_statuses(key, *alone, f"00:20 {SYNCED}") == [(0, Status.QUORATE)]

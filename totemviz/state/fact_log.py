@@ -75,6 +75,7 @@ SLOW_EVENTS = frozenset(
         *(ev.ProcessStarted, ev.ProcessKilled, ev.ProcessBlocked, ev.ProcessResumed),
         *(
             corosync.DaemonExited,
+            corosync.SyncCompleted,
             corosync.VotesChanged,
             pmxcfs.PmxcfsExited,
             pmxcfs.DfsmModeChanged,
@@ -90,7 +91,7 @@ SLOW_EVENTS = frozenset(
 _FSYNC_EVENTS = ev.FsyncStarted, ev.FsyncFinished
 _EVENTS_WITHOUT_NODE_FACTS = frozenset(
     {
-        *(ev.LinkChanged, ev.HostLinkChanged, totem.MembershipInstalled),
+        *(ev.LinkChanged, ev.HostLinkChanged, totem.MembershipInstalled, corosync.SyncCompleted),
         *(ev.HaStateChanged, ev.GuestConfigPlaced, ev.GuestStarted, ev.GuestStopped),
     }
 )
@@ -336,6 +337,8 @@ class FactLog:
             return 0 if old_status is Status.QUORATE else node.startup_end_ns
         if status is Status.KNET_LINK_DOWN and self.state.is_from_logs and self._is_reconnecting(change):
             return change.time_ns + RECONNECT_NS
+        if status is Status.UNKNOWN and old_status is Status.QUORATE and node is not None and node.ring_members:
+            return change.time_ns + BRIEF_NS  # The votes of a smaller membership are being counted.
         is_interruption = self.state.is_simulated and status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE
         if self.state.is_from_logs or not (is_interruption or status in _MEMBERSHIP_CHANGES):
             return 0

@@ -221,6 +221,8 @@ class NodeSnapshot(msgspec.Struct):
     """Whether the current pmxcfs process has ever been a member of its CPG group."""
     quorum_ring_id: totem.RingId | None = None
     """The ring for which the node last calculated quorum."""
+    synced_ring_id: totem.RingId | None = None
+    """In a recording, the last ring for which the node logged that its services had synchronized."""
     quorate: bool | None = None
     is_quorum_inferred: bool = False
     """Whether a recording only implies the node's latest change of quorum."""

@@ -11,7 +11,7 @@ from itertools import pairwise, permutations
 
 from msgspec.structs import replace
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.effects import QuorumChanged, SyncCompleted
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED, ClusterData
 from totemviz.state.node import MIGRATING_STATES, NodeSnapshot
 from totemviz.totem.effects import MembershipInstalled, StateEntered
@@ -151,6 +151,8 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
     """Update all nodes and links from a membership that the event's node has just installed."""
     node = state.get_or_add_node(event)
     node.quorate = carry_over_quorum(state, node.reported_quorate, body.members)
+    if node.quorate and body.left and node.synced_ring_id not in (None, body.ring_id):
+        node.quorate = None  # corosync reports a loss of quorum only at the end of the synchronization.
     node.are_members_assumed = state.is_from_logs and event.inferred
     for nodeid in state.nodes.keys() & {*body.joined}:
         state.nodes[nodeid].is_stop_logged = False
@@ -197,6 +199,14 @@ def apply_quorum(state: ClusterData, event: ev.Event, body: QuorumChanged) -> No
         if peer.is_inferred and peer.info.nodeid in node.members and peer.quorate != body.quorate:
             peer.quorate = None
     node.reported_quorate = body.quorate
+
+
+def apply_sync(state: ClusterData, event: ev.Event, body: SyncCompleted) -> None:
+    """Record that a node has synchronized its services. If it has reported no loss of quorum, it is still quorate."""
+    node = state.get_or_add_node(event)
+    node.synced_ring_id = body.ring_id
+    if node.quorate is None and node.reported_quorate and node.ring_members and node.ring_id == body.ring_id:
+        node.quorate = carry_over_quorum(state, node.reported_quorate, node.members)
 
 
 def _forget_lost_qdevice(state: ClusterData, node: NodeSnapshot) -> None:

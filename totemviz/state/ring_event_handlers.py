@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.effects import QuorumChanged, SyncCompleted
 from totemviz.state import kept_copies, outdated_facts
 from totemviz.state.cluster_data import LEFT_CLEANLY, ClusterData
 from totemviz.state.node import AruReadings, NodeSnapshot
@@ -359,6 +359,12 @@ def on_quorum_changed(state: ClusterData, event: ev.Event, body: QuorumChanged) 
     is_disconnected = state.is_simulated and state.qdevice is not None and event.node not in state.qdevice.nodes
     if is_disconnected and body.votes <= sum(state.nodes[member].info.votes for member in body.members):
         node.qdevice_votes = 0  # The QDevice's last vote has expired in votequorum.
+
+
+def on_sync_completed(state: ClusterData, event: ev.Event, body: SyncCompleted) -> None:
+    """In a recording, record that the services of the event's node have synchronized."""
+    if not state.is_simulated:
+        outdated_facts.apply_sync(state, event, body)
 
 
 def _find_token(state: ClusterData, nodeid: int) -> TokenPosition:
