@@ -29,7 +29,7 @@ from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.events_from_lines import LogEvents
 from totemviz.replay.logs.line_reader import LogError
-from totemviz.replay.logs.node_history import build_history
+from totemviz.replay.logs.node_names import build_history
 from totemviz.replay.logs.to_timeline import find_first_anomaly, merge_capture_with_logs
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec

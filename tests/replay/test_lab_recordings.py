@@ -35,7 +35,7 @@ from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.events_from_lines import LogEvents
-from totemviz.replay.logs.node_history import build_history
+from totemviz.replay.logs.node_names import build_history
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
 from totemviz.trace.events import CaptureEnded

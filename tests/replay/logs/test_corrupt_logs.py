@@ -18,7 +18,7 @@ from totemviz.export.logfiles import write_logs
 from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.events_from_lines import LogEvents
-from totemviz.replay.logs.node_history import build_history
+from totemviz.replay.logs.node_names import build_history
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace.timeline import Timeline

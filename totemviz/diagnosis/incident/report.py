@@ -53,7 +53,8 @@ from totemviz.logcatalog.value_ranges import has_impossible_value
 from totemviz.narration.formatting import format_count
 from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, STATUS_CHANNEL
-from totemviz.replay.logs.node_history import LogHistory, find_candidate_node_ids
+from totemviz.replay.logs.node_history import LogHistory
+from totemviz.replay.logs.node_names import find_candidate_node_ids
 from totemviz.replay.logs.timestamps import detect_time_zone_hours, format_iso_time
 from totemviz.units import MS
 

@@ -8,6 +8,7 @@
 - `merge_files` combines the entries of several files and corrects clock skew, and `time_zones` aligns their time zones.
 - `false_signs` removes the lines that only look like a start, a stop, or a failure.
 - `node_history` reconstructs each node's starts, stops, and membership changes (`group_ring_changes`).
+- `node_names` matches node IDs to host names, which completes the history.
 - `command_output` parses the output of status commands, and `combine_with_command_output` adds it to the history.
 - `forum_post_splitter` finds the logs, configuration, and command output in a forum post, and `headerless_lines`
   restores the messages that lack a header.

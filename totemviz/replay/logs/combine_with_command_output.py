@@ -21,7 +21,8 @@ from totemviz.replay.logs.command_output import (
     LinkStatus,
     QuorumStatus,
 )
-from totemviz.replay.logs.node_history import LogHistory, build_history
+from totemviz.replay.logs.node_history import LogHistory
+from totemviz.replay.logs.node_names import build_history
 
 IP_ADDRESS_PATTERN = re.compile(r"[\d.]+|.*:.*")
 

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import msgspec
 
-from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import (
     BOOT_MARKER,
@@ -51,9 +50,11 @@ CLEAN_STOP_TEMPLATES = frozenset(
     )
 )
 """The messages that show that corosync was stopped intentionally."""
+PEER_TEMPLATES = (*catalog.LINK_DOWN, *catalog.LINK_UP, *catalog.NO_ACTIVE_LINKS, *catalog.BEST_LINK)
+"""The templates whose first value is the ID of another node."""
 _SHUTDOWN_TAIL_NS = _STARTUP_NS = 10 * SECOND
-_FAILURE_DETECTION_S = 40
-_MEMBER_PROCESSES = (COROSYNC, PMXCFS, "pve-ha-crm", "pve-ha-lrm")
+FAILURE_DETECTION_S = 40
+"""The time within which the other nodes are expected to remove a failed node."""
 _LINK_SPREAD_NS = 3 * SECOND
 """After one fault, knet reports all affected links within this time."""
 _WARNING_OUTCOME_NS = 10 * SECOND
@@ -118,7 +119,7 @@ class HostLog(msgspec.Struct, dict=True):
     @cached_property
     def mentioned_ids(self) -> frozenset[str]:
         """All node IDs that the log mentions, including the node's own."""
-        ids = {entry.values[0] for entry in self.iter_entries(*_PEER_TEMPLATES)}
+        ids = {entry.values[0] for entry in self.iter_entries(*PEER_TEMPLATES)}
         for ring in self.rings:
             ids |= ring.members or frozenset()
             ids |= ring.joined | ring.left | (ring.unannounced or frozenset())
@@ -126,7 +127,7 @@ class HostLog(msgspec.Struct, dict=True):
 
     def find_late_failures(self, ring: RingChange) -> dict[str, int]:
         """Return when the links to a node went down, by ID, if a membership change also removed an earlier failure."""
-        lines = self.select(*catalog.NO_ACTIVE_LINKS).find_within(ring.time_ns - 1, _FAILURE_DETECTION_S, 0)
+        lines = self.select(*catalog.NO_ACTIVE_LINKS).find_within(ring.time_ns - 1, FAILURE_DETECTION_S, 0)
         downs_ns = {entry.values[0]: entry.time_ns for entry in lines if entry.values[0] in ring.gone}
         return {
             node: time_ns for node, time_ns in downs_ns.items() if time_ns - min(downs_ns.values()) > _LINK_SPREAD_NS
@@ -455,146 +456,13 @@ class LogHistory(msgspec.Struct, dict=True):
         return host.mentioned_ids - {host.local_id}
 
 
-_PEER_TEMPLATES = (*catalog.LINK_DOWN, *catalog.LINK_UP, *catalog.NO_ACTIVE_LINKS, *catalog.BEST_LINK)
-"""The templates whose first value is the ID of another node."""
-
-
-def build_history(
-    logs: MergedLogs,
-    names: dict[str, str] | None = None,
-    known_hosts: Iterable[str] = (),
-    hosts_with_shutdown_records: Iterable[str] = (),
-) -> LogHistory:
-    """Group the log entries by node, and match node IDs to host names.
-
-    Args:
-        logs: The merged logs.
-        names: Host names by node ID, for example from a corosync.conf.
-        known_hosts: The names of cluster nodes whose IDs might be unknown.
-        hosts_with_shutdown_records: The names of the hosts for which every shutdown is on record.
-    """
+def build_host_logs(logs: MergedLogs) -> list[HostLog]:
+    """Group the log entries by node. The node IDs remain unknown."""
     by_node: dict[str, list[LogEntry]] = defaultdict(list)
     for entry in logs.entries:
         if entry.template not in FILE_TEMPLATES:
             by_node[entry.node].append(entry)
-    hosts = [_build_host_log(name, entries) for name, entries in by_node.items()]
-    names_by_id = dict(names or {})
-    for host in hosts:
-        host.local_id = next((node for node, name in names_by_id.items() if name == host.name), "") or _infer_local_id(
-            host
-        )
-    is_stable = False
-    while not is_stable:  # Each ID that is assigned is eliminated as a candidate for the other hosts.
-        is_stable = True
-        assigned_ids = {host.local_id for host in hosts}
-        for host in hosts:
-            possible = find_candidate_node_ids(host) - assigned_ids
-            if not host.local_id and len(possible) == 1:
-                host.local_id, is_stable = possible.pop(), False
-    ids = {node for host in hosts for node in host.mentioned_ids}
-    for host in hosts:
-        peer_ids = {entry.values[0] for entry in host.iter_entries(*_PEER_TEMPLATES)}
-        if not (host.local_id or host.rings) and len(peer_ids) > 1 and len(remaining := ids - peer_ids) == 1:
-            host.local_id = remaining.pop()  # The log mentions every other node as a peer.
-        if host.local_id and host.name:
-            names_by_id.setdefault(host.local_id, host.name)
-    for host in hosts:
-        names_by_id |= _match_names_from_ha(host, names_by_id)
-    history = LogHistory(
-        logs,
-        hosts,
-        names_by_id | _match_last_unnamed_id(hosts, names_by_id, known_hosts),
-        hosts_with_shutdown_records={*hosts_with_shutdown_records},
-    )
-    for host in hosts:
-        gone = _find_ids_lost_during_downtime(history, host) if host.name and not host.local_id else set()
-        if len(gone) == 1 and history.names.get(node := gone.pop()) not in by_node:
-            host.local_id = node
-            # HA might know the node by another name.
-            history.names[host.name] = history.names.setdefault(node, host.name)
-    return history
-
-
-def _find_ids_lost_during_downtime(history: LogHistory, host: HostLog) -> set[str]:
-    """Return the IDs that left other nodes' memberships while this host was down or had just failed."""
-    reboots = (
-        reboot for reboot in history.find_unclean_reboots(host) if reboot.is_certain and reboot.last.time_ns > NO_TIME
-    )
-    windows = [(reboot.boot.time_ns, (reboot.boot.time_ns - reboot.last.time_ns) / SECOND) for reboot in reboots]
-    for entry in host.iter_entries(*IMMINENT_RESET_TEMPLATES, *catalog.COROSYNC_FAILED, *catalog.KERNEL_PANIC):
-        running_s = DEVICE_TIMEOUT_S if entry.template in catalog.WATCHDOG_EXPIRED else 0
-        windows.append((entry.time_ns + _FAILURE_DETECTION_S * SECOND, _FAILURE_DETECTION_S - running_s))
-    rings = (
-        ring
-        for window in windows
-        for other in history.hosts
-        if other is not host
-        for ring in other.rings.find_within(*window, 0)
-    )
-    return {node for ring in rings for node in ring.gone}
-
-
-def _match_names_from_ha(host: HostLog, names_by_id: dict[str, str]) -> dict[str, str]:
-    """Return host names by node ID, by correlating HA state changes with membership changes.
-
-    HA logs names, and corosync logs IDs. If exactly one of each leaves or returns at about the same time, they are the
-    same node.
-    """
-    matched: dict[str, str] = {}
-    changes = host.select(*catalog.HA_NODE_STATE)
-    for entry in host.iter_entries(*catalog.HA_NODE_STATE):
-        if "online" not in entry.values[1:]:  # The steps of fencing come long after the membership changed.
-            continue
-        is_back = entry.values[2] == "online"
-        near = changes.find_within(entry.time_ns, 30, 30)
-        names = {nearby.values[0] for nearby in near if nearby.values[2] == ("online" if is_back else "unknown")}
-        rings = host.rings.find_within(entry.time_ns, 30 if is_back else MASTER_TAKEOVER_S, 0)
-        ids = {node for ring in rings for node in (ring.joined if is_back else ring.gone)}
-        if not is_back:
-            ids |= {line.values[0] for line in host.select(*catalog.NO_ACTIVE_LINKS).find_within(entry.time_ns, 30, 0)}
-            if rings and rings[-1].members and host.select(*catalog.HA_LOCK_TAKEN).find_within(entry.time_ns, 1, 0):
-                ids |= host.mentioned_ids - rings[-1].members  # A new master also reports nodes that left long ago.
-        names -= {name for node, name in matched.items() if node not in ids}  # A name belongs to only one ID.
-        ids = set() if any(matched.get(node) not in (None, *names) for node in ids) else ids
-        if len(names) == len(ids) == 1 and names.isdisjoint(names_by_id.values()) and ids.isdisjoint(names_by_id):
-            matched[ids.pop()] = names.pop()
-    return matched
-
-
-def _match_last_unnamed_id(
-    hosts: list[HostLog], names_by_id: dict[str, str], known_hosts: Iterable[str]
-) -> dict[str, str]:
-    """Return {ID: name} if exactly one ID and one host name remain unmatched, or an empty dict.
-
-    The names come from HA's node list and from the hosts that run a cluster service.
-    """
-    names = {entry.values[0] for host in hosts for entry in host.iter_entries(*catalog.HA_NODE_STATE)}.union(
-        known_hosts
-    )
-    names |= {host.name for host in hosts if any(entry.process in _MEMBER_PROCESSES for entry in host.entries)}
-    names -= {"", *names_by_id.values()}
-    ids = {node for host in hosts for node in host.mentioned_ids | host.representative_ids} - set(names_by_id)
-    if len(ids) != 1 or len(names) != 1:
-        return {}
-    peer_ids = {
-        entry.values[0] for host in hosts if host.name in names for entry in host.iter_entries(*_PEER_TEMPLATES)
-    }
-    rings = (ring for host in hosts if host.name in names for ring in host.rings)
-    peer_ids |= {node for ring in rings for node in (*ring.gone, *(ring.unannounced or ()))}
-    return {} if ids & peer_ids else {ids.pop(): names.pop()}
-
-
-def find_candidate_node_ids(host: HostLog) -> set[str]:
-    """Return the node IDs that a host might have according to its own log. The set is empty if there is no clue.
-
-    A node is a member of all its own memberships, and never logs itself as a peer. It lists itself as joined only in
-    its first membership after a start, in which all members have joined.
-    """
-    member_sets = [ring.members for ring in host.rings if ring.members]
-    possible = set(frozenset.intersection(*member_sets)) if member_sets else set()
-    possible -= {entry.values[0] for entry in host.iter_entries(*_PEER_TEMPLATES)}
-    joined = {node for ring in host.rings if ring.joined != ring.members for node in ring.joined - ring.left}
-    return possible - joined - {node for ring in host.rings for node in ring.gone}
+    return [_build_host_log(name, entries) for name, entries in by_node.items()]
 
 
 def _build_host_log(name: str, entries: list[LogEntry]) -> HostLog:
@@ -633,7 +501,7 @@ def _build_host_log(name: str, entries: list[LogEntry]) -> HostLog:
 
 def _iter_lines_about_unconfigured_links(entries: list[LogEntry]) -> Iterator[LogEntry]:
     """Yield the two lines that knet logs while it sets up a link, which has no priority yet. They can name any node."""
-    knet = [entry for entry in entries if entry.template in _PEER_TEMPLATES]
+    knet = [entry for entry in entries if entry.template in PEER_TEMPLATES]
     for before, best, after in zip([None, *knet], knet, [*knet[1:], None], strict=False):
         has_failed = before is not None and before.template in catalog.LINK_DOWN
         if best.template in catalog.BEST_LINK and best.values[2] == "0" and not has_failed:
@@ -671,33 +539,3 @@ def _iter_implied_stops(entries: list[LogEntry]) -> Iterator[LogEntry]:
                 yield stop
             stop = None
         last = last if entry.template == LAST_LINE_BEFORE_BOOT else entry
-
-
-def _infer_local_id(host: HostLog) -> str:
-    """Return the node ID that a host's own log proves, or "" if there is no proof.
-
-    For example, the node is the only member of a single-node ring, or its pmxcfs process ID appears in the group's
-    member list.
-    """
-    for ring in host.rings:
-        if ring.size == 1 and ring.members is not None and len(ring.members) == 1:
-            return next(iter(ring.members))
-    for entry in host.iter_entries(*catalog.RING_NUMBER_LOADED):
-        if re.fullmatch(r"[0-9a-f]{1,8}\.[0-9a-f]+", entry.values[0]) is not None:
-            return str(int(entry.values[0].partition(".")[0], 16))
-    for entry in host.iter_entries(*catalog.LOWEST_NODE):
-        return entry.values[1]
-    # Every node logs the shutdown request, but only the target node then exits.
-    for entry in host.iter_entries(*catalog.UNLOADING):
-        request = host.select(*catalog.SHUT_DOWN_BY_ADMIN).find_last_before(entry.time_ns + 1)
-        if request is not None and entry.time_ns - request.time_ns < SECOND:
-            return request.values[0]
-    for stop in (candidate for candidate in host.stops if candidate.text.startswith("Stopping corosync")):
-        if requests := host.select(*catalog.SHUT_DOWN_BY_ADMIN).find_within(stop.time_ns, 0, 2):
-            return requests[0].values[0]
-    for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
-        for member in entry.values[0].split(", "):
-            node, _, pid = member.partition("/")
-            if entry.process == PMXCFS and pid == str(entry.pid) and entry.pid:
-                return node
-    return ""

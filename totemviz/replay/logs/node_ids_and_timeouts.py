@@ -9,7 +9,8 @@ from itertools import islice
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import QuorumStatus
-from totemviz.replay.logs.node_history import HostLog, LogHistory, find_candidate_node_ids, parse_number
+from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
+from totemviz.replay.logs.node_names import find_candidate_node_ids
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.totem.config import TotemConfig
 from totemviz.trace.events import UNNAMED_NODE, NodeInfo
