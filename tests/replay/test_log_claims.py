@@ -3,7 +3,7 @@
 from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_evidence import diagnose_text
 from tests.replay.test_read_back import fold
-from tests.replay.test_shown_facts import draw_lanes
+from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.analysis.history import History
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
@@ -273,3 +273,13 @@ def test_quorum_of_a_smaller_membership_is_unknown_until_its_synchronization_end
     assert list_statuses(key, *alone, loss, f"00:25 {SYNCED}") == [*pending, (25, Status.NO_QUORUM)]
     assert list_statuses(key, *alone, f"00:25 {SYNCED}") == [*pending, (25, Status.QUORATE)]
     assert list_statuses(key, *alone, f"00:20 {SYNCED}") == [(0, Status.QUORATE)]
+
+
+def test_list_of_guests_from_a_log_does_not_look_complete() -> None:
+    assert "including ● VM 105" in draw_cluster(replay(*QUORATE_PAIR, ERROR_CLEARED[0]), 1)
+
+
+def test_guest_that_is_down_is_listed_on_its_fenced_node() -> None:
+    started = "00:00 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'stopped' to 'started'  (node = pve1)"
+    timeline = replay(started, ERROR_CLEARED[0], EXPIRY, f"01:30 {SYNCED}".replace("pve1", "pve2"))
+    assert "○ VM 105 down" in draw_cluster(timeline, 90)

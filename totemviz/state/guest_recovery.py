@@ -128,15 +128,22 @@ def classify_guest(guest: GuestSnapshot) -> str:
     return "starting" if guest.home not in (0, guest.previous_node) and guest.state == "started" else "waits"
 
 
+def find_guest_home(state: ClusterState, guest: GuestSnapshot) -> int:
+    """Return the ID of the node that a guest belongs to while it doesn't run, or 0 if that is unknown."""
+    # In logs, a crash gets the earliest possible timestamp, so only a failed start proves that the guest is down.
+    if state.is_from_logs and (guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)):
+        return guest.previous_node  # Logs don't show where the configuration is.
+    return guest.home
+
+
 def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> GuestWait | None:
     """Return what an HA-managed guest is waiting for at the virtual time `now_ns`.
 
     The result is None if the guest is running, was stopped on purpose, or belongs to an unknown node. A recording shows
     neither the age of a lock nor the health of every node, so only the guest's HA state and a lack of quorum count.
     """
-    # In logs, a crash gets the earliest possible timestamp, so only a failed start proves that the guest is down.
-    if state.is_from_logs and (guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)):
-        guest = replace(guest, home=guest.previous_node)  # Logs don't show where the configuration is.
+    if (home_id := find_guest_home(state, guest)) != guest.home:
+        guest = replace(guest, home=home_id)
     home = state.nodes.get(guest.home)
     if classify_guest(guest) not in ("waits", "starting") or home is None:
         return None

@@ -9,7 +9,7 @@ from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_guest_fact, read_pmxcfs, read_watchdog_fact
 from totemviz.state.forecasts import Forecast
-from totemviz.state.guest_recovery import classify_guest
+from totemviz.state.guest_recovery import classify_guest, find_guest_home
 from totemviz.state.host_status import (
     Durability,
     PmxcfsProblem,
@@ -98,6 +98,13 @@ def create_not_recorded_label(state: ClusterState) -> Label:
     return create_label("unrecorded", Tone.FAINT, *wordings, "unknown", "?")
 
 
+def _mark_as_incomplete(label: Label) -> Label:
+    """Return a label that lists guests, reworded to show that the node might have more guests."""
+    wordings = tuple(form.format(wording) for wording in label.wordings for form in ("including {}", "{} …"))
+    unaffected = (*label.unaffected, *(f"including {start}" for start in label.unaffected))
+    return label._replace(wordings=wordings, unaffected=unaffected)
+
+
 def _format_guests(guests: list[GuestSnapshot]) -> tuple[str, str]:
     """Return a long and a short list of guests, each marked with whether it runs, or with `?` if that is unknown."""
     marked = [("○" if not guest.runs_on else "?" if guest.is_start_inferred else "●", guest) for guest in guests]
@@ -182,14 +189,21 @@ class HostLabels:
         """Return the label that lists the HA-managed guests that run on the node or belong to it, or says "none".
 
         A guest that runs on two nodes, is down unexpectedly, or is about to be moved is listed last, with its status.
+        A recording shows only the guests that something happened to, so its lists are marked as incomplete.
         """
-        guests = [guest for guest in self._state.guests.values() if self._nodeid in (guest.runs_on or (guest.home,))]
+        state = self._state
+        guests = [
+            each for each in state.guests.values() if self._nodeid in (each.runs_on or (find_guest_home(state, each),))
+        ]
+        if state.is_simulated:
+            return self._label_known_guests(guests)
+        return _mark_as_incomplete(self._label_known_guests(guests)) if guests else create_not_recorded_label(state)
+
+    def _label_known_guests(self, guests: list[GuestSnapshot]) -> Label:
         twice = [guest for guest in guests if len(guest.runs_on) > 1 and not self._node.is_frozen]
         down = [guest for guest in guests if classify_guest(guest) in ("waits", "starting")]
         if troubled := twice or down:
             return self._label_troubled_guest(troubled[0], [guest for guest in guests if guest is not troubled[0]])
-        if not guests and not self._state.is_simulated:
-            return create_not_recorded_label(self._state)
         if not guests:
             return create_label("guests", Tone.FAINT, "none", value=())
         running = tuple(guest.name for guest in guests if guest.runs_on)
