@@ -283,3 +283,14 @@ def test_guest_that_is_down_is_listed_on_its_fenced_node() -> None:
     started = "00:00 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'stopped' to 'started'  (node = pve1)"
     timeline = replay(started, ERROR_CLEARED[0], EXPIRY, f"01:30 {SYNCED}".replace("pve1", "pve2"))
     assert "○ VM 105 down" in draw_cluster(timeline, 90)
+
+
+def test_links_of_a_removed_node_are_inferred_even_if_it_reported_on_links_earlier() -> None:
+    history = read_history(
+        "00:00 pve3 corosync[5]: [KNET  ] rx: host: 1 link: 0 is up",
+        "00:00 pve3 corosync[5]: [KNET  ] rx: host: 2 link: 0 is up",
+        *(f"00:30 pve{node} corosync[5]: [KNET  ] link: host: 3 link: 0 is down" for node in (1, 2)),
+        *REMOVAL,
+    )
+    fact = history.data.facts.get_fact(3, Component.NETWORK)
+    assert (fact.status, fact.is_inferred) == (Status.KNET_LINK_DOWN, True)

@@ -257,6 +257,8 @@ class _Network:
                 return UNKNOWN_FACT
             return replace(self._describe_reports(nodeid, peers), is_inferred=True)
         fact = self._read_links(nodeid)
+        if fact.status is Status.KNET_LINK_DOWN and not state.is_simulated and _is_absent(node):
+            return replace(fact, is_inferred=True)  # Its own reports have ended, so only the peers tell about it now.
         # The reports about a removed node end with the processes that made them, which doesn't mean that it is back.
         is_healthy = fact.status in (Status.LINKS_UP, Status.OTHER_LINKS_UP)
         if state.is_simulated or not is_healthy:
