@@ -26,14 +26,33 @@ def cut_power_after_write(*faults: do.AnyIntervention, nodes: tuple[int, ...] = 
     return simulate(16, *faults, write, *outages, *starts, cluster=ClusterSpec(nodes=2), **scenario)
 
 
-def test_a_lost_write_has_a_card_at_the_time_at_which_the_state_finds_the_loss():
+def test_a_lost_write_has_a_card_at_the_time_at_which_the_last_node_drops_it():
     history = cut_power_after_write()
     cursor = Cursor(history.timeline)
     cursor.move_to(len(history.timeline))
     (write,) = cursor.state.files.lost_writes
-    assert [step.time_ns for step in history.steps if step.kind == "write_lost"] == [write.lost_ns]
+    assert [step.time_ns for step in history.steps if step.kind == "write_lost"] == [seconds(7)]
     assert f"A B lose power > {LOSS}" in list_arrows(history)
     assert list_lines(history, 16)[-1] == f"(at this point, no node has the write to {write.path})"
+
+
+def test_a_lost_write_has_a_card_before_the_nodes_have_synchronized():
+    whole = cut_power_after_write()
+    history = History(whole.timeline)
+    while history.end_ns < seconds(10):
+        history.update(whole.end_ns, budget=7)
+    assert history.data.chain.get_latest("write_lost") is not None
+
+
+def test_a_write_in_the_page_cache_of_a_killed_pmxcfs_is_lost_when_the_power_fails():
+    history = cut_power_after_write(*(do.KillProcess(at=seconds(6.5), node=node, process="pmxcfs") for node in (1, 2)))
+    assert history.data.chain.get_latest("write_lost").time_ns == seconds(7)
+    assert f"A B lose power > {LOSS}" in list_arrows(history)
+
+
+def test_a_loss_is_explained_while_the_headline_reports_it_even_after_a_fault_that_preceded_the_report():
+    history = cut_power_after_write(do.SetLinkDelay(at=seconds(7.5), delay=seconds(0.005)))
+    assert ask_why(history, 16).first.body.action == "power_loss"
 
 
 def test_a_write_that_another_node_has_kept_is_not_lost():

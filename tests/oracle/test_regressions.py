@@ -404,6 +404,16 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         ),
         check_card_words,
     ),
+    "a loss is certain only after the next boot": (
+        make_run(
+            11,
+            (5, "Run any", 1, "action=write node=1"),
+            *((5 + node, "Cut the power to {", node) for node in (1, 2)),
+            *((9, "Run any", node, f"action=restart node={node}") for node in (1, 2)),
+            nodes=2,
+        ),
+        check_card_words,
+    ),
     "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
     "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),
     "a node with a longer token timeout waits": (

@@ -87,9 +87,10 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
 
 def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | None:
     """Return the step for a lost write that the headline still reports, unless the user injected a fault after it."""
-    for step in (step for step in reversed(steps) if step.time_ns <= now_ns):
+    known = (step for step in steps if step.known_ns <= now_ns)
+    for step in sorted(known, key=lambda step: (step.known_ns, step.order), reverse=True):
         if step.kind == "write_lost":
-            return step if now_ns - step.last_ns < SHOW_LOST_WRITE_NS else None
+            return step if now_ns - step.known_ns < SHOW_LOST_WRITE_NS else None
         if step.type.role is StepRole.ACTION and not step.is_recovery:
             break
     return None

@@ -194,3 +194,9 @@ def on_pmxcfs_exited(state: ClusterData, event: ev.Event, body: object) -> None:
     ]
     state.files.remove_replica(event.node, unsaved)
     state.files.forget_captured(event.node)
+
+
+def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePoweredOff) -> None:
+    """Discard the writes that an earlier pmxcfs has left in the page cache of the event's node."""
+    if state.files.stored and event.node not in state.files.replicas:
+        on_pmxcfs_exited(state, event, body)

@@ -16,6 +16,7 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT, format_duration
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.state.files import StoredWrite
 from totemviz.state.node import MAX_STARTUP_NS
 from totemviz.totem import effects as totem
 from totemviz.totem.states import TOKEN_LOSS_REASONS
@@ -213,10 +214,24 @@ def list_blocks(sample: Sample, words: re.Match[str]) -> list[Report]:
     return reports
 
 
+def find_last_drop(sample: Sample, write: StoredWrite) -> int:
+    """Return when the last node that had a lost write lost power or got a tree without the write."""
+    holders, drop_ns = set(), -1
+    kinds = pmxcfs.ChangeApplied, pmxcfs.ChangeCommitted, pmxcfs.TreeLoaded, ev.NodePoweredOff, ev.NodeFenced
+    for event in (event for event in sample.list_events(*kinds) if event.time_ns <= write.lost_ns):
+        rows = getattr(event.body, "rows", None)
+        if write.entries[0] == getattr(event.body, "entry", ()) or any(row in write.entries for row in rows or ()):
+            holders.add(event.node)
+        elif event.node in holders and (rows or isinstance(event.body, ev.NodePoweredOff | ev.NodeFenced)):
+            holders.remove(event.node)
+            drop_ns = event.time_ns
+    return drop_ns
+
+
 def list_lost_writes(sample: Sample, _words: re.Match[str]) -> list[Report]:
-    """List the lost writes whose content no running pmxcfs has."""
+    """List the lost writes whose content no running pmxcfs has, in the order in which they were dropped."""
     lost = (write for write in sample.state.files.lost_writes if sample.is_write_lost(sample.state.writes[write.write]))
-    return [Report(write.lost_ns, (write.node,)) for write in lost]
+    return sorted(Report(find_last_drop(sample, write), (write.node,)) for write in lost)
 
 
 def list_first_memberships(sample: Sample, _words: re.Match[str]) -> list[Report]:

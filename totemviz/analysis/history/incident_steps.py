@@ -154,6 +154,7 @@ class IncidentStep:
         repeats_ns: The virtual times of the later repetitions.
         reports_ns: The virtual times of all reports, by node ID. Only nodes with a merged report are included.
         spread_ns: The time from `time_ns` until the step has reached the last of its nodes.
+        confirmed_ns: The virtual time at which the loss of a write became certain, or -1 for other steps.
         ends_fault: Whether the step is an intervention whose value ends a fault, such as 0% packet loss.
         causes: The earlier steps that led to this one.
         ends: The step whose condition this one ends, or None. For example, a resume ends a block.
@@ -170,6 +171,7 @@ class IncidentStep:
     repeats_ns: list[int] = field(default_factory=list)
     reports_ns: dict[int, list[int]] = field(default_factory=dict, repr=False)
     spread_ns: int = 0
+    confirmed_ns: int = -1
     ends_fault: bool = False
     causes: list[IncidentStep] = field(default_factory=list, repr=False)
     ends: IncidentStep | None = field(default=None, repr=False)
@@ -184,6 +186,11 @@ class IncidentStep:
     def last_ns(self) -> int:
         """The virtual time of the last repetition of this step, or `time_ns` if it happened only once."""
         return self.repeats_ns[-1] if self.repeats_ns else self.time_ns
+
+    @property
+    def known_ns(self) -> int:
+        """The virtual time from which this step is certain. Only for a lost write is it later than `time_ns`."""
+        return max(self.time_ns, self.confirmed_ns)
 
     @property
     def is_problem(self) -> bool:

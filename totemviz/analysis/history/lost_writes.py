@@ -40,7 +40,7 @@ class LostWriteFinder:
         self.add_sync(event.id)  # If no other node has the write, it is lost without any synchronization.
 
     def add_sync(self, event_id: int) -> None:
-        """Record that pmxcfs on a node has synchronized. `ClusterState` checks for lost writes shortly afterward."""
+        """Record that a pmxcfs has started or synchronized. `ClusterState` checks for lost writes soon afterward."""
         self._last_sync_id = event_id if self._is_at_risk else -1
 
     def find_losses(self, end_id: int) -> Iterator[tuple[StoredWrite, ev.Event, ev.Event | None]]:
@@ -60,7 +60,7 @@ class LostWriteFinder:
         self._state.apply(event)
         stored, node = self._state.files.stored, self._state.nodes.get(event.node)
         match event.body:
-            case ev.ProcessKilled() | ChangeCommitted() | TreeLoaded():
+            case ev.ProcessKilled() | ev.NodePoweredOff() | ChangeCommitted() | TreeLoaded():
                 missing = (number for number, write in stored.items() if not write.holders)
                 self._drops = {number: self._drops.get(number, event) for number in missing}
             case ev.DiskFaulted(fault="lies"):

@@ -141,6 +141,7 @@ class StepBuilder:
             ev.WriteFinished: self._on_write_finished,
             pmxcfs.DfsmModeChanged: self._on_dfsm_mode_changed,
             pmxcfs.ChangeCommitted: self._on_change_committed,
+            pmxcfs.TreeLoaded: lambda event, _: self._lost_writes.add_sync(event.id),
             **HaSteps(data).handlers,
         }
 
@@ -498,7 +499,10 @@ class StepBuilder:
             self._lost_writes.add_sync(event.id)
 
     def add_lost_writes(self, end_id: int) -> None:
-        """Add a step for each of the user's writes that was marked as lost before the event `end_id`."""
+        """Add a step for each of the user's writes that was marked as lost before the event `end_id`.
+
+        The step has the time at which the last node dropped the write, which can be long before that is certain.
+        """
         chain = self._chain
         for write, drop, lie in self._lost_writes.find_losses(end_id):
             causes = chain.find_causes(drop, can_add=False)
@@ -506,7 +510,7 @@ class StepBuilder:
                 causes = own.causes if own.kind == "write_lost" else [own]
             elif lie and not isinstance(drop.body, pmxcfs.ChangeCommitted):
                 causes += filter(None, [chain.find_causing_action(lie)])
-            chain.add("write_lost", drop, [write.node], causes=causes, time_ns=write.lost_ns)
+            chain.add("write_lost", drop, [write.node], causes=causes).confirmed_ns = write.lost_ns
 
 
 def split_description(text: str) -> tuple[str, str]:
