@@ -101,6 +101,7 @@ async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
 def test_sentences_are_dropped_whole():
     sentences = ["The first.", "The second.", "The third is too long."]
     assert fit_sentences(sentences, 30, 2) == [("The first.", True), ("The second.", False)]
+    assert fit_sentences(["It ends within 22 s."], 18, 2) == [("It ends within", True), ("22 s.", True)]
 
 
 def measure_luminance(color: Color) -> float:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections.abc import Sequence
 
@@ -18,6 +19,8 @@ from totemviz.tui.views.cluster.scene_builder import is_too_fast_to_follow
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 
 _MIN_INDENTED_WIDTH = 60
+_NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
+_SPACE_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:[mµ]?s|min)\b)")
 
 
 def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> list[str]:
@@ -53,16 +56,22 @@ def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tup
     """
     if not sentences or width < 4 or height < 1:
         return []
-    first = textwrap.wrap(sentences[0], width, max_lines=height, placeholder=" …")
+    first = _wrap(sentences[0], width, height)
     rest: list[str] = []
     for count in range(2, len(sentences) + 1):
-        lines = textwrap.wrap(" ".join(sentences[1:count]), width)
+        lines = _wrap(" ".join(sentences[1:count]), width)
         if len(first) + len(lines) > height:
             if not rest and len(first) < height:
-                rest = textwrap.wrap(sentences[1], width, max_lines=height - len(first), placeholder=" …")
+                rest = _wrap(sentences[1], width, height - len(first))
             break
         rest = lines
     return [*((line, True) for line in first), *((line, False) for line in rest)]
+
+
+def _wrap(text: str, width: int, max_lines: int | None = None) -> list[str]:
+    """Wrap text without separating a number from its unit."""
+    lines = textwrap.wrap(_SPACE_BEFORE_UNIT.sub(_NO_BREAK_SPACE, text), width, max_lines=max_lines, placeholder=" …")
+    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
 
 
 class NarrationBar(CanvasWidget):
