@@ -249,6 +249,12 @@ MUTATIONS = {
         lanes.check_node_lanes,
         "the quorum lane says quorate",
     ),
+    "a forecast leaves too much time to act": (
+        lambda patch: patch.setattr(state_forecasts, "RESET_AFTER_EXPIRY_S", 5),
+        make_run(30, (5, "Isolate", 3)),
+        ha_sentences.check_time_to_act,
+        "the watchdog clients on node 3 expire in",
+    ),
     "a lane ends in an old label": (
         end_lanes_in_the_previous_label,
         make_run(100, (5, "Make the NIC", 3)),

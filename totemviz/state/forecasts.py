@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from totemviz.ha.daemon_base import ROUND_S
-from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S, RESET_AFTER_EXPIRY_S
+from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
@@ -209,9 +209,9 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     repair_ns = repairs_ns.get(reset.unless, -1)
     # A paused watchdog-mux can prevent the reset until the last moment. A running watchdog-mux gives up earlier.
     is_mux_paused = node.watchdog is not None and node.watchdog.state == "paused"
-    is_late = repair_ns >= reset.latest_ns - (0 if is_mux_paused else DEVICE_TIMEOUT_S * SECOND) and repair_ns >= 0
     can_expire = not is_mux_paused and cause not in _CAUSES_WITHOUT_COUNTDOWN
     lead_ns = RESET_AFTER_EXPIRY_S * SECOND if can_expire else 0
+    is_late = repair_ns >= max(0, reset.latest_ns - lead_ns)
     return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, lead_ns=lead_ns)
 
 

@@ -33,7 +33,12 @@ IO_ERRORS = do.InjectDiskFault(at=at(12), node=2, fault="io_error")
         (36.5, [PAUSE], "pmxcfs on A is paused for another 15 s", "so far"),
         (36.5, [PAUSE, do.CutPower(at=at(28), node=3)], "B can't finish synchronizing", "so far"),
         (34.5, [do.StallDisk(at=at(12), node=1, duration=at(25))], "A hangs for another 2 s", "paused"),
-        (30.1, [do.FailSwitch(at=at(12), duration=at(18))], " s. The network works again", "can't renew"),
+        (
+            30.1,
+            [do.FailSwitch(at=at(12), duration=at(18))],
+            "within 34 to 38 s. The network works again",
+            "can't renew",
+        ),
         (12.3, [RESTART], "corosync isn't running on A", "might be fenced"),
         (16, [RESTART], "on A, but pmxcfs there is disconnected", "has anything to send"),
         (13, [do.BreakWatchdog(at=at(12), node=2)], "The watchdog on B is broken.", "has anything to send"),
