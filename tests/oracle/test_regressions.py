@@ -499,3 +499,10 @@ def test_a_refused_write_is_traced_to_a_loss_of_quorum_that_has_just_ended() -> 
     refused = [event for event in writes if event.node == 1 and event.body.result == -Errno.EACCES]
     relations = {sample.history.graph.find_causes(event)[0].relation for event in refused if event.time_ns > 2 * SECOND}
     assert relations == {"/etc/pve is read-only without quorum"}
+
+
+@pytest.mark.slow
+def test_views_match_a_shutdown_that_waits_for_a_migration() -> None:
+    migration = 10, "Run any", 1, "action=migrate_guest node=1 vmid=120 target=3"
+    run = make_run(60, migration, (11, "Reboot", 2))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []

@@ -20,13 +20,14 @@ from totemviz.narration.headline import render_headline
 from totemviz.narration.statements.quorum import QdeviceKeepsQuorum, report_qdevice_keeps_quorum
 from totemviz.narration.statements.ring import report_membership_phase
 from totemviz.session.simulation import Simulation
+from totemviz.state.forecasts import forecast_fencing
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 pytestmark = pytest.mark.slow
 
@@ -275,3 +276,35 @@ def test_failed_migration_of_a_stopped_guest_is_not_attributed_to_ha() -> None:
 def test_headline_includes_the_jitter_in_the_delay_of_a_link() -> None:
     session = simulate(7, "delay nodes=3 delay=1ms jitter=900ms at=5s")
     assert "The links to and from C have a delay of up to 901 ms." in read_headline(session)
+
+
+def test_a_shutdown_that_waits_for_a_migration_is_said_to_be_overdue() -> None:
+    session = simulate(50, "migrate_guest node=1 vmid=120 target=3 at=10s", "shutdown node=2 reboot=true at=11s")
+    assert read_headline(session).startswith("B is shutting down.")
+    session.advance(20 * SECOND)
+    assert read_headline(session).startswith("The shutdown of B still hasn't finished after 59 s.")
+    assert "HA doesn't start guests or migrations on B" in read_headline(session)
+
+
+def test_the_token_is_not_said_to_keep_circulating_between_the_outages_of_a_nic() -> None:
+    session = simulate(24, "flap_link node=3 duration=60s interval=20s downtime=8s at=5s")
+    assert read_headline(session) == "The NIC on C is flapping. At the moment, the token is circulating."
+
+
+def test_the_last_second_before_an_expiry_leaves_no_time_to_act() -> None:
+    session = simulate(60, "partition nodes=3 at=10s")
+    (forecast,) = forecast_fencing(session.cursor.state, 60 * SECOND)
+    session.advance(forecast.due_ns - 11_500 * MS - 60 * SECOND)
+    assert "will fence C in 11 s unless C regains quorum immediately." in read_headline(session)
+    session.advance(SECOND)
+    assert [event.node for event, _ in find_events(session.world.timeline, ev.WatchdogExpired)] == [3]
+
+
+def test_a_repair_in_the_second_after_the_expiry_is_late() -> None:
+    pause = "pause node=3 process=pmxcfs at=5s duration="
+    session = simulate(40, pause + "100s")
+    (forecast,) = forecast_fencing(session.cursor.state, 40 * SECOND)
+    session = simulate(40, f"{pause}{(forecast.due_ns - 5 * SECOND) // MS - 10_500}ms")
+    assert "unless the pause ends early." in read_headline(session)
+    session.advance(forecast.due_ns - 39 * SECOND)
+    assert session.cursor.state.nodes[3].is_fenced

@@ -291,7 +291,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *partitions,
         *_put_outages_before_advice(inquorate, offline, qdevice),
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
-        *nodes.report_shutdowns(state),
+        *nodes.report_shutdowns(state, now_ns),
         *(() if warnings else _report_pmxcfs_outages(state, now_ns)),
         *quorum.report_lost_writes(state, now_ns),
         *guests.report_ha_failures(state, now_ns),
@@ -348,7 +348,7 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
     is_moving = state.token.status in ("at", "held", "flying") and not is_broken
     if is_moving and (is_brief or not topics.single_steps):
         is_split = is_brief and any(quorum.report_partitions(state, now_ns))  # Each partition has its own token.
-        return [] if is_split else [ring.TokenCirculating()]
+        return [] if is_split else [ring.TokenCirculating(any(ring.report_network_faults(state, now_ns)))]
     if not topics.stages:
         return [*ring.report_token_position(state, is_basic=True)]
     return [*ring.report_token_stage(state)] or [

@@ -240,7 +240,8 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
             node.state_since_ns = max(event.time_ns, node.fenced_ns + 1)
     elif body.action == "shutdown":
         node = state.get_or_add_node(event)
-        node.is_shutting_down = not node.is_powered_off
+        if not (node.is_powered_off or node.is_shutting_down):
+            node.shutdown_since_ns = event.time_ns
     elif body.action == "restart":
         node = state.get_or_add_node(event)
         node.is_booting = not node.corosync_alive and not node.is_powered_off
@@ -312,7 +313,8 @@ def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> 
 
 def _mark_powered_off(state: ClusterData, node: NodeSnapshot) -> None:
     node.is_powered_off, node.is_boot_stalled, node.cached_changes, node.loaded_until_ns = True, False, 0, -1
-    node.has_unsynced_wal = node.is_booting = node.is_shutting_down = False
+    node.has_unsynced_wal = node.is_booting = False
+    node.shutdown_since_ns = -1
     node.restarting, node.starts_ns = {}, {}
     node.waits = {process: wait for process, wait in node.waits.items() if process in ("corosync", "pmxcfs")}
     _reset_ha(state, node)

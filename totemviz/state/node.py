@@ -252,7 +252,8 @@ class NodeSnapshot(msgspec.Struct):
     """The downtime in nanoseconds of each simulated service that was asked to restart and hasn't started yet."""
     starts_ns: dict[str, int] = {}
     """When each of these services starts, if it has already exited. Copies of the node share both dicts."""
-    is_shutting_down: bool = False
+    shutdown_since_ns: int = -1
+    """When the simulated node began the clean shutdown that is in progress, or -1."""
     is_stop_logged: bool = False
     """Whether a log shows a planned stop of the node or its corosync, and the node hasn't come back since."""
     is_rebooting: bool = False
@@ -343,6 +344,11 @@ class NodeSnapshot(msgspec.Struct):
         """Return whether corosync is running, and is still in its normal startup at the virtual time `now_ns`."""
         is_recent = self.corosync_started_ns >= 0 and now_ns - self.corosync_started_ns < MAX_STARTUP_NS
         return self.corosync_alive and is_recent and now_ns < self.startup_end_ns
+
+    @property
+    def is_shutting_down(self) -> bool:
+        """Whether the node has begun a clean shutdown, and still has power."""
+        return self.shutdown_since_ns >= 0
 
     @property
     def is_missed_by_ha(self) -> bool:

@@ -196,12 +196,15 @@ def ends_pause_in_time(claim: Claim) -> bool:
     return claim.seconds < 0 or (max(ends_ns, default=0) - claim.sample.now_ns) // SECOND == claim.seconds
 
 
+def list_silences_s(node: Actual) -> list[int]:
+    """Return the time since the last update for each client of the node's watchdog-mux."""
+    clients = node.host.ha._daemons[MUX].tasks[0].program.gi_frame.f_locals["self"]._clients.values()
+    return [node.host.processes.wall_s - client.last_keepalive_s for client in clients]
+
+
 def is_before_expiry(claim: Claim, end_ns: float) -> bool:
     """Return whether a virtual time is within 60 s of the oldest update of the node's watchdog."""
-    processes, mux = claim.node.host.processes, claim.node.host.ha._daemons[MUX]
-    clients = mux.tasks[0].program.gi_frame.f_locals["self"]._clients.values()
-    end_s = processes.wall_s + (end_ns - claim.sample.now_ns) / SECOND
-    return all(end_s - client.last_keepalive_s < 60 for client in clients)
+    return all(silent_s + (end_ns - claim.sample.now_ns) / SECOND < 60 for silent_s in list_silences_s(claim.node))
 
 
 def ends_pause_before_expiry(claim: Claim) -> bool:
@@ -466,7 +469,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         "freeze" in claim.ha_states
     ),
     "HA is moving <guests> to another node": lambda claim: claim.ha_states & {"migrate", "relocate"},
-    "HA doesn't start guests on <nodes> during the shutdown": lambda claim: claim.sample.is_shutting_down(
+    "HA doesn't start guests or migrations on <nodes> during the shutdown": lambda claim: claim.sample.is_shutting_down(
         claim.node.nodeid
     ),
     "HA needs /etc/pve on <nodes>, but the disk there hangs": lambda claim: claim.node.is_disk_hung,
@@ -560,3 +563,21 @@ def check_ha_sentences_are_true(sample: Sample) -> Iterator[str]:
         for sentence in text.removesuffix(".").split(". "):
             if not (is_true := is_sentence_true(sentence, statement, sample)):
                 yield f"“{sentence}” {'has no check' if is_true is None else 'is false'}"
+
+
+_TIME_TO_ACT = re.compile(
+    rf"will fence {_NODES} in [^.]* unless [^.]* (?:immediately|within (?:(?P<low>\d+) to )?(?P<high>\d+) s)"
+)
+
+
+def check_time_to_act(sample: Sample) -> Iterator[str]:
+    """Compare the time that a forecast leaves for its condition with the time until a watchdog client expires."""
+    for statement in sample.statements:
+        if match := _TIME_TO_ACT.search(statement.render(sample.state)):
+            high_s = int(match["high"] or 0)
+            low_s = int(match["low"] or high_s)
+            for nodeid in _read_nodeids(match["nodes"]):
+                # A client expires at the first check after 61 s. The clock and the sentence have whole seconds.
+                left_s = [max(0, 61 - silent_s) for silent_s in list_silences_s(sample.actual[nodeid])]
+                if not any(low_s - 1 <= each <= high_s + 2 for each in left_s):
+                    yield f"“{match[0]}” is false: the watchdog clients on node {nodeid} expire in {left_s} s"

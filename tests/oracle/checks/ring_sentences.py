@@ -103,6 +103,11 @@ def stops_token(sample: Sample, named: Nodes, cause: str) -> bool:
     return is_blocked_by(named[0], "corosync", cause) and is_awaited(sample, named[0])
 
 
+def has_been_shutting_down(sample: Sample, named: Nodes, duration: Span) -> bool:
+    actions = (event for event in sample.list_events(ev.Intervened) if event.node == named[0].nodeid)
+    return any(event.body.action == "shutdown" and duration.matches(sample.now_ns - event.time_ns) for event in actions)
+
+
 def has_only_corosync_stopped(node: Actual) -> bool:
     return node.is_powered and node.ring is None
 
@@ -507,6 +512,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     ),
     "Recovery: @ waits for the first token of the new membership": waits_for_first_token,
     "Commit: @ waits for the commit token to return": each(lambda node: node.is_in(COMMIT)),
+    "The shutdown of @ still hasn't finished after #": has_been_shutting_down,
     # The token
     "@ resends it at least every #": resends_token,
     "(?:The token is late, .* slow link. )?If the token timeout expires in #, a new .* will form": (
@@ -564,7 +570,8 @@ CHECKED_ELSEWHERE = (
     "The nodes haven't formed a membership yet|Gather: @ starts to form a new membership",
     "Commit: @ accepts a new membership.*|Recovery: @ (?:resends|checks) .*",
     "@ forms a single-node membership|@ is now in a new membership of .*",
-    "The token was lost (?:on its way from @ to @|when corosync on @ stopped)|The token keeps circulating",
+    "The token was lost (?:on its way from @ to @|when corosync on @ stopped)",
+    "The token keeps circulating|At the moment, the token is circulating",
     "@ has the token, so only @ can send|@ holds the token between laps",
     "@ (?:has|have) something to send, so @ will release the token",
     "The token (?:has reached @, but corosync hasn't read it yet|reaches @|is on its way from @ to @)",

@@ -26,6 +26,9 @@ MIN_REPORTED_WAIT_NS = 20 * MS
 SHOW_REFUSAL_NS = 5 * SECOND
 """How long a failed command or write is reported."""
 
+_LONG_SHUTDOWN_NS = 45 * SECOND
+"""A shutdown that lasts this long is waiting for something. It normally takes up to three rounds of HA."""
+
 
 # Commands
 
@@ -211,14 +214,22 @@ class NodesOffline(Statement, frozen=True):
 
 
 class NodesShuttingDown(Statement, frozen=True):
-    """A statement that the nodes with the IDs `nodes` are shutting down cleanly, and still have power."""
+    """A statement that some nodes are shutting down cleanly, and still have power.
+
+    Attributes:
+        nodes: The IDs of these nodes.
+        overdue_ns: How long the shutdown of a single node has lasted, if that is unusually long, or else 0.
+    """
 
     nodes: tuple[int, ...]
+    overdue_ns: int = 0
 
 
-def report_shutdowns(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement about the nodes that are shutting down, if there are any."""
-    if nodeids := tuple(nodeid for nodeid, node in state.nodes.items() if node.is_shutting_down):
+def report_shutdowns(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement for each shutdown that is overdue at the virtual time `now_ns`, and one for all others."""
+    lasted_ns = {key: now_ns - node.shutdown_since_ns for key, node in state.nodes.items() if node.is_shutting_down}
+    yield from (NodesShuttingDown((nodeid,), ns) for nodeid, ns in lasted_ns.items() if ns >= _LONG_SHUTDOWN_NS)
+    if nodeids := tuple(nodeid for nodeid, ns in lasted_ns.items() if ns < _LONG_SHUTDOWN_NS):
         yield NodesShuttingDown(nodeids)
 
 

@@ -343,7 +343,13 @@ def report_logged_membership(state: ClusterState, *, is_brief: bool = False) -> 
 
 
 class TokenCirculating(RoutineActivityStatement, frozen=True):
-    """A statement that the token is circulating normally, so it isn't overdue on any node."""
+    """A statement that the token is circulating normally, so it isn't overdue on any node.
+
+    Attributes:
+        is_at_risk: Whether the network has a fault that can stop the token from time to time.
+    """
+
+    is_at_risk: bool = False
 
 
 class AruExplained(RoutineActivityStatement, frozen=True):
