@@ -109,6 +109,18 @@ def test_a_command_that_the_master_ignores_is_explained():
 
 
 @pytest.mark.slow
+def test_a_command_that_is_discarded_during_a_migration_is_explained():
+    first, second = (
+        do.RunHaManager(at=seconds(time_s), node=1, command=f"crm-command migrate vm:110 {target}")
+        for time_s, target in ((5, "pve2"), (15, "pve3"))
+    )
+    history = simulate(45, first, second, ha=HA)
+    (step,) = (step for step in history.steps if step.kind == "command_ignored")
+    assert history.timeline[step.event_id].body == ev.HaCommandIgnored("migrate vm:110 pve3", "state_changed")
+    assert step.root.time_ns == second.at
+
+
+@pytest.mark.slow
 def test_a_warning_of_a_reset_does_not_hide_that_another_node_will_lose_quorum():
     faults = do.InjectDiskFault(at=START, node=1, fault="stuck"), do.CutLinks(at=seconds(50), nodes=(3,))
     sentences = read_headline(simulate(52, *faults, ha=HA), 52).split(". ")
