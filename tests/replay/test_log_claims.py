@@ -1,5 +1,7 @@
 """Tests that the cards and lanes of logs say only what the lines prove about a state, a time, or a cause."""
 
+import pytest
+
 from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_evidence import diagnose_text
 from tests.replay.test_read_back import fold
@@ -294,3 +296,20 @@ def test_links_of_a_removed_node_are_inferred_even_if_it_reported_on_links_earli
     )
     fact = history.data.facts.get_fact(3, Component.NETWORK)
     assert (fact.status, fact.is_inferred) == (Status.KNET_LINK_DOWN, True)
+
+
+@pytest.mark.parametrize("end_s", [32, 55])
+def test_synchronization_that_retransmissions_delay_is_shown_with_its_duration(end_s: int) -> None:
+    lines = (
+        *QUORATE_PAIR,
+        "00:20 pve1 corosync[5]: [QUORUM] Sync members[3]: 1 2 3",
+        "00:20 pve1 corosync[5]: [TOTEM ] A new membership (1.d) was formed. Members joined: 3",
+        *(f"00:{second} pve1 corosync[5]: [TOTEM ] Retransmit List: 9" for second in range(20, end_s)),
+        f"00:{end_s} pve1 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+        f"00:{end_s} {SYNCED}",
+    )
+    statuses = list_statuses(FactKey(0, Component.MEMBERSHIP), *lines)
+    assert statuses[-2:] == [(20, Status.SYNCHRONIZING), (end_s, Status.COMPLETE)]
+    assert f"needed {end_s - 20}" in render(diagnose(*lines))
+    assert "finished synchronizing" in draw_cluster(replay(*lines), 30.5)
+    assert "finished synchronizing" not in draw_cluster(replay(*lines), end_s + 1)

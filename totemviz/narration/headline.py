@@ -289,6 +289,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(each for each in broken if each.lack_locks),
         *(replace(each, is_brief=True, master=None) for each in clocks if is_fence_delayed),
         *partitions,
+        *ring.report_stalled_sync(state, now_ns),
         *_put_outages_before_advice(inquorate, offline, qdevice),
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state, now_ns),

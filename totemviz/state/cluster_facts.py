@@ -106,7 +106,15 @@ def _is_synchronizing(state: ClusterState, member: NodeSnapshot) -> bool:
     """Return whether the services in a complete membership are synchronizing. Logs show that only if it hangs."""
     if state.is_simulated:
         return all(node.quorum_ring_id != node.ring_id for node in state.nodes.values())
-    return state.sync_hang_ns is not None and abs(member.state_since_ns - state.sync_hang_ns) < SAME_MOMENT_NS
+    return is_sync_stalled(state, member)
+
+
+def is_sync_stalled(state: ClusterState, member: NodeSnapshot) -> bool:
+    """Return whether logs show that a node's membership is slow to synchronize, and that no member has finished yet."""
+    if state.sync_hang_ns is None or abs(member.state_since_ns - state.sync_hang_ns) >= SAME_MOMENT_NS:
+        return False
+    is_finished = any(node.synced_ring_id == member.ring_id for node in state.nodes.values())
+    return member.state == "OPERATIONAL" and not is_finished
 
 
 def _has_forming_member(state: ClusterState, ring: RingGroup, groups: list[RingGroup]) -> bool:

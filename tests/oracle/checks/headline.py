@@ -269,6 +269,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
             ring.TokenDelayAhead,
             ring.TokenOverdue,
             ring.MembershipLogged,
+            ring.SyncStalled,
             EventRecalled,
             quorum.HalfOfNodesRemain,
             nodes.NicsFailed,

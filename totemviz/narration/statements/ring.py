@@ -9,6 +9,7 @@ from totemviz.narration.formatting import format_node
 from totemviz.narration.message_text import describe_message
 from totemviz.narration.statements import EventOccurred, Statement, render_statement_sentences
 from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_facts import is_sync_stalled
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import group_rings
@@ -226,6 +227,19 @@ def report_new_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     if recent and state.is_simulated and state.token.status != "at":
         latest = max(recent, key=lambda node: node.state_since_ns)
         yield from report_membership_phase(state, latest.info.nodeid, now_ns)
+
+
+class SyncStalled(Statement, frozen=True):
+    """A statement that the logs show no completed synchronization for a membership that formed `age_ns` ago."""
+
+    age_ns: int
+
+
+def report_stalled_sync(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement if a logged synchronization has taken at least a second, and hasn't completed at `now_ns`."""
+    ages_ns = [now_ns - node.state_since_ns for node in state.nodes.values() if is_sync_stalled(state, node)]
+    if ages_ns and max(ages_ns) >= SECOND:
+        yield SyncStalled(max(ages_ns))
 
 
 class TokenTimeoutPending(Statement, frozen=True):

@@ -11,10 +11,10 @@ from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.logcatalog.phrases import phrases
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import ClusterMembersFile, QuorumStatus
-from totemviz.replay.logs.membership_changes import SEQ_STEP
+from totemviz.replay.logs.membership_changes import SEQ_STEP, RingChange
 from totemviz.replay.logs.node_history import CLEAN_STOP_TEMPLATES, HostLog, LogHistory, parse_number
 from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 MIN_BLOCKED_RETRIES = 20
 """The retry count at which pmxcfs counts as blocked.
@@ -28,7 +28,7 @@ _SYNC_ENDING_MESSAGES = frozenset(
 
 @register_host_rule("sync_not_completed")
 def detect_incomplete_sync(history: LogHistory, host: HostLog) -> Iterator[Finding]:
-    """Detect a membership whose service synchronization never completed, which blocks all messages.
+    """Detect a membership whose service synchronization never completed or was delayed by lost messages.
 
     The rule yields one finding for each occurrence in the log.
     """
@@ -36,13 +36,16 @@ def detect_incomplete_sync(history: LogHistory, host: HostLog) -> Iterator[Findi
     complete_log = any(ring.completed for ring in formed)
     for ring, following in zip_longest(formed, formed[1:]):
         between = following is not None and following.seq - ring.seq > SEQ_STEP
-        if ring.completed or ring.time_ns == NO_TIME or between or ring.size == 1:
-            # Either the log omits rings that came in between, or there is no other node to synchronize with.
+        if ring.time_ns == NO_TIME or ring.size == 1:  # A single node has no other node to synchronize with.
             continue
         end_ns = following.time_ns if following is not None else host.entries[-1].time_ns
         ends = host.select(*catalog.COROSYNC_GONE, *catalog.UNLOADING, *catalog.COROSYNC_STARTS, *BOOT_TEMPLATES)
         if (end := ends.find_first_since(ring.time_ns + 1)) is not None:
             end_ns = min(end_ns, end.time_ns)
+        if lines := _find_late_completion(history, host, ring, end_ns):
+            yield make_finding([host.name], lines, "late", duration=(lines[-1].time_ns - ring.time_ns) / MS)
+        if lines or ring.completed or between:  # The log might omit the rings that came in between.
+            continue
         duration_s = (end_ns - ring.time_ns) / SECOND
         wait = host.select(*catalog.RETRY, *catalog.CPG_SEND_FAILED).find_first_since(ring.time_ns + 1)
         waits = [wait] if wait is not None and wait.time_ns <= end_ns else []
@@ -50,6 +53,16 @@ def detect_incomplete_sync(history: LogHistory, host: HostLog) -> Iterator[Findi
         is_cut_short = complete_log and ring.entries[-1].template not in catalog.MEMBERS
         if (waits and duration_s > SAME_MOMENT_S) or (is_cut_short and SETTLING_S < duration_s < DAY_S):
             yield make_finding([host.name], [*ring.entries, *waits], duration=duration_s * 1000)
+
+
+def _find_late_completion(history: LogHistory, host: HostLog, ring: RingChange, end_ns: int) -> list[LogEntry]:
+    """Return the evidence that retransmissions delayed a synchronization that completed by `end_ns`, or else []."""
+    done = ring.entries[-1] if ring.completed else host.select(*catalog.SYNC_COMPLETED).find_first_since(ring.time_ns)
+    if done is None or not ring.time_ns + SAME_MOMENT_S * SECOND < done.time_ns <= end_ns:
+        return []
+    resent = TimeIndexedList(history.iter_entries(*catalog.RETRANSMIT)).find_within(done.time_ns, SAME_MOMENT_S, 0)
+    formed = [entry for entry in ring.entries if entry.template in catalog.NEW_RING]
+    return [*formed, done] if resent else []
 
 
 @register_host_rule("pmxcfs_blocked")
