@@ -313,3 +313,7 @@ def test_synchronization_that_retransmissions_delay_is_shown_with_its_duration(e
     assert f"needed {end_s - 20}" in render(diagnose(*lines))
     assert "finished synchronizing" in draw_cluster(replay(*lines), 30.5)
     assert "finished synchronizing" not in draw_cluster(replay(*lines), end_s + 1)
+
+
+def test_advice_for_lost_links_does_not_rule_out_a_pause() -> None:
+    assert "paused" in render(diagnose("00:20 pve1 corosync[5]: [KNET  ] host: host: 4 has no active links"))
