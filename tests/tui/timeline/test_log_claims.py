@@ -184,3 +184,9 @@ def test_first_sign_of_a_running_node_is_only_the_latest_time_of_its_boot(tmp_pa
 def test_node_whose_log_breaks_off_has_a_lane_of_its_own() -> None:
     text = draw(read_files([TRACES.with_name("cases") / "post-seven-nodes-at-once" / "journal.txt"]))
     assert [line.split()[0] for line in text.splitlines() if " host " in line] == ["pve7"]
+
+
+@needs_lab_recordings
+def test_ruler_with_one_row_has_two_times_between_its_compressed_waits() -> None:
+    picture = draw(read_recording("a-cut-off", "pve3"), 80, 18)
+    assert picture.count("╵01:0") >= 2, picture

@@ -14,6 +14,8 @@ _TICK_STEPS_NS = (
     *(step * MS for step in (100, 200, 500)),
     *(step * SECOND for step in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400)),
 )
+_MIN_LABELS = 2
+"""The number of times that a reader needs to work out the scale."""
 
 
 def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
@@ -47,12 +49,17 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
             surface.put(start, y, label.center(end - start, "┄"), Tone.DIM)
             surface.put_name(y, choose_label(["┄ compressed", "┄ skipped"], surface.left - 1), Tone.FAINT)
             taken.update(() if is_tall else range(start, end))
-    for column, label in _list_ticks(surface):
-        if is_tall:
-            surface.put(column, y, "┬", Tone.FAINT)
-        start, text = (column - len(label) // 2, label) if is_tall else (column, f"╵{label}")
-        if claim(start, len(text)):
-            surface.put(start, label_y, text, Tone.DIM)
+    label_count = 0
+    for step_ns in _list_tick_steps(surface):
+        for column, label in _list_ticks(surface, step_ns):
+            if is_tall:
+                surface.put(column, y, "┬", Tone.FAINT)
+            start, text = (column - len(label) // 2, label) if is_tall else (column, f"╵{label}")
+            if claim(start, len(text)):
+                surface.put(start, label_y, text, Tone.DIM)
+                label_count += 1
+        if is_tall or label_count >= _MIN_LABELS:  # In one row, labels fit only between the compressed waits.
+            break
     if is_cursor_visible:
         if not is_tall or surface.is_clear(surface.left + surface.cursor_column, y):
             surface.put(surface.cursor_column, y, "│" if is_tall else "▲", Tone.HEAD)
@@ -60,12 +67,18 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
             canvas.put(surface.left + chip_column, label_y, chip, Tone.INK, Tone.HEAD, bold=True)
 
 
-def _list_ticks(surface: RunCanvas) -> list[tuple[int, str]]:
-    """Return the column and the label of each round time outside the compressed waits."""
+def _list_tick_steps(surface: RunCanvas) -> list[int]:
+    """Return the ideal time between two ticks, followed by the shorter steps whose labels have the same format."""
     axis, scene = surface.axis, surface.scene
     spacing_ns = axis.column_ns * (12 if scene.has_date else 8)
     step_ns = next((step for step in _TICK_STEPS_NS if step >= spacing_ns), None)
     step_ns = step_ns or -(-round(spacing_ns) // _TICK_STEPS_NS[-1]) * _TICK_STEPS_NS[-1]
+    return [step_ns, *(step for step in reversed(_TICK_STEPS_NS) if SECOND <= step < step_ns < _TICK_STEPS_NS[-1])]
+
+
+def _list_ticks(surface: RunCanvas, step_ns: int) -> list[tuple[int, str]]:
+    """Return the column and the label of each multiple of `step_ns` outside the compressed waits."""
+    axis, scene = surface.axis, surface.scene
     ticks = []
     for column in range(axis.width):
         start_ns, end_ns = axis.edges_ns[column : column + 2]
