@@ -38,7 +38,7 @@ def test_nodes_that_are_cut_off_together_are_not_called_isolated() -> None:
 def test_card_tells_a_shutdown_from_a_stop_of_corosync(fault: str, is_host: bool) -> None:
     run = simulate(3, 20, f"{fault} node=2 at=20s", ha=is_host)
     cards = draw_lanes(run.open_logs(run.nodes).timeline)
-    assert ("shuts down" in cards, "clean stop" in cards) == (is_host, not is_host), cards
+    assert ("shuts down" in cards, "stops cleanly" in cards) == (is_host, not is_host), cards
 
 
 def test_each_piece_of_advice_names_its_finding() -> None:
@@ -114,3 +114,8 @@ def test_stop_after_a_loss_of_quorum_is_not_blamed_for_the_fencing() -> None:
     assert "pve1 was isolated" in summary
     assert "fenced" in summary
     assert "Disarm HA before" not in advice
+
+
+def test_card_names_the_component_before_a_number_of_nodes() -> None:
+    run = simulate(3, 20, *(f"stop_services node={node} at=20s" for node in (1, 2, 3)), ha=False)
+    assert "corosync on 3 nodes" in draw_lanes(run.open_logs(run.nodes).timeline)

@@ -210,17 +210,22 @@ class History(IncrementalIndex):
         if self.data.is_simulation and len(step.nodes) > MAX_SPELLED_NODES and self.data.names.keys() >= {*step.nodes}:
             nodes = min(self.data.format_range(step.nodes), nodes, key=len)
         names = nodes.replace(",", "").split()
-        if "{nodes}" in style.verb and names == [self.data.names.get(node) for node in sorted(step.nodes)]:
+        are_named = names == [self.data.names.get(node) for node in sorted(step.nodes)]
+        subject, is_plural = style.subject, len(step.nodes) > 1
+        has_component = subject.replace("{process}", step.process).strip().startswith("{nodes} ")
+        if "{nodes}" in style.verb and are_named:
             nodes = join_with_and(names)
-        elif nodes == UNNAMED_NODE and style.subject.startswith("{nodes} "):
+        elif has_component and nodes == UNNAMED_NODE:
             nodes = "local"  # For example, `local NIC`.
+        elif has_component and is_plural and not (are_named or self.data.is_simulation):
+            subject, is_plural = f"{subject.removeprefix('{nodes} ')} on {{nodes}}", False  # `corosync on 3 nodes`
         values = {
             "nodes": nodes,
             "guests": format_guest(guests[0]) if len(guests) == 1 else f"{len(guests) or 'no'} guests",
             "process": step.process,
             "detail": step.detail or style.detail,
         }
-        subject, verb = style.subject.format_map(values).strip(), len(step.nodes) > 1 and style.plural_verb
+        subject, verb = subject.format_map(values).strip(), is_plural and style.plural_verb
         if style.inferred_verb and step.event_id >= 0 and self.timeline[step.event_id].inferred:
             verb = style.inferred_verb
         return subject or "cluster", (verb or style.verb).format_map(values).strip()
