@@ -130,12 +130,13 @@ def list_quorum_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
 def list_link_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List when the links of a flapping NIC or a failed switch were cut or restored. Each time counts once."""
     owners: dict[int, set[int]] = {}
+    named_action = "flap_link" if "NIC" in words[0] else "fail_switch"
     added = {(event.time_ns, event.node) for event in sample.list_events(ev.NodeAdded)}
     for event in sample.list_events(ev.LinkChanged):
         action = getattr(sample.world.timeline[event.cause].body, "action", "")
         if event.body.cut and added & {(event.time_ns, event.body.source), (event.time_ns, event.body.target)}:
             continue  # The links of a new node join an outage that is in progress.
-        if event.body.cut == ("flaps" in words[0]) and action in ("flap_link", "fail_switch"):
+        if event.body.cut == ("flaps" in words[0]) and action == named_action:
             owners.setdefault(event.time_ns, set()).update((event.body.source, event.body.target))
     starts = [event for event in sample.list_events(ev.Intervened) if event.body.action == "flap_link"]
     for event in starts if "flaps" in words[0] else ():  # The links might have been cut already.
