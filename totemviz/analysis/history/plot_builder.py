@@ -214,8 +214,11 @@ class PlotBuilder:
             return
         nodes.add(event.node)
         timeout.detail = f"on {data.format_nodes(nodes)}"
+        unsplit = (one for one in data.chain.steps if one.kind == "token_timeout" and one not in self._nodes_in_split)
+        before_split = {cause for one in unsplit for cause in one.causes}  # A blocked node notices such a loss late.
         for cause in timeout.causes:
-            if cause.kind == "token_lost":  # The whole ring has lost it, even if only one node times out.
+            # The whole ring has lost the token, even if only one node times out.
+            if cause.kind == "token_lost" and cause not in before_split:
                 rings = (ring.nodeids for ring in find_rings(data.facts.state, event.time_ns))
                 ring = next((ring for ring in rings if event.node in ring), (event.node,))
                 self._nodes_in_split.setdefault(cause, set()).update(ring)
