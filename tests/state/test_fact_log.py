@@ -284,6 +284,24 @@ def test_the_last_node_of_a_side_is_not_removed_when_it_loses_a_blocked_peer():
     assert cluster.install(B) == MembershipChange(removed=(C,), removed_by=(B,))
 
 
+def test_a_removed_node_does_not_remove_the_majority_while_one_of_its_nodes_is_blocked():
+    cluster = Cluster(1, 1, 1)
+    assert cluster.install(A, B).removed == (C,)
+    cluster.add(B, ev.ProcessBlocked(("corosync",), "", "fails"))
+    cluster.wait(7)
+    assert cluster.install(C) == MembershipChange()
+
+
+def test_nodes_that_were_never_apart_do_not_rejoin():
+    cluster = Cluster(1, 1, 1, 1, 1)
+    cluster.add(D, ev.ProcessBlocked(("corosync",), "", "fails"))
+    cluster.wait(7)
+    assert cluster.install(A, B).is_split
+    cluster.add(D, ev.ProcessResumed(("corosync",), 7 * SECOND, 0))
+    assert cluster.install(C, D, E) == MembershipChange()
+    assert cluster.install(A, B, C, D, E).rejoined == (A, B)
+
+
 def test_a_membership_lacks_quorum_only_if_no_side_has_it():
     cluster = Cluster(1, 1)
     for node in (A, B):

@@ -66,6 +66,7 @@ class MembershipChanges:
         running = {nodeid for nodeid, node in state.nodes.items() if _might_be_running(state, node, event.time_ns)}
         rivals = failed & running
         if state.is_simulated:  # While this node was blocked, its former peers might have joined other nodes.
+            rivals |= {nodeid for nodeid in failed if _has_joined_others(state, nodeid, event.node)}
             memberships = [state.nodes[rival].members for rival in rivals]
             rivals |= running & {peer for peers in memberships if members.isdisjoint(peers) for peer in peers}
         own_votes, rival_votes = count_votes(state, members), count_votes(state, rivals)
@@ -85,10 +86,11 @@ class MembershipChanges:
         outsiders = running - self._cluster if self._cluster else set()  # These were added, but haven't joined yet.
         rejoined = self.departed & members if is_majority else set()
         self.departed = (self.departed | removed | left) - rejoined
+        is_merge = bool(body.joined) or not (state.is_simulated or state.is_from_logs)  # A capture can miss a split.
         return MembershipChange(
             removed=tuple(sorted(removed)),
             left=tuple(sorted(left)),
-            rejoined=tuple(sorted(rejoined)) if body.joined or not state.is_from_logs else (),
+            rejoined=tuple(sorted(rejoined)) if is_merge else (),
             joined=self._find_newcomers(state, event, body),
             is_split=bool(removed) and (running - outsiders | members) <= self.departed,
             removed_by=body.members if is_already_split and state.is_simulated else (),
@@ -121,7 +123,7 @@ class MembershipChanges:
 
 
 def _has_joined_others(state: ClusterState, nodeid: int, observer: int) -> bool:
-    """Return whether a simulated node has restarted and joined others before `observer` reports that it left."""
+    """Return whether a simulated node is already in a membership with others when `observer` reports it gone."""
     node = state.nodes[nodeid] if state.is_simulated else None
     return node is not None and node.corosync_alive and len(node.members) > 1 and observer not in node.members
 
