@@ -433,6 +433,7 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "a narrow card names corosync.conf": (make_random_run(186016)._replace(duration_s=25), check_drawn_cluster),
     "the switch fails between two flaps": (make_random_run(189043)._replace(duration_s=59), check_card_words),
     "a lost token is noticed after a pause": (make_random_run(189025)._replace(duration_s=64), check_card_words),
+    "a token times out in a block": (make_random_run(189774)._replace(duration_s=52), check_causes),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

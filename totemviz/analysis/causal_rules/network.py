@@ -180,7 +180,14 @@ class NetworkRules(CausalIndex):
         elif body.timer != _TOKEN_RETRANSMIT_TIMER:
             return None
         lost = self._find_previous(ev.DatagramDropped, "token", event)
-        return Cause(lost, "no node has the message") if lost > event.cause else None
+        if lost > event.cause:
+            return Cause(lost, "no node has the message")
+        return self._find_block_at_deadline(event, body) if body.timer == _TOKEN_LOSS_TIMER else None
+
+    def _find_block_at_deadline(self, event: Event, body: ev.TimerExpired) -> Cause:
+        """Find the block that kept corosync from reading the token until its timer was overdue."""
+        after_deadline = self.timeline[min(event.id, self.timeline.position_at(event.time_ns - body.late_ns) + 1)]
+        return Cause(self._find_ongoing_block("corosync", event.node, after_deadline), "corosync can't read the token")
 
 
 def is_random_loss(event: Event) -> bool:
