@@ -85,7 +85,7 @@ class WriteRules(NetworkRules, ProcessRules):
         return None
 
     def _find_delay_in_ring(self, event: Event, body: ev.WriteFinished) -> Cause:
-        """Find the new membership that a write has waited for, or else the latency that makes each lap slow."""
+        """Find the new membership or blocked corosync that a write has waited for, or else the latency of each lap."""
         installed = self._find_latest(totem.MembershipInstalled, [event.node], event, body.took_ns)
         if installed < 0 and self._is_simulated:  # Clients can send again only when the votes have been counted.
             installed = self._find_latest(corosync.QuorumChanged, [event.node], event, body.took_ns)
@@ -94,6 +94,10 @@ class WriteRules(NetworkRules, ProcessRules):
         gather = self._find_previous(totem.StateEntered, ("gather", event.node), event)
         if gather > self._find_previous(totem.MembershipInstalled, event.node, event):
             return Cause(gather, "the write can't complete without a membership")
+        if (blocked := self._find_ongoing_block("corosync", event.node, event)) >= 0 and body.result == -Errno.EBUSY:
+            return Cause(blocked, "the write can't complete without corosync")
+        if gather > self._find_previous(corosync.QuorumChanged, event.node, event):
+            return Cause(gather, "the write can't complete until the votes are counted")
         starts = (self._find_start_of("max_delay_ns", pair, event) for pair in permutations(self._node_ids.values(), 2))
         delays = {start: self.timeline[start].body.max_delay_ns for start in starts if start >= 0}
         long = (start for start, delay_ns in delays.items() if delay_ns * MAX_HOPS_PER_WRITE > body.took_ns)
@@ -132,7 +136,9 @@ class WriteRules(NetworkRules, ProcessRules):
         return Cause(ended, "pmxcfs isn't connected to corosync") if ended > joined and self._is_simulated else None
 
     def _why_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
-        """Attribute a simulated pmxcfs that leaves its group or fails to a lack of quorum, a disk, or a rejoin."""
+        """Explain why a simulated pmxcfs has synchronized, or why it leaves its group or fails."""
+        if body.mode == "SYNCED" and self._is_simulated:
+            return self._find_reason_for_sync(event, body)
         if body.mode not in ("LEAVE", "ERROR") or not self._is_simulated:
             return None
         lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
@@ -151,6 +157,19 @@ class WriteRules(NetworkRules, ProcessRules):
         change = max(self._find_exit_from_group(event), started, installed)
         joined = self._find_last_sync(event)
         return Cause(change, "pmxcfs hasn't synchronized yet") if body.mode == "LEAVE" and change > joined else None
+
+    def _find_reason_for_sync(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
+        """Find the start of a completed synchronization, or the later membership or resume that it has waited for.
+
+        The chain of its last packet is no help, because that packet can end with an unrelated write.
+        """
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        if installed < 0 or not isinstance(self.timeline[event.cause].body, corosync.CpgDelivered):
+            return None
+        started = self._find_previous(pmxcfs.DfsmModeChanged, (body.machine, "START_SYNC", event.node), event)
+        members = self.timeline[installed].body.members
+        resumes = (self._find_previous(ev.ProcessResumed, ("stall", member), event) for member in members)
+        return Cause(max(started, installed, *resumes), "the nodes synchronize")
 
     def _find_database_fault(self, event: Event) -> Cause | None:
         """Find the disk fault that makes pmxcfs fail. It remembers a failed write even if the disk is repaired."""
