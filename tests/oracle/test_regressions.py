@@ -22,6 +22,7 @@ from tests.oracle.checks.ha_sentences import check_ha_sentences_are_true
 from tests.oracle.checks.headline import check_visible_headline
 from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_drawn_lanes, check_guest_lanes, check_node_lanes, check_sound_network
+from tests.oracle.checks.outcome import check_outcome
 from tests.oracle.checks.ring_sentences import check_ring_sentences
 from tests.oracle.checks.sequence import check_sequence_notes
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
@@ -413,6 +414,15 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
             nodes=2,
         ),
         check_card_words,
+    ),
+    "a paused node's only peer restarts": (
+        make_run(8, (5, "Pause corosync", 1), (5, "Restart a service", 2, "corosync downtime=200ms"), nodes=2),
+        check_node_lanes,
+    ),
+    "a hung node's peer loses its ring ID": (make_busy_run(190341)._replace(duration_s=20), check_node_lanes),
+    "a node resumes after the peer that removed it has stopped": (
+        make_run(15, (2, "Pause corosync", 1, "11s"), (11, "Kill corosync", 2), (11, "Kill corosync", 3)),
+        check_outcome,
     ),
     "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
     "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),

@@ -308,3 +308,8 @@ def test_a_repair_in_the_second_after_the_expiry_is_late() -> None:
     assert "unless the pause ends early." in read_headline(session)
     session.advance(forecast.due_ns - 39 * SECOND)
     assert session.cursor.state.nodes[3].is_fenced
+
+
+def test_paused_node_is_not_removed_by_a_peer_that_has_just_restarted() -> None:
+    faults = "pause node=1 duration=30s at=5s", "restart_service node=2 process=corosync downtime=200ms at=5s"
+    assert "corosync on A is paused" in read_headline(simulate(7, *faults))

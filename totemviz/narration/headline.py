@@ -211,7 +211,7 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics
 def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
     """Return the statements about the ring's most important problem, or an empty list."""
     gathering = [nodeid for nodeid, node in state.nodes.items() if node.state == "GATHER"]
-    gathering = [nodeid for nodeid in gathering if not nodes.is_blocked_outside_ring(state, nodeid)]
+    gathering = [nodeid for nodeid in gathering if not nodes.is_blocked_outside_ring(state, nodeid, now_ns)]
     problems = (
         [*ring.report_forming_ring(state, now_ns)]
         or [*nodes.report_blocked_corosync(state, now_ns)]

@@ -116,13 +116,22 @@ def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
     return peer.state == "OPERATIONAL" and nodeid not in peer.members
 
 
+def was_removed(state: ClusterState, nodeid: int, now_ns: int) -> bool:
+    """Return whether a node that was in a membership with this node has formed one without it.
+
+    A node that has just started is alone until its links come up, so it hasn't removed anyone.
+    """
+    members = state.nodes[nodeid].members if state.is_simulated else state.nodes
+    peers = (state.nodes[peer] for peer in members if peer != nodeid and peer in state.nodes)
+    return any(has_removed(peer, nodeid) and (peer.members[1:] or not peer.is_starting(now_ns)) for peer in peers)
+
+
 def find_removed_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
     """Return the IDs of the nodes that were removed from their membership, but can't notice because corosync hangs."""
     nodeids = {
         nodeid
         for nodeid, node in state.nodes.items()
-        if find_process_stall(node, "corosync", now_ns)
-        and any(has_removed(state.nodes[peer], nodeid) for peer in node.members if peer in state.nodes)
+        if find_process_stall(node, "corosync", now_ns) and was_removed(state, nodeid, now_ns)
     }
     if not nodeids:
         return nodeids

@@ -17,7 +17,7 @@ from totemviz.state.facts import NODE_COMPONENTS, OFFLINE_STATUSES, Component, F
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.node import MAX_STARTUP_NS, STARTUP_NS
 from totemviz.totem.effects import MembershipInstalled, StateEntered
-from totemviz.trace.events import HostLinkChanged, Intervened, ProcessBlocked
+from totemviz.trace.events import HostLinkChanged, Intervened, ProcessBlocked, ProcessStarted
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.views.timeline import lane_rows, scene_renderer
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
@@ -72,23 +72,34 @@ def list_quorum_statuses(node: Actual) -> set[Status]:
     return statuses | {Status.UNUSED, Status.UNKNOWN} if is_new or Status.NO_QUORUM in statuses else statuses
 
 
-def was_removed_since_last_count(sample: Sample, node: Actual) -> bool:
-    """Return whether corosync has hung since the node last counted its votes, and a peer has removed the node."""
+def was_removed_since_last_count(sample: Sample, node: Actual, startup_ns: int = STARTUP_NS) -> bool:
+    """Return whether corosync has hung since the node last counted its votes, and a peer has removed the node.
+
+    A peer that is alone only within the first `startup_ns` after its start hasn't removed anyone.
+    """
     counts = [event for event in sample.list_events(QuorumChanged) if event.node == node.nodeid]
     if not counts or not counts[-1].body.quorate:
         return False
     count = counts[-1]
     blocks = (event for event in sample.list_events(ProcessBlocked) if event.node == node.nodeid)
-    installs = (event for event in sample.list_events(MembershipInstalled) if node.nodeid not in event.body.members)
-    return any(event.time_ns >= count.time_ns and "corosync" in event.body.processes for event in blocks) and any(
-        event.body.members and event.node in count.body.members and event.body.ring_id.seq > count.body.ring_id.seq
-        for event in installs
-    )
+    if not any(event.time_ns >= count.time_ns and "corosync" in event.body.processes for event in blocks):
+        return False
+    started_ns: dict[int, int] = {}
+    gathers = [event for event in sample.list_events(StateEntered) if event.body.state == "GATHER"]
+    for event in sample.list_events(ProcessStarted, MembershipInstalled):
+        if isinstance(body := event.body, ProcessStarted):
+            started_ns |= {event.node: event.time_ns} if body.process == "corosync" else {}
+        elif body.members and node.nodeid not in body.members and event.node in count.body.members:
+            is_later = event.id > count.id or body.ring_id.seq > count.body.ring_id.seq  # A reset can lose the ring ID.
+            ends_ns = (each.time_ns for each in gathers if each.node == event.node and each.id > event.id)
+            if is_later and (body.members[1:] or next(ends_ns, sample.now_ns) - started_ns[event.node] >= startup_ns):
+                return True
+    return False
 
 
 def is_hung_and_removed(sample: Sample, node: Actual) -> bool:
     """Return whether corosync hangs, and all nodes that don't hang with it have moved on to memberships without it."""
-    if node.measure_block_ns("corosync") <= BRIEF_NS or not was_removed_since_last_count(sample, node):
+    if node.measure_block_ns("corosync") <= BRIEF_NS or not was_removed_since_last_count(sample, node, MAX_STARTUP_NS):
         return False
     installs = (event for event in sample.list_events(MembershipInstalled) if event.body.members)
     members = {event.node: event.body.members for event in installs}

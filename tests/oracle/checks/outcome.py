@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from tests.oracle.actual import Actual
+from tests.oracle.checks.lanes import was_removed_since_last_count
 from tests.oracle.checks.state import compare
 from tests.oracle.sample import Sample, sometimes
 from totemviz.api.outcome import Outcome, build_outcome
 from totemviz.api.outcome_text import count_quorate_partitions
-from totemviz.totem.effects import MembershipInstalled
 from totemviz.totem.states import OPERATIONAL
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -40,11 +40,10 @@ def _compare_nodes(sample: Sample, outcome: Outcome) -> Iterator[str]:
             lambda node: node.ring is not None and not _is_settled(node),
         ),
         "quorate": (
-            # The verdict of a node that has yet to count the votes of its new membership can be from before a removal.
             lambda node: (
                 node.quorum_verdicts == {True}
                 and not _is_outvoted(sample, node)
-                and (_is_settled(node) or (not node.is_operational and _has_counted_votes(sample, node)))
+                and not was_removed_since_last_count(sample, node)
             ),
             lambda node: True in node.quorum_verdicts,
         ),
@@ -85,12 +84,6 @@ def _is_settled(node: Actual) -> bool:
         return False
     votes = node.host.daemon.votequorum
     return votes.ring_id == node.ring.ring_id and not votes._syncing
-
-
-def _has_counted_votes(sample: Sample, node: Actual) -> bool:
-    """Return whether a node has counted the votes of the last membership that it installed."""
-    installed = [event for event in sample.list_events(MembershipInstalled) if event.node == node.nodeid]
-    return bool(installed) and node.host.daemon.votequorum.ring_id == installed[-1].body.ring_id
 
 
 def _is_outvoted(sample: Sample, node: Actual) -> bool:

@@ -11,7 +11,7 @@ from totemviz.narration.statements.ring import find_peers_with_node_as_member, i
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import has_removed
+from totemviz.state.rings import was_removed
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
@@ -104,17 +104,11 @@ class PmxcfsHung(Statement, frozen=True):
     syncing_nodes: tuple[int, ...]
 
 
-def _was_removed(state: ClusterState, nodeid: int) -> bool:
-    """Return whether a node that was in a membership with this node has formed one without it."""
-    members = state.nodes[nodeid].members if state.is_simulated else state.nodes
-    return any(has_removed(state.nodes[peer], nodeid) for peer in members if peer != nodeid)
-
-
-def is_blocked_outside_ring(state: ClusterState, nodeid: int) -> bool:
+def is_blocked_outside_ring(state: ClusterState, nodeid: int, now_ns: int) -> bool:
     """Return whether corosync is blocked on a node for which the other nodes don't wait."""
     if len(state.nodes) == 1 or not is_corosync_blocked(state.nodes[nodeid]):
         return False
-    return _was_removed(state, nodeid) or not find_peers_with_node_as_member(state, nodeid)
+    return was_removed(state, nodeid, now_ns) or not find_peers_with_node_as_member(state, nodeid)
 
 
 def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[int, tuple[str, ...], int, bool]:
@@ -126,7 +120,7 @@ def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[
 def report_blocked_corosync(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement about the first node whose blocked corosync stops the token, if any."""
     for nodeid, node in state.nodes.items():
-        if not is_corosync_blocked(node) or is_blocked_outside_ring(state, nodeid):
+        if not is_corosync_blocked(node) or is_blocked_outside_ring(state, nodeid, now_ns):
             continue
         fields = _get_blocked_fields(state, nodeid, now_ns)
         peers = find_peers_with_node_as_member(state, nodeid)
@@ -163,8 +157,8 @@ def report_blocked_pmxcfs(state: ClusterState, now_ns: int) -> Iterator[Statemen
 def report_blocked_node_outside_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement about each node whose corosync is stalled, and for which the other nodes don't wait."""
     for nodeid, node in state.nodes.items():
-        if is_blocked_outside_ring(state, nodeid):
-            if _was_removed(state, nodeid):
+        if is_blocked_outside_ring(state, nodeid, now_ns):
+            if was_removed(state, nodeid, now_ns):
                 yield BlockedNodeRemoved(*_get_blocked_fields(state, nodeid, now_ns), "left")
             elif find_process_stall(node, "corosync", now_ns):
                 yield NodeBlocked(*_get_blocked_fields(state, nodeid, now_ns), "left")
