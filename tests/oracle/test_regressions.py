@@ -424,6 +424,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_run(15, (2, "Pause corosync", 1, "11s"), (11, "Kill corosync", 2), (11, "Kill corosync", 3)),
         check_outcome,
     ),
+    "the first token follows a resent commit token": (
+        make_random_run(189607)._replace(duration_s=152, step_share=0),
+        find_false_fields,
+    ),
     "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
     "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),
     "a node with a longer token timeout waits": (

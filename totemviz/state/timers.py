@@ -55,11 +55,12 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
         if since_ns >= 0 and length_ns:
             timers.append(RunningTimer(name, length_ns, since_ns + length_ns))
 
+    first_token_ns = _find_first_token_ns(node, state, timeline)
     if node.token_deadline_ns >= 0:
         length_ns = node.token_deadline_ns - node.token_armed_ns
         if length_ns != node.token_ms * MS:  # The timeouts have changed, but running timers keep their old lengths.
             return (RunningTimer(totem.TotemTimer.TOKEN_LOSS.value, length_ns, node.token_deadline_ns),)
-        since_ns = max(node.token_armed_ns, _find_first_token_ns(node, state, timeline))
+        since_ns = max(node.token_armed_ns, first_token_ns)
         add(totem.TotemTimer.TOKEN_LOSS.value, "token", since_ns)
         add(
             totem.TotemTimer.TOKEN_WARNING.value,
@@ -73,13 +74,14 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
             timers.append(RunningTimer(totem.TotemTimer.CONSENSUS.value, length_ns, node.consensus_deadline_ns))
     elif node.state in ("OPERATIONAL", "RECOVERY"):
         sent_ns, held_ns = _find_token_timer_starts(node, state, timeline)
+        sent_ns = max(sent_ns, first_token_ns)
         add(totem.TotemTimer.TOKEN_RETRANSMIT.value, "token_retransmit", sent_ns)
         add(totem.TotemTimer.HOLD_RETRANSMIT.value, "hold", held_ns)
     return tuple(timers)
 
 
 def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> int:
-    """Return when a node in recovery last created a ring's first token, which restarts the token timer, or -1."""
+    """Return when a node in recovery last created a ring's first token, which restarts the token timers, or -1."""
     for event in _iter_events_backward(node, state, timeline) if node.state == "RECOVERY" else ():
         if event.time_ns < node.token_armed_ns:
             break
