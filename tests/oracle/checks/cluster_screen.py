@@ -54,7 +54,7 @@ def find_missing_words(sample: Sample, nodeid: int, text: str, size: tuple[int, 
         r"twice|\d{3}×\d": is_twice,
     }
     # A narrow card can count the guests, or name only the one that has a problem and count the others.
-    count = rf"\b{len(node.guests)} running|● {len(node.guests)}\b|\+\d"
+    count = rf"\b{len(node.guests)} (running|frozen)|● {len(node.guests)}\b|\+\d"
     # In the smallest terminal, the guests give way to a write as long as nothing is wrong with them.
     shows_guests = size != SMALLEST_SIZE or sample.scene.expands_ha or not sample.scene.write
     vmids = [guest.partition(":")[2] for guest in node.guests]

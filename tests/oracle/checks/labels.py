@@ -335,7 +335,9 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "master_in_maintenance": lambda shown: is_in_maintenance(shown) and shown.node.is_ha_master,
     "ha_master": lambda shown: shown.node.is_ha_master,
     "guests": lists_guests,
-    "guests_frozen": lambda shown: shown.sample.now_ns <= shown.node.host.processes._frozen_until_ns,
+    "guests_frozen": lambda shown: (
+        lists_guests(shown) and shown.sample.now_ns <= shown.node.host.processes._frozen_until_ns
+    ),
     "guest_down": lambda shown: lists_guests(shown) and not shown.sample.find_guest_nodes(shown.value),
     "guest_twice": shows_duplicate,
     "guest_leaves": lambda shown: lists_guests(shown) and is_to_be_moved(shown),

@@ -209,7 +209,9 @@ class HostLabels:
         running = tuple(guest.name for guest in guests if guest.runs_on)
         if running and self._node.is_frozen:
             wordings = [f"{names} frozen" for names in _format_guests(guests)]
-            return create_label("guests_frozen", Tone.PROBLEM, *wordings, "frozen", value=running)
+            return create_label(
+                "guests_frozen", Tone.PROBLEM, *wordings, f"{len(running)} frozen", "frozen", value=running
+            )
         pending = (guest for guest in guests if guest.is_migration_pending)
         if leaving := next((guest for guest in pending if guest.migration_source == self._nodeid), None):
             long, short = _format_guests([*(guest for guest in guests if guest is not leaving), leaving])
