@@ -429,6 +429,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         find_false_fields,
     ),
     "a frozen node has two guests": (make_random_run(189524)._replace(duration_s=46), check_drawn_cluster),
+    "the QDevice has given up on a frozen node": (
+        make_random_run(190338)._replace(duration_s=68),
+        check_ha_sentences_are_true,
+    ),
     "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
     "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),
     "a node with a longer token timeout waits": (

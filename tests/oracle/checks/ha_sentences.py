@@ -305,7 +305,9 @@ def is_needed_for_quorum(claim: Claim) -> bool:
 
     def count_remaining_votes(node: Actual) -> int:
         device = node.host.qdevice
-        has_device = device is not None and device._server.powered and can_reach(node, 0) and bool(device._vote)
+        # A blocked node doesn't notice that the QNetd host has closed its connection.
+        is_connected = device is not None and node.nodeid in device._server._connections and can_reach(node, 0)
+        has_device = is_connected and device._server.powered and bool(device._vote)
         return count_votes(sample, [peer for peer in others if can_reach(node, peer.nodeid)]) + has_device
 
     return all(count_remaining_votes(node) < node.host.daemon.votequorum.quorum for node in others)
