@@ -433,6 +433,14 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_random_run(190338)._replace(duration_s=68),
         check_ha_sentences_are_true,
     ),
+    "a node waits for a token with a ring ID that it had before": (
+        make_busy_run(189601)._replace(duration_s=23, step_share=0),
+        check_ring_sentences,
+    ),
+    "a node lacks a message with a ring ID that it had before": (
+        make_busy_run(189601)._replace(duration_s=27, step_share=0),
+        check_sequence_notes,
+    ),
     "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
     "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),
     "a node with a longer token timeout waits": (

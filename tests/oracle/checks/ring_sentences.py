@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import cache
-from itertools import permutations
+from itertools import permutations, takewhile
 from typing import Any, NamedTuple
 
 from tests.oracle.actual import Actual
@@ -351,7 +351,9 @@ def is_switch_down(sample: Sample, named: Nodes | None = None) -> bool:
 
 def waits_for_first_token(sample: Sample, named: Nodes) -> bool:
     """Return whether a node is in recovery, and hasn't received a token of its new ring."""
-    tokens = (event for event in sample.list_events(TokenReceived) if event.node == named[0].nodeid)
+    events = [event for event in sample.list_events(TokenReceived, ev.NodeBooted) if event.node == named[0].nodeid]
+    # After a reset, a node can use a ring ID again.
+    tokens = takewhile(lambda event: isinstance(event.body, TokenReceived), reversed(events))
     return named[0].is_in(RECOVERY) and all(event.body.ring_id != named[0].ring.ring_id for event in tokens)
 
 

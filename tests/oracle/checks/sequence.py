@@ -79,6 +79,8 @@ def check_sequence_notes(sample: Sample) -> Iterator[str]:
     for event in events:
         if isinstance(event.body, StateEntered):
             states[event.node] = event.body.state
+        elif isinstance(event.body, ev.NodeBooted):  # The node has lost its messages, and can use a ring ID again.
+            traffic.sent[event.node], traffic.received[event.node] = [], []
         elif isinstance(event.body, ev.DatagramReceived):
             packet = packets[event.body.sent]
             # A node that is still in recovery files an ordinary message under the old ring, so it has to request it.
