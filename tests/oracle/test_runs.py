@@ -29,6 +29,7 @@ from tests.oracle.checks import (
 )
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import Run, list_runs, make_busy_run, make_run
+from totemviz.analysis.history import step_builder
 from totemviz.analysis.history.history_data import HistoryData
 from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.time_series import LongestWaitSeries
@@ -38,6 +39,7 @@ from totemviz.narration.statements import ring, writes
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state import fact_log, guest_recovery
 from totemviz.state import forecasts as state_forecasts
+from totemviz.state.link_impairments import Impairment
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.watchdog import FenceCause
 from totemviz.tui.views import cluster
@@ -242,6 +244,12 @@ MUTATIONS = {
         make_run(18, (2, "Isolate", 3), (15, "Run any", 3, "action=write")),
         ring_sentences.check_ring_sentences,
         "“The name is already in use.”: a sentence is false",
+    ),
+    "the card of a delay omits the jitter": (
+        lambda patch: patch.setattr(step_builder, "measure_delay", lambda delay: Impairment(delay[0], False)),
+        make_run(7, (5, "Run any", 3, "action=delay nodes=3 delay=1ms jitter=2ms")),
+        card_words.check_card_words,
+        "1.0 ms delay",
     ),
     "a hung node stays quorate after its removal": (
         lambda patch: patch.setattr(fact_log, "find_removed_stalled_nodes", lambda *_: set()),

@@ -16,6 +16,7 @@ from totemviz.narration.formatting import (
     format_votes,
 )
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.state.link_impairments import measure_links
 from totemviz.state.node import NodeSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -115,7 +116,8 @@ def iter_cluster_wide_value_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
     for number in sorted(cluster.writes, reverse=True)[:MAX_TRACED_WRITES]:
         yield from _iter_write_origins(cursor, number)
     for (source, target), link in sorted(cluster.links.items()):
-        delay = f"{'up to ' if link.jitter_ns else ''}{format_duration(link.max_delay_ns)}"
+        delay_ns, is_maximum = measure_links([link], "max_delay_ns")
+        delay = f"{'up to ' if is_maximum else ''}{format_duration(int(delay_ns))}"
         state = "cut" if link.cut else f"{link.loss_percent:g} % lost, {delay}"
         event = _find_latest(
             cursor, ev.LinkChanged, lambda body, endpoints=(source, target): (body.source, body.target) == endpoints

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.facts import UNKNOWN_FACT, Component, Fact, FactKey, Status, read_corosync, read_power_off
+from totemviz.state.link_impairments import measure_links
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.outdated_facts import SAME_MOMENT_NS
 from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_rings
@@ -297,10 +298,9 @@ class _Network:
             if faults[nodeid] and (peers := self._find_own_faults(faults, nodeid)):
                 pairs = (pair for peer in peers for pair in ((nodeid, peer), (peer, nodeid)))
                 links = [self._state.links[pair] for pair in pairs if pair in self._state.links]
-                amounts = {getattr(link, field) for link in links} - {0}
-                has_jitter = status is Status.HIGH_LATENCY and any(link.jitter_ns for link in links)
+                amount, is_maximum = measure_links([link for link in links if getattr(link, field)], field)
                 named = () if self._affects_all_peers(faults, nodeid) else peers
-                return Fact(status, named, amount=max(amounts), is_maximum=has_jitter or len(amounts) > 1)
+                return Fact(status, named, amount=amount, is_maximum=is_maximum)
         if peers := self._find_own_faults(self._reports, nodeid):
             return self._describe_reports(nodeid, peers)
         if peers := tuple(sorted({*self._cuts[nodeid], *self._reports[nodeid]})):

@@ -171,7 +171,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
         name: The name of the file, NIC, link, or disk profile, the reason for a failure, or the direction
             (`to` or `from`) of links that are cut one way.
         amount: A packet loss in percent, or a latency in nanoseconds.
-        is_maximum: Whether the links have different amounts, of which `amount` is the highest.
+        is_maximum: Whether `amount` is only an upper limit.
         memberships: The node IDs of each membership, starting with the one that has the most votes.
         lacks_quorum: Whether none of these memberships has quorum.
         is_inferred: Whether a recording only implies the fact.

@@ -421,7 +421,8 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "switch port for NODES fails": {"action": "fail_switch"},
     "LINKS (?P<percent>.+)% loss": {"action": "loss"},
     "LINKS loss ends": {"action": "loss", "percent": 0},
-    "LINKS .*(?:delay|delay ends)": {"action": "delay"},
+    r"LINKS (?P<latency>(?:≤ )?[\d.]+ .?s) delay": {"action": "delay"},
+    "LINKS delay ends": {"action": "delay", "latency": "normal"},
     "LINKS (?P<percent>.+)% duplicates": {"action": "duplicate"},
     "LINKS duplication ends": {"action": "duplicate", "percent": 0},
     "packet drop requested": {"action": "drop_packet"},
@@ -478,6 +479,10 @@ def selects_links(sample: Sample, body: ev.Intervened, text: str) -> bool:
 
 def has_fields(body: ev.Intervened, expected: dict[str, Any]) -> bool:
     fields = {"action": body.action, **body.arguments}
+    if body.action == "delay":
+        delay_ns, jitter_ns = fields["delay"], fields["jitter"]
+        latency = f"≤ {format_duration(delay_ns + jitter_ns)}" if jitter_ns else format_duration(delay_ns)
+        fields["latency"] = latency if jitter_ns or delay_ns > ev.NORMAL_DELAY_NS else "normal"
     return all(str(fields.get(name)).removesuffix(".0") == str(value) for name, value in expected.items())
 
 

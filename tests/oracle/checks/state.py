@@ -81,8 +81,8 @@ def check_watchdogs_and_locks(sample: Sample) -> Iterator[str]:
 def check_links(sample: Sample) -> Iterator[str]:
     for pair, shown in sample.state.links.items():
         link = sample.world.network.links[pair]
-        actual = link.cut, link.loss_percent, link.delay_ns + link.jitter_ns
-        yield from compare(pair, "the link", (shown.cut, shown.loss_percent, shown.max_delay_ns), actual)
+        actual = link.cut, link.loss_percent, link.delay_ns, link.jitter_ns
+        yield from compare(pair, "the link", (shown.cut, shown.loss_percent, shown.delay_ns, shown.jitter_ns), actual)
     for pair, link in sample.world.network.links.items():
         if link.cut and pair not in sample.state.links:
             yield f"the cut of the link {pair} is missing"

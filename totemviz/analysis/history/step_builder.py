@@ -49,6 +49,7 @@ from totemviz.state.facts import (
     Status,
     get_disk_fault_status,
 )
+from totemviz.state.link_impairments import measure_delay
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -243,6 +244,8 @@ class StepBuilder:
             return
         style, facts = STEP_TYPES[body.action], self._data.facts
         variables = {"cluster": facts.state, "ends_fault": _ends_fault(body), **body.arguments}
+        if "jitter" in body.arguments:
+            variables |= measure_delay((body.arguments["delay"], body.arguments["jitter"]))._asdict()
         # The event files of earlier versions lack the arguments that the templates need.
         is_described = bool(body.arguments) or "{{" not in style.process + style.detail
         lines = (ENGINE.render(template, variables) for template in (style.process, style.detail))

@@ -10,6 +10,7 @@ from totemviz.narration.message_text import describe_message
 from totemviz.narration.statements import EventOccurred, Statement, render_statement_sentences
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_facts import is_sync_stalled
+from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import group_rings
@@ -543,11 +544,12 @@ def report_network_faults(state: ClusterState, now_ns: int) -> Iterator[Statemen
     if flapping := sorted(nodeid for nodeid, end_ns in state.flapping_until_ns.items() if now_ns < end_ns):
         yield NicsFlapping(tuple(flapping))
     links = {pair: link for pair, link in state.links.items() if state.nodes.keys() >= {*pair}}
-    if losses := {pair: link.loss_percent for pair, link in links.items() if link.loss_percent}:
-        yield LinksDegraded(max(losses.values()), 0, len({*losses.values()}) > 1, *_locate_links(state, {*losses}))
-    if delays := {pair: link.max_delay_ns for pair, link in links.items() if link.max_delay_ns > STALL_NS}:
-        is_maximum = len({*delays.values()}) > 1 or any(links[pair].jitter_ns for pair in delays)
-        yield LinksDegraded(0, max(delays.values()), is_maximum, *_locate_links(state, {*delays}))
+    if lossy := {pair: link for pair, link in links.items() if link.loss_percent}:
+        percent, is_maximum = measure_links(lossy.values(), "loss_percent")
+        yield LinksDegraded(percent, 0, is_maximum, *_locate_links(state, {*lossy}))
+    if slow := {pair: link for pair, link in links.items() if link.max_delay_ns > STALL_NS}:
+        delay_ns, is_maximum = measure_links(slow.values(), "max_delay_ns")
+        yield LinksDegraded(0, int(delay_ns), is_maximum, *_locate_links(state, {*slow}))
 
 
 def _locate_links(

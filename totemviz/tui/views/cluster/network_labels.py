@@ -13,6 +13,7 @@ from totemviz.narration.message_text import label_message
 from totemviz.sim.net.links import NetworkSpec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
+from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup
@@ -205,11 +206,10 @@ class NetworkLabels:
 
     def _label_impairment(self, nodeid: int, links: list[ev.LinkChanged], field: str, kind: str, noun: str) -> Label:
         sources, peer_count = [link.source for link in links if link.target == nodeid], len(self._state.nodes) - 1
-        values = {getattr(link, field) for link in links}
-        has_jitter = kind == "link_slow" and any(link.jitter_ns for link in links)
-        value, bound = max(values), "≤ " if has_jitter or len(values) > 1 else ""
+        value, is_maximum = measure_links(links, field)
+        bound = "≤ " if is_maximum else ""
         if kind == "link_slow":
-            amount, tone = f"{bound}{format_duration(value)}", Tone.TEXT
+            amount, tone = f"{bound}{format_duration(int(value))}", Tone.TEXT
         else:
             amount, tone = f"✕ {bound}{value:g}%", Tone.PROBLEM
         word = noun.rpartition(" ")[2]
