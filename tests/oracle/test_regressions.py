@@ -441,6 +441,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_busy_run(189601)._replace(duration_s=27, step_share=0),
         check_sequence_notes,
     ),
+    "only one node's link to the QDevice is slow": (
+        make_run(8, (5, "Run any", 2, "action=delay nodes=2 delay=900ms"), nodes=2, has_qdevice=True),
+        check_node_lanes,
+    ),
     "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
     "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),
     "a node with a longer token timeout waits": (

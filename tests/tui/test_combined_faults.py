@@ -313,3 +313,17 @@ def test_a_repair_in_the_second_after_the_expiry_is_late() -> None:
 def test_paused_node_is_not_removed_by_a_peer_that_has_just_restarted() -> None:
     faults = "pause node=1 duration=30s at=5s", "restart_service node=2 process=corosync downtime=200ms at=5s"
     assert "corosync on A is paused" in read_headline(simulate(7, *faults))
+
+
+@pytest.mark.parametrize(
+    ("fault", "sentence"),
+    [
+        ("delay nodes=2 delay=900ms", "The links to and from B have a delay of 900 ms."),
+        ("loss nodes=2 percent=5", "The links to and from B have 5% packet loss."),
+        ("loss source=2 percent=5", "The links from B have 5% packet loss."),
+        ("loss source=2 target=1 percent=5", "The link from B to A has 5% packet loss."),
+        ("loss percent=5", "All links have 5% packet loss."),
+    ],
+)
+def test_headline_takes_the_links_of_the_qdevice_into_account(fault: str, sentence: str) -> None:
+    assert sentence in read_headline(simulate(7, f"{fault} at=5s", nodes=2, qdevice=True))

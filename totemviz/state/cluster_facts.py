@@ -299,7 +299,8 @@ class _Network:
                 pairs = (pair for peer in peers for pair in ((nodeid, peer), (peer, nodeid)))
                 links = [self._state.links[pair] for pair in pairs if pair in self._state.links]
                 amount, is_maximum = measure_links([link for link in links if getattr(link, field)], field)
-                named = () if self._affects_all_peers(faults, nodeid) else peers
+                spares_qdevice = self._state.qdevice is not None and ev.WORLD not in peers
+                named = () if self._affects_all_peers(faults, nodeid) and not spares_qdevice else peers
                 return Fact(status, named, amount=amount, is_maximum=is_maximum)
         if peers := self._find_own_faults(self._reports, nodeid):
             return self._describe_reports(nodeid, peers)

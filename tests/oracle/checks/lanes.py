@@ -151,7 +151,7 @@ def is_network_fact_true(sample: Sample, node: Actual, fact: Fact) -> bool:
     down = {peer for peer, pair in both_ways.items() if any(link.knet_down_event >= 0 for link in pair)}
     if len(node.world.conf.links) > 1:
         down |= list_peers_with_a_failed_link(sample, node.nodeid)
-    named = [both_ways[peer] for peer in fact.nodes or both_ways if peer or fact.nodes]
+    named = [both_ways[peer] for peer in fact.nodes or both_ways]
     is_lossy = [any(link.loss_percent for link in pair) for peer, pair in both_ways.items() if peer]
     return {
         Status.LINKS_UP: not cut and not (len(is_lossy) > 1 and all(is_lossy)),

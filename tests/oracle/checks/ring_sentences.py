@@ -317,7 +317,7 @@ def find_stage_node(sample: Sample) -> Actual:
 def has_degraded_links(sample: Sample, *groups: Any) -> bool:
     """Return whether exactly the links that a sentence describes have that packet loss or delay."""
     direction, named, source, target, extent, up_to, percent, delay = groups
-    links = {pair: sample.world.network.links[pair] for pair in permutations(sample.actual, 2)}
+    links = sample.world.network.links
     values = {
         pair: link.delay_ns + link.jitter_ns if delay else link.loss_percent
         for pair, link in links.items()

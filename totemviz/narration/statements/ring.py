@@ -510,7 +510,7 @@ class LinksDegraded(Statement, frozen=True):
         percent: The highest percentage of packets that a link loses, or 0 if the statement is about a delay.
         delay_ns: The longest delay of a link, or 0 if the statement is about packet loss.
         is_maximum: Whether some affected links have a lower value, or the delay varies from packet to packet.
-        is_everywhere: Whether all links are affected.
+        is_everywhere: Whether all links are affected, including those of a QDevice.
         nodes: The IDs of the nodes whose links are affected in both directions, if they account for all affected links.
         sources: The IDs of the nodes whose outgoing links are the affected ones. A single link also has `targets`.
         targets: The IDs of the nodes whose incoming links are the affected ones. A single link also has `sources`.
@@ -543,11 +543,12 @@ def report_network_faults(state: ClusterState, now_ns: int) -> Iterator[Statemen
         yield SwitchFailed(() if 0 in ports else tuple(ports))
     if flapping := sorted(nodeid for nodeid, end_ns in state.flapping_until_ns.items() if now_ns < end_ns):
         yield NicsFlapping(tuple(flapping))
-    links = {pair: link for pair, link in state.links.items() if state.nodes.keys() >= {*pair}}
-    if lossy := {pair: link for pair, link in links.items() if link.loss_percent}:
+    lossy = {pair: link for pair, link in state.links.items() if link.loss_percent}
+    if any(state.nodes.keys() >= {*pair} for pair in lossy):
         percent, is_maximum = measure_links(lossy.values(), "loss_percent")
         yield LinksDegraded(percent, 0, is_maximum, *_locate_links(state, {*lossy}))
-    if slow := {pair: link for pair, link in links.items() if link.max_delay_ns > STALL_NS}:
+    slow = {pair: link for pair, link in state.links.items() if link.max_delay_ns > STALL_NS}
+    if any(state.nodes.keys() >= {*pair} for pair in slow):
         delay_ns, is_maximum = measure_links(slow.values(), "max_delay_ns")
         yield LinksDegraded(0, int(delay_ns), is_maximum, *_locate_links(state, {*slow}))
 
@@ -556,12 +557,13 @@ def _locate_links(
     state: ClusterState, pairs: set[tuple[int, int]]
 ) -> tuple[bool, tuple[int, ...], tuple[int, ...], tuple[int, ...]]:
     """Return the last four fields of `LinksDegraded` for the (source, target) links in `pairs`."""
-    all_pairs = {*permutations(state.nodes, 2)}
+    ends = [*state.nodes, *([] if state.qdevice is None else [ev.WORLD])]
+    all_pairs = {*permutations(ends, 2)}
     spared = {nodeid for pair in all_pairs - pairs for nodeid in pair}
     if not any(spared.issuperset(pair) for pair in pairs):
         return not spared, tuple(nodeid for nodeid in state.nodes if spared and nodeid not in spared), (), ()
-    sources, targets = (tuple(sorted({*ends})) for ends in zip(*pairs, strict=True))
+    sources, targets = (tuple(sorted({*side} - {ev.WORLD})) for side in zip(*pairs, strict=True))
     for senders, receivers in ((sources, targets),) if len(pairs) == 1 else ((sources, ()), ((), targets)):
-        if pairs == all_pairs.intersection(product(senders or state.nodes, receivers or state.nodes)):
+        if pairs == all_pairs.intersection(product(senders or ends, receivers or ends)):
             return False, (), senders, receivers
     return False, (), (), ()
