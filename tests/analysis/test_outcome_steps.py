@@ -6,6 +6,8 @@ import pytest
 
 from tests.analysis.histories import list_arrows, simulate
 from tests.analysis.test_event_to_explain import HA, START, ask_why, list_lines
+from tests.oracle.runner import take_samples
+from tests.oracle.runs import make_busy_run
 from tests.sim.runs import find_events, seconds
 from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
 from totemviz.analysis.history import History
@@ -53,6 +55,12 @@ def test_a_write_in_the_page_cache_of_a_killed_pmxcfs_is_lost_when_the_power_fai
 def test_a_loss_is_explained_while_the_headline_reports_it_even_after_a_fault_that_preceded_the_report():
     history = cut_power_after_write(do.SetLinkDelay(at=seconds(7.5), delay=seconds(0.005)))
     assert ask_why(history, 16).first.body.action == "power_loss"
+
+
+def test_the_cards_count_a_later_write_that_was_dropped_first():
+    *_, sample = take_samples(make_busy_run(189546)._replace(duration_s=20, step_share=0))
+    counts = [1 + len(step.repeats_ns) for step in sample.history.steps if step.kind == "write_lost"]
+    assert sum(counts) == len(sample.state.files.lost_writes) == 16
 
 
 def test_a_write_that_another_node_has_kept_is_not_lost():

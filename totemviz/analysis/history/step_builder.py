@@ -507,7 +507,7 @@ class StepBuilder:
         The step has the time at which the last node dropped the write, which can be long before that is certain.
         """
         chain = self._chain
-        for write, drop, lie in self._lost_writes.find_losses(end_id):
+        for write, drop, lie in sorted(self._lost_writes.find_losses(end_id), key=lambda loss: loss[1].id):
             causes = chain.find_causes(drop, can_add=False)
             if (own := chain.by_event.get(drop.id)) is not None:  # The step is an adopted tree or another lost write.
                 causes = own.causes if own.kind == "write_lost" else [own]
