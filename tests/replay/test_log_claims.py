@@ -287,6 +287,16 @@ def test_guest_that_is_down_is_listed_on_its_fenced_node() -> None:
     assert "○ VM 105 down" in draw_cluster(timeline, 90)
 
 
+def test_guest_that_is_down_is_not_listed_on_a_node_that_it_was_moved_from() -> None:
+    moved = (
+        "01:05 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'started' to 'relocate'  (node = pve1)",
+        "01:15 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'relocate' to 'started'  (node = pve2)",
+    )
+    timeline = replay(*ERROR_CLEARED[:3], *moved)
+    assert "○ VM 105" in draw_cluster(timeline, 70)
+    assert "○ VM 105" not in draw_cluster(timeline, 80)
+
+
 def test_links_of_a_removed_node_are_inferred_even_if_it_reported_on_links_earlier() -> None:
     history = read_history(
         "00:00 pve3 corosync[5]: [KNET  ] rx: host: 1 link: 0 is up",

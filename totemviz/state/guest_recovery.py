@@ -128,8 +128,12 @@ def classify_guest(guest: GuestSnapshot) -> str:
     return "starting" if guest.home not in (0, guest.previous_node) and guest.state == "started" else "waits"
 
 
-def find_guest_home(state: ClusterState, guest: GuestSnapshot) -> int:
-    """Return the ID of the node that a guest belongs to while it doesn't run, or 0 if that is unknown."""
+def find_guest_nodes(state: ClusterState, guest: GuestSnapshot) -> tuple[int, ...]:
+    """Return the IDs of the nodes that run a guest, or else of the node that it belongs to, which can be 0."""
+    return guest.runs_on or (guest.home if guest.has_moved else _find_last_known_home(state, guest),)
+
+
+def _find_last_known_home(state: ClusterState, guest: GuestSnapshot) -> int:
     # In logs, a crash gets the earliest possible timestamp, so only a failed start proves that the guest is down.
     if state.is_from_logs and (guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)):
         return guest.previous_node  # Logs don't show where the configuration is.
@@ -142,7 +146,7 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
     The result is None if the guest is running, was stopped on purpose, or belongs to an unknown node. A recording shows
     neither the age of a lock nor the health of every node, so only the guest's HA state and a lack of quorum count.
     """
-    if (home_id := find_guest_home(state, guest)) != guest.home:
+    if (home_id := _find_last_known_home(state, guest)) != guest.home:
         guest = replace(guest, home=home_id)
     home = state.nodes.get(guest.home)
     if classify_guest(guest) not in ("waits", "starting") or home is None:

@@ -420,7 +420,7 @@ def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted)
     if body.twice:
         _update_guest(state, body.guest, ran_twice_on=tuple(sorted({*guest.ran_twice_on, *guest.runs_on, event.node})))
     _update_guest(state, body.guest, is_being_recovered=False, problem="", is_start_inferred=event.inferred)
-    _update_guest(state, body.guest, failed_start_node=0)
+    _update_guest(state, body.guest, failed_start_node=0, has_moved=False)
     _end_outage(state, guest, event.time_ns)
 
 

@@ -590,6 +590,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         stop_reason: The `reason` of the guest's last `GuestStopped` event, or "".
         is_being_recovered: Whether HA has fenced the guest's node, and the guest hasn't started elsewhere yet.
         is_start_inferred: Whether a log shows only that HA assigned the guest to its node, and not the start.
+        has_moved: Whether a log shows that HA has moved the guest to another node since it last started.
         problem: Why a log says that the guest can't run, in a few words, or "". It can contain `{node}`.
         problem_node: The ID of the node on which that problem occurred.
         failed_start_node: The ID of the node on which the last start of a simulated guest failed, or 0.
@@ -613,6 +614,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     stop_reason: str = ""
     is_being_recovered: bool = False
     is_start_inferred: bool = False
+    has_moved: bool = False
     problem: str = ""
     problem_node: int = 0
     failed_start_node: int = 0

@@ -133,6 +133,8 @@ def apply_guest_request(state: ClusterData, body: ev.HaStateChanged) -> None:
     guest = state.guests[body.name]
     if body.old in ("error", "freeze", "recovery") and body.new not in (body.old, "error"):
         guest = state.guests[body.name] = replace(guest, problem="")
+    if body.old in ("recovery", *MIGRATING_STATES) and body.new == "started" and not guest.runs_on:
+        guest = state.guests[body.name] = replace(guest, has_moved=True)
     if body.new in MIGRATING_STATES and guest.runs_on:
         state.guests[body.name] = replace(guest, runs_on=(), stop_reason="")
     elif body.new == "started" and body.old in ("stopped", "request_start") and guest.stop_reason == "stopped":

@@ -9,7 +9,7 @@ from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_guest_fact, read_pmxcfs, read_watchdog_fact
 from totemviz.state.forecasts import Forecast
-from totemviz.state.guest_recovery import classify_guest, find_guest_home
+from totemviz.state.guest_recovery import classify_guest, find_guest_nodes
 from totemviz.state.host_status import (
     Durability,
     PmxcfsProblem,
@@ -192,9 +192,7 @@ class HostLabels:
         A recording shows only the guests that something happened to, so its lists are marked as incomplete.
         """
         state = self._state
-        guests = [
-            each for each in state.guests.values() if self._nodeid in (each.runs_on or (find_guest_home(state, each),))
-        ]
+        guests = [guest for guest in state.guests.values() if self._nodeid in find_guest_nodes(state, guest)]
         if state.is_simulated:
             return self._label_known_guests(guests)
         return _mark_as_incomplete(self._label_known_guests(guests)) if guests else create_not_recorded_label(state)
