@@ -9,6 +9,7 @@ from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.analysis.history import History
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
+from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
@@ -327,3 +328,15 @@ def test_synchronization_that_retransmissions_delay_is_shown_with_its_duration(e
 
 def test_advice_for_lost_links_does_not_rule_out_a_pause() -> None:
     assert "paused" in render(diagnose("00:20 pve1 corosync[5]: [KNET  ] host: host: 4 has no active links"))
+
+
+def test_summary_of_symptoms_names_each_of_them_with_all_its_nodes() -> None:
+    lines = (
+        "00:10 {} corosync[5]: [TOTEM ] A processor failed, forming new configuration.",
+        "00:15 {} corosync[5]: [TOTEM ] A new membership (1.d) was formed. Members",
+        "00:22 {} corosync[5]: [TOTEM ] Retransmit List: 9",
+        "00:23 {} corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service.",
+    )
+    summary = summarize_incident(diagnose(*(line.format(node) for line in lines for node in ("pve1", "pve2"))))
+    assert "token timed out on pve1 and pve2" in summary, summary
+    assert "pve1 and pve2 needed 8" in summary, summary

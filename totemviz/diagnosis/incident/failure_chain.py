@@ -76,7 +76,8 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
     related = [
         finding
         for finding in failures
-        if finding is worst or (is_same_incident(finding, worst) and not finding.type.is_symptom)
+        if finding is worst
+        or (is_same_incident(finding, worst) and (worst.type.is_symptom or not finding.type.is_symptom))
         # An earlier failure that was over when the worst one began has a sentence of its own.
         if finding.kind == worst.kind
         or finding.time_ns >= min(step.began_ns for step in (*steps, worst))
