@@ -542,3 +542,10 @@ def test_views_match_a_shutdown_that_waits_for_a_migration() -> None:
     migration = 10, "Run any", 1, "action=migrate_guest node=1 vmid=120 target=3"
     run = make_run(60, migration, (11, "Reboot", 2))
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("later", ["fail_switch duration=20s", "partition nodes=3", "flap_link node=2"])
+def test_views_match_overlapping_outages(later: str) -> None:
+    run = make_run(40, (5, "Make the NIC", 3), (7, "Run any", 1, f"action={later}"))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []

@@ -146,3 +146,19 @@ def test_a_new_node_inherits_only_the_faults_that_are_in_effect(faults: list, ex
     timeline = run_cluster(0.3, *faults, AddNode(at=seconds(0.2))).timeline
     pairs = [(link.source, link.target) for _, link in find_events(timeline, LinkChanged)]
     assert sorted(pair for pair in pairs if 4 in pair) == sorted(expected)
+
+
+@pytest.mark.parametrize(
+    ("later", "end_s"),
+    [(FailSwitch(at=seconds(2), duration=seconds(4)), 6), (CutLinks(at=seconds(2), nodes=(3,)), None)],
+)
+def test_the_end_of_an_outage_does_not_repair_a_later_fault(later: FailSwitch | CutLinks, end_s: int | None) -> None:
+    flap = FlapLink(at=seconds(1), node=3, duration=seconds(2))
+    timeline = run_cluster(7, flap, later).timeline
+    changes = [
+        (event.time_ns, link.cut, timeline[event.cause].time_ns)
+        for event, link in find_events(timeline, LinkChanged)
+        if (link.source, link.target) == (3, 1)
+    ]
+    repair = [(seconds(end_s), False, later.at)] if end_s else []
+    assert changes == [(flap.at, True, flap.at), (seconds(3), True, later.at), *repair]

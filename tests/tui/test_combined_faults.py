@@ -327,3 +327,8 @@ def test_paused_node_is_not_removed_by_a_peer_that_has_just_restarted() -> None:
 )
 def test_headline_takes_the_links_of_the_qdevice_into_account(fault: str, sentence: str) -> None:
     assert sentence in read_headline(simulate(7, f"{fault} at=5s", nodes=2, qdevice=True))
+
+
+def test_a_removal_is_blamed_on_the_fault_that_outlasts_a_brief_outage() -> None:
+    session = simulate(20, "flap_link node=3 duration=1s at=9.5s", "partition nodes=3 at=10s")
+    assert "C isolated > C removed" in list_arrows(index_world(session.world))

@@ -560,8 +560,6 @@ def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -
         state.links_changed_ns = event.time_ns
         if body.source and body.target and not body.cut:
             state.link_restored_ns = event.time_ns
-            for nodeid in (0, body.source, body.target):  # The end of an overlapping outage also restores the link.
-                state.switch_down_until_ns.pop(nodeid, None)
     state.links[body.source, body.target] = body
 
 

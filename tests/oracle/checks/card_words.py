@@ -132,12 +132,17 @@ def list_link_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
     owners: dict[int, set[int]] = {}
     named_action = "flap_link" if "NIC" in words[0] else "fail_switch"
     added = {(event.time_ns, event.node) for event in sample.list_events(ev.NodeAdded)}
+    is_cut: dict[tuple[int, int], bool] = {}
     for event in sample.list_events(ev.LinkChanged):
         action = getattr(sample.world.timeline[event.cause].body, "action", "")
+        if is_cut.get(pair := (event.body.source, event.body.target), False) == event.body.cut:
+            continue
+        is_cut[pair] = event.body.cut
         if event.body.cut and added & {(event.time_ns, event.body.source), (event.time_ns, event.body.target)}:
             continue  # The links of a new node join an outage that is in progress.
         if event.body.cut == ("flaps" in words[0]) and action == named_action:
-            owners.setdefault(event.time_ns, set()).update((event.body.source, event.body.target))
+            nodeids = (sample.world.timeline[event.cause].node,) if action == "flap_link" else pair
+            owners.setdefault(event.time_ns, set()).update(nodeids)
     starts = [event for event in sample.list_events(ev.Intervened) if event.body.action == "flap_link"]
     for event in starts if "flaps" in words[0] else ():  # The links might have been cut already.
         owners.setdefault(event.time_ns, set()).add(event.node)

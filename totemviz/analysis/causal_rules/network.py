@@ -154,6 +154,8 @@ class NetworkRules(CausalIndex):
             value = getattr(self.timeline[index].body, field)
             if not value or (start >= 0 and value != getattr(self.timeline[start].body, field)):
                 break
+            if field == "cut" and start >= 0 and self.timeline[index].body == self.timeline[start].body:
+                break  # The earlier fault has ended, and another one keeps the link cut.
             start = index
         return start
 

@@ -316,17 +316,17 @@ class StepBuilder:
 
     def _on_link_changed(self, event: ev.Event, body: ev.LinkChanged) -> None:
         link = body.source, body.target
-        is_restored = link in self._cut_links and not body.cut
+        was_cut = link in self._cut_links
         (self._cut_links.add if body.cut else self._cut_links.discard)(link)
         if (action := self._chain.find_causing_action(event)) is None or action.kind not in _TEMPORARY_FAULTS:
             return
         added = self._latest_addition
         is_inherited = added is not None and added.time_ns == event.time_ns and added.node in link
-        if body.cut and event.time_ns > action.last_ns and not is_inherited:
+        if body.cut and event.time_ns > action.last_ns and not (was_cut or is_inherited):
             action.repeats_ns.append(event.time_ns)
             for node in action.nodes:  # The card of the previous recovery no longer describes the present.
                 action.reports_ns.setdefault(node, [action.time_ns]).append(event.time_ns)
-        elif is_restored:
+        elif was_cut and not body.cut:
             step = self._chain.add("links_restored", event, action.nodes, causes=[], ends=action)
             step.process = "NIC on" if action.kind == "flap_link" else "switch port for" if action.nodes else "switch"
             if step.time_ns == event.time_ns:  # Each link has an event, and the fault ends only with the last one.

@@ -188,12 +188,12 @@ class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
 def _cut_temporarily(
     world: SimulationApi, event: EventId, duration_ns: int, is_selected: Callable[[int, int], bool]
 ) -> None:
-    """Cut the selected links for `duration_ns`. Links that were already cut stay cut afterward."""
+    """Cut the selected links for `duration_ns`. Those that another fault has cut too stay cut afterward."""
     outage = change_links(world, event, is_selected, cut=True)
 
     def restore() -> None:
-        repair = change_links(world, event, lambda *pair: pair in outage.changed, cut=False)
-        world.network.rules = [rule for rule in world.network.rules if rule not in (outage, repair)]
+        world.network.end_outage(outage, partial(world.record, ev.WORLD))
+        world.update_reachability(event)
 
     world.scheduler.after(duration_ns, restore)
 

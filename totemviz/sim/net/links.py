@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from itertools import permutations
 from random import Random
+from typing import TypeAlias
 
 import msgspec
 
@@ -19,6 +20,8 @@ from totemviz.units import US, Duration
 LOOPBACK_NS = 5 * US
 QNETD_ID = 0
 """The ID that represents the QNetd host in a link. It isn't a node and receives no Totem packets."""
+
+_Recorder: TypeAlias = Callable[[EventId, LinkChanged], EventId]
 
 
 class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -44,6 +47,7 @@ class Link(msgspec.Struct):
         duplicate_percent: The chance that a packet arrives twice, from 0 to 100.
         cut: Whether the link drops all packets.
         changed_by: The ID of the event that last changed the link, or -1.
+        cut_by: The faults that keep the link cut, oldest first.
     """
 
     delay_ns: int
@@ -52,6 +56,7 @@ class Link(msgspec.Struct):
     duplicate_percent: float = 0.0
     cut: bool = False
     changed_by: int = -1
+    cut_by: tuple[LinkRule, ...] = ()
     switch_failure_event: int = -1
     """The ID of the event that broke the knet link that the sender is still using, or -1."""
     knet_down_event: int = -1
@@ -65,13 +70,11 @@ class LinkRule(msgspec.Struct, eq=False):
         cause: The ID of the event that created the rule.
         selects: Called with the source and target node IDs of a link. It returns whether the rule applies to that link.
         state: The values of the `Link` fields, such as `{"cut": True}`.
-        changed: The (source, target) links that the rule has changed.
     """
 
     cause: EventId
     selects: Callable[[int, int], bool]
     state: dict[str, object]
-    changed: set[tuple[int, int]] = msgspec.field(default_factory=set)
 
     def is_met_by(self, link: Link) -> bool:
         """Return whether a link has the values of this rule."""
@@ -135,7 +138,7 @@ class Network:
         self.held: dict[tuple[int, int], list[tuple[int, int, int, bytes]]] = {}
         """The packets that are held until the next packet overtakes them, by (source, target)."""
 
-    def apply_rule(self, rule: LinkRule, record: Callable[[EventId, LinkChanged], EventId]) -> None:
+    def apply_rule(self, rule: LinkRule, record: _Recorder) -> None:
         """Change the links that a rule selects, and forget the rules that no longer hold on any of their links.
 
         `record` is called with the cause and the body of each change, and returns the ID of the new event.
@@ -149,30 +152,44 @@ class Network:
         links = [link for pair, link in self.links.items() if rule.selects(*pair)]
         return not links or any(map(rule.is_met_by, links))
 
-    def _change_link(
-        self, pair: tuple[int, int], rule: LinkRule, record: Callable[[EventId, LinkChanged], EventId]
-    ) -> None:
+    def _change_link(self, pair: tuple[int, int], rule: LinkRule, record: _Recorder) -> None:
         """Apply a rule to a link. A link that already has the values is skipped, so that it keeps its cause."""
-        if not rule.is_met_by(link := self.links[pair]):
+        link = self.links[pair]
+        if "cut" in rule.state:
+            link.cut_by = (*link.cut_by, rule) if rule.state["cut"] else ()
+        if not rule.is_met_by(link):
             for field, value in rule.state.items():
                 setattr(link, field, value)
-            rule.changed.add(pair)
-            body = LinkChanged(
-                *pair, link.cut, link.loss_percent, link.delay_ns, link.duplicate_percent, link.jitter_ns
-            )
-            link.changed_by = record(rule.cause, body)
+            self._record_link(pair, rule.cause, record)
 
-    def add_node(self, nodeid: int, record: Callable[[EventId, LinkChanged], EventId]) -> None:
+    def _record_link(self, pair: tuple[int, int], cause: EventId, record: _Recorder) -> None:
+        link = self.links[pair]
+        body = LinkChanged(*pair, link.cut, link.loss_percent, link.delay_ns, link.duplicate_percent, link.jitter_ns)
+        link.changed_by = record(cause, body)
+
+    def end_outage(self, outage: LinkRule, record: _Recorder) -> None:
+        """Restore the links that a rule has cut, unless another fault keeps them cut. `record` is as for `apply_rule`.
+
+        If another fault takes over as the cause of a cut, the unchanged link is recorded again with that cause.
+        """
+        self.rules = [rule for rule in self.rules if rule is not outage]
+        for pair, link in self.links.items():
+            was_cause = link.cut_by[:1] == (outage,)
+            link.cut_by = tuple(rule for rule in link.cut_by if rule is not outage)
+            if was_cause:
+                link.cut = bool(link.cut_by)
+                self._record_link(pair, link.cut_by[0].cause if link.cut else outage.cause, record)
+
+    def add_node(self, nodeid: int, record: _Recorder) -> None:
         """Add the links of a new node, and apply the faults that are in effect. `record` is as for `apply_rule`."""
         for pair in [pair for other in (*self._nodeids, *self._others) for pair in ((nodeid, other), (other, nodeid))]:
             self.links[pair] = msgspec.structs.replace(self._link)
             self._streams[pair] = self._named_stream(f"network/{pair[0]}→{pair[1]}")
-            deciding: dict[tuple[str, ...], LinkRule] = {}
-            for rule in self.rules:
-                fields = tuple(rule.state)
-                if rule.selects(*pair) and (fields not in deciding or deciding[fields].state != rule.state):
-                    deciding[fields] = rule
-            for rule in deciding.values():
+            deciding: list[LinkRule] = []
+            for rule in (rule for rule in self.rules if rule.selects(*pair)):
+                kept = (old for old in deciding if old.state == rule.state or old.state.keys() != rule.state.keys())
+                deciding = [*kept, rule]
+            for rule in deciding:
                 self._change_link(pair, rule, record)
         self._nodeids = (*self._nodeids, nodeid)
 
