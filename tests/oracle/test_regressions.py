@@ -14,6 +14,7 @@ from tests.oracle.checks.cards import (
     check_removed_nodes,
 )
 from tests.oracle.checks.cluster_screen import check_drawn_cluster
+from tests.oracle.checks.commands import check_writes_are_system_calls
 from tests.oracle.checks.data import check_guarantees_are_true
 from tests.oracle.checks.details import find_false_fields
 from tests.oracle.checks.explanations import check_lines
@@ -444,6 +445,10 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "only one node's link to the QDevice is slow": (
         make_run(8, (5, "Run any", 2, "action=delay nodes=2 delay=900ms"), nodes=2, has_qdevice=True),
         check_node_lanes,
+    ),
+    "writes are queued behind packets that are flushed": (
+        make_busy_run(190036)._replace(duration_s=19, step_share=0),
+        check_writes_are_system_calls,
     ),
     "a node hangs while a membership forms": (make_busy_run(8)._replace(duration_s=10, step_share=0), check_node_lanes),
     "a hung node proposes a stopped peer": (make_busy_run(23)._replace(duration_s=18, step_share=0), check_node_lanes),

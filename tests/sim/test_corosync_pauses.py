@@ -179,6 +179,8 @@ def test_queued_joins_are_flushed_after_a_pause() -> None:
     ]
     assert len(flushed) > 10
     assert {body.target for body in flushed} == {2}
+    received = {body.sent for _, body in find_events(world.timeline, ev.DatagramReceived, node=2)}
+    assert received.isdisjoint(body.sent for body in flushed)
 
 
 def test_scheduler_watch_records_an_event_only_when_late() -> None:

@@ -527,8 +527,8 @@ class HostProcesses:
         A stopped process is inside `epoll_wait`, which follows the timer check. After SIGCONT, it therefore reads one
         packet before any timer expires.
         """
-        inbox = thread.inbox
-        while not thread.blocked and (thread.due_timers or inbox):
+        while not thread.blocked and (thread.due_timers or thread.inbox):
+            inbox = thread.inbox  # A task that discards other tasks replaces the queue.
             if thread.due_timers and not (was_polling and inbox):
                 self._expire(*thread.due_timers.pop(0))
                 continue
