@@ -36,6 +36,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import Component, Status
 from totemviz.state.guest_recovery import RecoveryObstacle
+from totemviz.trace.events import WORLD
 from totemviz.units import SECOND
 
 NOT_RUNNING = "corosync runs: False"
@@ -52,6 +53,7 @@ class Claim(NamedTuple):
     after_s: float = 0
 
 
+_SYNCHRONIZING = Claim(WORLD, "membership synchronizing, membership forming", 0)
 _OFFLINE_CAUSES = {
     "dead": NOT_RUNNING,
     "removed": NOT_RUNNING,
@@ -158,7 +160,7 @@ def _list_fact_claims(state: ClusterState, ids: dict[int, int]) -> Iterator[tupl
 def _list_lane_claims(change: FactChange, ids: dict[int, int]) -> Iterator[Claim]:
     (owner, component), fact = change.key, change.fact
     if fact.status is Status.SYNCHRONIZING:
-        yield Claim(owner, "membership synchronizing, membership forming", 0)
+        yield _SYNCHRONIZING
     elif component is Component.MEMBERSHIP:
         for members in fact.memberships if fact.is_size_known else ():
             yield from (Claim(ids[node], _name_members(members, ids)) for node in members)
@@ -213,7 +215,7 @@ def _list_statement_claims(statement: Statement, state: ClusterState, ids: dict[
                 *(Claim(ids[each[0]], f"quorate: {each in quorate}") for each in partitions if quorate is not None),
                 *(Claim(node, NO_QUORUM) for node in ids.values() if quorate == ()),
             ]
-    return _list_host_claims(statement, named, ids)
+    return [_SYNCHRONIZING] if isinstance(statement, ring.SyncStalled) else _list_host_claims(statement, named, ids)
 
 
 def _list_offline_claims(statement: nodes.NodesOffline, named: list[int]) -> list[Claim]:
