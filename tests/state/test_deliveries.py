@@ -14,6 +14,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, WatchSpec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.deliveries import Message
+from totemviz.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.state.order_table import Absence, OrderTable, list_order_blocks
 from totemviz.state.watched_line import Presence, WatchedValue, read_watched_value
 from totemviz.totem.effects import PacketDelivered, RingId
@@ -158,3 +159,9 @@ def test_logs_that_name_an_older_ring_do_not_reorder_the_deliveries_of_a_capture
     messages = [column for column in table.columns if isinstance(column, Message)]
     assert messages
     assert all(table.get_cell(1, column) in (column, Absence.UNKNOWN) for column in messages)
+
+
+def test_files_with_the_same_content_in_an_older_version_are_not_the_same():
+    pause = do.PauseProcess(at=at(3), node=3, process="pmxcfs", duration=at(9))
+    state = Run(5, write(2.5, 1, 2048), pause, write(4, 1, 2048)).state
+    assert check_guarantees(state)[Guarantee.SAME_FILES] == (Status.PENDING, (3,))

@@ -22,11 +22,12 @@ class Replica:
     Attributes:
         entries: The files and directories by relative path, in no particular order.
         fingerprint: A number that is the same for two replicas if they have the same paths and contents.
+        exact_fingerprint: Like `fingerprint`, but it also covers the metadata, such as the version of each file.
     """
 
     def __init__(self, rows: Iterable[TreeEntry] = ()) -> None:
         self.entries: dict[str, TreeEntry] = {}
-        self.fingerprint = 0
+        self.fingerprint = self.exact_fingerprint = 0
         self._paths = {ROOT_INODE: ""}
         self._is_shared = False
         children: dict[int, list[TreeEntry]] = {}
@@ -63,9 +64,13 @@ class Replica:
         if path in self.entries:
             self._remove(self.entries[path].inode)
         self.entries[path], self._paths[entry.inode] = entry, path
-        self.fingerprint ^= hash((path, entry.data))
+        self._toggle_in_fingerprints(path, entry)
         return path
 
     def _remove(self, inode: int) -> None:
         if inode != ROOT_INODE and (path := self._paths.pop(inode, None)) is not None:
-            self.fingerprint ^= hash((path, self.entries.pop(path).data))
+            self._toggle_in_fingerprints(path, self.entries.pop(path))
+
+    def _toggle_in_fingerprints(self, path: str, entry: TreeEntry) -> None:
+        self.fingerprint ^= hash((path, entry.data))
+        self.exact_fingerprint ^= hash((path, entry))

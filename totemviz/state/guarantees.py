@@ -27,7 +27,7 @@ class Guarantee(StrEnum):
             it stays broken.
         SAME_FILES: All nodes on which pmxcfs is running have the same files. It is broken if members of one group
             differ and have nothing left to deliver or apply, or if two partitions differ and both have quorum. It
-            holds again after a repair.
+            holds again after a repair. If only the metadata differs, it is pending.
         NOTHING_LOST: Every write for which the user got an OK is part of the files, or was overwritten by a later
             write. It is pending while a node lacks the write, and only offline or inquorate nodes have it.
         ONE_OWNER: No guest runs on two nodes. It is pending while HA takes a guest from a failed node. Once it is
@@ -82,8 +82,9 @@ def _check_order(state: ClusterData) -> Verdict:
 def _check_files(state: ClusterData) -> Verdict:
     replicas = state.files.replicas
     outliers = _find_outliers(state, sorted(replicas))
-    if not outliers:
-        return _HOLDING
+    if not outliers:  # A node that is behind can have the same contents, but in older versions.
+        behind = _find_outliers(state, sorted(replicas), is_exact=True)
+        return Verdict(Status.PENDING, behind) if behind else _HOLDING
     if diverged := [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]:
         return Verdict(Status.BROKEN, tuple(diverged))
     writable = {state.nodes[nodeid].members: nodeid for nodeid in replicas if _has_current_quorum(state, nodeid)}
@@ -93,9 +94,10 @@ def _check_files(state: ClusterData) -> Verdict:
     return Verdict(Status.PENDING, outliers)
 
 
-def _find_outliers(state: ClusterData, nodeids: list[int]) -> tuple[int, ...]:
+def _find_outliers(state: ClusterData, nodeids: list[int], *, is_exact: bool = False) -> tuple[int, ...]:
     """Return the nodes whose files differ from those of most of `nodeids`. In a tie, the newer files are the norm."""
-    fingerprints = {nodeid: state.files.replicas[nodeid].fingerprint for nodeid in nodeids}
+    replicas = {nodeid: state.files.replicas[nodeid] for nodeid in nodeids}
+    fingerprints = {nodeid: one.exact_fingerprint if is_exact else one.fingerprint for nodeid, one in replicas.items()}
     counts = Counter(fingerprints.values())
     if len(counts) < 2:
         return ()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from tests.oracle.actual import Actual
 from tests.oracle.sample import Sample, sometimes
@@ -43,9 +43,9 @@ def has_other_value(sample: Sample, node: Actual, peer_id: int) -> bool:
     return is_blocked or read_content(sample, node) != read_content(sample, peer)
 
 
-def have_same_files(sample: Sample) -> bool:
+def have_same_files(sample: Sample, read: Callable[[TreeEntry], object] = lambda entry: entry) -> bool:
     running = [node.host.pmxcfs for node in sample.actual.values() if node.host.pmxcfs is not None]
-    return len({frozenset((path, entry.data) for path, entry in each.memdb.walk()) for each in running}) < 2
+    return len({frozenset((path, read(entry)) for path, entry in each.memdb.walk()) for each in running}) < 2
 
 
 def has_skipped_recovery(sample: Sample) -> bool:

@@ -383,7 +383,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     ),
     "value_differs": lambda shown: all(data.has_other_value(shown.sample, shown.node, peer) for peer in shown.value),
     "value_behind": lambda shown: data.has_other_value(shown.sample, shown.node, shown.value),
-    "files_differ": lambda shown: not data.have_same_files(shown.sample),
+    "files_differ": lambda shown: not data.have_same_files(shown.sample, lambda entry: entry.data),
     "write_lost_here": lambda shown: shown.sample.is_write_lost(shown.sample.state.writes[shown.value]),
     # pmxcfs
     "pmxcfs_blocked fuse_waits": lambda shown: (
