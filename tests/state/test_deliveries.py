@@ -16,7 +16,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.deliveries import Message
 from totemviz.state.guarantees import Guarantee, Status, check_guarantees
 from totemviz.state.order_table import Absence, OrderTable, list_order_blocks
-from totemviz.state.watched_line import Presence, WatchedValue, read_watched_value
+from totemviz.state.watched_line import Presence, WatchedValue, choose_line, read_watched_value
 from totemviz.totem.effects import PacketDelivered, RingId
 from totemviz.trace.events import UNKNOWN, Event
 from totemviz.trace.message_contents import Purpose
@@ -165,3 +165,18 @@ def test_files_with_the_same_content_in_an_older_version_are_not_the_same():
     pause = do.PauseProcess(at=at(3), node=3, process="pmxcfs", duration=at(9))
     state = Run(5, write(2.5, 1, 2048), pause, write(4, 1, 2048)).state
     assert check_guarantees(state)[Guarantee.SAME_FILES] == (Status.PENDING, (3,))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "lines"),
+    [
+        (b"dir: a\n\tpath /a\n", b"dir: a\n\tpath /b\n", ("path /a", "path /b")),
+        (b"dir: a\npath /a\ndir: b\npath /b", b"dir: a\npath /a\ndir: b\npath /c", ("path /b", "path /c")),
+        (b"user:a:\nuser:c:", b"user:a:\nuser:b:\nuser:c:", ("user:c:", "user:b:")),
+        (b"cores: 2\nonboot: 1", b"cores: 2", ("onboot: 1", "cores: 2")),
+        (b"A=1\nB=2", b"A=1\nB=3", ("B=2", "B=3")),
+    ],
+)
+def test_watched_line_shows_the_change_in_any_format(old, new, lines):
+    line = choose_line("file", old, new, "memory")
+    assert (line.select(old), line.select(new)) == lines

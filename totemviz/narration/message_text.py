@@ -36,7 +36,7 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
     if content.operation == "write" and not content.offset and not content.is_secret:
         watched = state.files.watched
         is_watched = watched is not None and watched.matches(content.file)
-        if line := select_line(content.data, watched.key if watched and is_watched else DEFAULT_KEY):
+        if line := watched.select(content.data) if watched and is_watched else select_line(content.data, DEFAULT_KEY):
             return (line,) if is_watched else (f"{name}: {line}", f"write {name}", name)
     verb = _OPERATION_VERBS.get(content.operation, content.operation)
     return (f"{verb} {name}", verb) if verb == "mkdir" else (f"{verb} {name}", f"{verb} file", verb)

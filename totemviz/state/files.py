@@ -14,7 +14,7 @@ from totemviz.pmxcfs import wire
 from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.state.deliveries import Membership, Message
 from totemviz.state.file_trees import FileTree, Replica
-from totemviz.state.watched_line import DEFAULT_KEY, WatchedLine, choose_key
+from totemviz.state.watched_line import DEFAULT_KEY, WatchedLine, choose_line
 from totemviz.state.writes import WriteProgress
 from totemviz.trace import events as ev
 from totemviz.trace.message_contents import MAX_KEPT_BYTES, Purpose, classify_path
@@ -114,7 +114,7 @@ class FileTracker:
             return
         entry = self.replicas[nodeid].entries.get(path) if nodeid in self.replicas else None
         old = entry.data if entry else self.captured.get((nodeid, path), (b"", 0))[0]
-        self.watched = WatchedLine(path, choose_key(old, content, self.watched.key if self.watched else DEFAULT_KEY))
+        self.watched = choose_line(path, old, content, self.watched.key if self.watched else DEFAULT_KEY)
 
     def record_captured_send(self, message: Message) -> None:
         """Watch the file that a captured message writes, unless the file is secret."""

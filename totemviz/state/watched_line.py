@@ -5,6 +5,8 @@ The line follows the user's latest write, unless the scenario names one. `read_w
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from enum import StrEnum, auto
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -13,6 +15,7 @@ from totemviz.trace.message_contents import MAX_KEPT_BYTES
 
 if TYPE_CHECKING:
     from totemviz.state.cluster_data import ClusterData
+    from totemviz.state.files import StoredWrite
 
 DEFAULT_KEY = "memory"
 DEFAULT_FILE = "datacenter.cfg"
@@ -24,13 +27,19 @@ class WatchedLine(NamedTuple):
 
     Attributes:
         path: The file, relative to /etc/pve.
-        key: The text before the line's colon. Without such a line, the file's first line is shown.
+        key: The line's first word, or the text before its colon. Without such a line, the file's first line is shown.
         is_pinned: Whether the scenario named the line, so that it doesn't follow the writes.
+        occurrence: The number of earlier lines with the same key, such as those in other sections.
     """
 
     path: str
     key: str = DEFAULT_KEY
     is_pinned: bool = False
+    occurrence: int = 0
+
+    def select(self, content: bytes) -> str:
+        """Return this line of a file with the given content."""
+        return select_line(content, self.key, self.occurrence)
 
     @property
     def file_name(self) -> str:
@@ -71,17 +80,65 @@ def _split_lines(content: bytes) -> list[str]:
     return ["(binary data)"] if is_binary else [line.strip() for line in text.splitlines() if line.strip()]
 
 
-def select_line(content: bytes, key: str) -> str:
-    """Return the line of a file that starts with `key` and a colon, or else its first line, or "" if it is blank."""
+def _read_key(line: str) -> str:
+    return re.split(r"[\s:=]", line, maxsplit=1)[0]
+
+
+def select_line(content: bytes, key: str, occurrence: int = 0) -> str:
+    """Return a file's line with `key` after `occurrence` others with that key, or else its first line, or ""."""
     lines = _split_lines(content)
-    return next((line for line in lines if line.partition(":")[0] == key), lines[0] if lines else "")
+    matching = [line for line in lines if key in (_read_key(line), line.partition(":")[0])]
+    return next(iter(matching[occurrence:] or lines), "")
 
 
-def choose_key(old: bytes, new: bytes, current: str) -> str:
-    """Return the key of a line that a write changes from the content `old` to `new`, preferring the key `current`."""
-    old_lines = set(_split_lines(old))
-    keys = [line.partition(":")[0] for line in _split_lines(new) if line not in old_lines]
-    return next((key for key in (current, DEFAULT_KEY) if key in keys), keys[0] if keys else current)
+def has_line(content: bytes, line: str) -> bool:
+    """Return whether a file contains a line that `select_line` has returned."""
+    return line in _split_lines(content)
+
+
+def _index_lines(content: bytes) -> dict[tuple[str, int], str]:
+    """Return the lines of a file by (key, occurrence)."""
+    counts: Counter[str] = Counter()
+    lines = {}
+    for line in _split_lines(content):
+        key = _read_key(line)
+        lines[key, counts[key]] = line
+        counts[key] += 1
+    return lines
+
+
+def choose_line(path: str, old: bytes, new: bytes, current: str) -> WatchedLine:
+    """Return a line that a write changes from the content `old` to `new`.
+
+    A new line is preferred to a removed line, and that to a moved line. Among those, the key `current` comes first.
+    """
+    before, after = _index_lines(old), _index_lines(new)
+    added = Counter(after.values()) - Counter(before.values())
+    removed = Counter(before.values()) - Counter(after.values())
+    changed = [place for place in after | before if before.get(place) != after.get(place)]
+    key, occurrence = min(
+        changed,
+        key=lambda place: (
+            after.get(place) not in added,
+            before.get(place) not in removed and after.get(place) not in added,
+            place[0] != current,
+            place[0] != DEFAULT_KEY,
+        ),
+        default=(current, 0),
+    )
+    return WatchedLine(path, key, occurrence=occurrence)
+
+
+def choose_lost_line(state: ClusterData, write: StoredWrite, current: str) -> WatchedLine:
+    """Return a line in which a lost write differs from the file that remains, preferring the key `current`."""
+    contents = (read_content(state, nodeid, WatchedLine(write.path)) for nodeid in sorted(state.files.replicas))
+    return choose_line(write.path, next(contents, b""), write.content, current)
+
+
+def read_content(state: ClusterData, nodeid: int, line: WatchedLine) -> bytes:
+    """Return the content of the file with `line` on a simulated node, which is empty if the node lacks the file."""
+    path = find_watched_path(state, nodeid, line)
+    return state.files.replicas[nodeid].entries[path].data if path else b""
 
 
 def find_watched_line(state: ClusterData) -> WatchedLine | None:
@@ -122,5 +179,5 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
         content, writer = captured
     else:
         return WatchedValue(Presence.UNKNOWN)
-    text = select_line(content, watched.key)
+    text = watched.select(content)
     return WatchedValue(Presence.PRESENT if text else Presence.EMPTY_FILE, text, writer)

@@ -174,3 +174,12 @@ def test_repaired_switch_is_not_named() -> None:
 def test_majority_is_not_warned_along_with_an_isolated_node() -> None:
     headline = read_headline(simulate(42, FLAP, nodes=5, ha=True, seed=1))
     assert "will fence B in" in headline and "unless B renews its HA lock" in headline
+
+
+def test_lost_write_is_named_by_its_own_line_after_a_write_to_another_file() -> None:
+    split = do.CutLinks(at=at(3), nodes=(3,)), do.SetExpectedVotes(at=at(12), node=3, votes=1)
+    first = do.WriteFile(at=at(2), node=1, path="a.cfg", content="dir: a\npath /old\n")
+    lost = do.WriteFile(at=at(12.5), node=1, path="a.cfg", content="dir: a\npath /new\n")
+    later = do.WriteFile(at=at(13), node=3, count=4, interval=at(0.2))
+    picture = draw(simulate(60, first, *split, lost, later, do.RestoreLinks(at=at(14))))
+    assert "path /new is lost" in picture and "path /old" in picture

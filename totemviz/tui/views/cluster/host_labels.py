@@ -25,7 +25,7 @@ from totemviz.state.host_status import (
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.watchdog import FULL_COUNTDOWN_NS, FenceCause, WatchdogState, explain_late_update, read_watchdog
-from totemviz.state.watched_line import WatchedLine, select_line
+from totemviz.state.watched_line import WatchedLine
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.trace.events import ProblemReported
 from totemviz.tui.drawing.palette import Tone
@@ -310,7 +310,7 @@ class HostLabels:
         if write is None:
             return LayerLabels()
         name, watched = write.path.rpartition("/")[2], self._watched
-        line = select_line(write.content, watched.key) if watched and watched.matches(write.path) else ""
+        line = watched.select(write.content) if watched and watched.matches(write.path) else ""
         file = create_label("client_file", Tone.TEXT, *(list_line_wordings(line) if line else (name,)))
         if write.finished_ns < 0:
             waited = format_countdown(self._now_ns - write.started_ns)

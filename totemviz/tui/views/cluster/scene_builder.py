@@ -15,7 +15,7 @@ from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
 from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
-from totemviz.state.watched_line import WatchedLine, find_watched_line
+from totemviz.state.watched_line import WatchedLine, choose_lost_line, find_watched_line
 from totemviz.state.write_checklist import MAX_CHECKLIST_MESSAGES, WriteChecklist, create_checklist, is_safe_everywhere
 from totemviz.state.writes import WriteProgress
 from totemviz.tui.drawing.context import RenderContext
@@ -328,10 +328,14 @@ def _find_current_write(state: ClusterState, now_ns: int) -> WriteProgress | Non
 
 def _choose_line(state: ClusterState, write: WriteProgress | None) -> WatchedLine | None:
     """Return the line that the cards show. Unless it is pinned, it is in the file of the write that they report on."""
-    watched, reported = find_watched_line(state), write or find_displayed_loss(state)
-    if watched is None or watched.is_pinned or reported is None or watched.matches(reported.path):
+    watched, lost = find_watched_line(state), find_displayed_loss(state)
+    if watched is None or watched.is_pinned:
         return watched
-    return watched if write and write.operation == "mkdir" else WatchedLine(reported.path)
+    if lost and (write is None or write.write == lost.write):
+        return choose_lost_line(state, lost, watched.key)
+    if write is None or write.operation == "mkdir" or watched.matches(write.path):
+        return watched
+    return WatchedLine(write.path)
 
 
 def _label_write(write: WriteProgress) -> Label:

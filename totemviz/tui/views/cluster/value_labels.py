@@ -8,7 +8,7 @@ from totemviz.narration.formatting import format_node, format_nodes
 from totemviz.state.cluster import ClusterState
 from totemviz.state.files import StoredWrite
 from totemviz.state.guarantees import Status, Verdict
-from totemviz.state.watched_line import Presence, WatchedLine, read_watched_value, select_line
+from totemviz.state.watched_line import Presence, WatchedLine, has_line, read_content, read_watched_value
 from totemviz.tui.drawing.palette import SENDER_TONES, Tone
 from totemviz.tui.views.cluster.scene import NO_LABEL, Label, create_label
 
@@ -67,7 +67,7 @@ class ValueLabels:
         presence, text, writer = value = self._values[nodeid]
         if presence is Presence.UNKNOWN or self._watched is None:
             return NodeValue()
-        notice = self._label_difference(nodeid) or self._label_loss(text) or self._label_delay(nodeid)
+        notice = self._label_difference(nodeid) or self._label_loss(nodeid) or self._label_delay(nodeid)
         tone = self._tones.get(writer, Tone.DATA)
         if presence is not Presence.PRESENT:
             wordings = (
@@ -100,14 +100,15 @@ class ValueLabels:
             return create_label("value_differs", Tone.PROBLEM, *wordings, value=tuple(others))
         return create_label("files_differ", Tone.PROBLEM, "✕ another file differs", "✕ files differ")
 
-    def _label_loss(self, current_line: str) -> Label:
+    def _label_loss(self, nodeid: int) -> Label:
         if self._lost is None or self._watched is None:
             return NO_LABEL
         name = self._lost.path.rpartition("/")[2]
-        line = select_line(self._lost.content, self._watched.key) if self._watched.matches(self._lost.path) else ""
-        if line and line == current_line:  # Another write had the same content.
+        line = self._watched.select(self._lost.content) if self._watched.matches(self._lost.path) else ""
+        content = read_content(self._state, nodeid, self._watched)
+        if line and content == self._lost.content:  # Another write had the same content.
             wordings = [f"✕ the write on {format_node(self._state, self._lost.node)} is lost"]
-        elif line:
+        elif line and not has_line(content, line):
             wordings = [f"✕ {subject} is lost" for subject in list_line_wordings(line)]
         else:  # The file itself can still exist.
             wordings = [f"✕ the change to {name} is lost", f"✕ change to {name} lost"]
