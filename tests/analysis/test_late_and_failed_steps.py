@@ -170,3 +170,17 @@ def test_a_timeout_after_a_long_pause_is_no_repetition_of_the_first_one():
     history = simulate(47, do.PauseProcess(at=seconds(5), node=3, process="host", duration=seconds(40)))
     kinds = [step.kind for step in history.steps]
     assert kinds[kinds.index("resumed") + 1] == "token_timeout"
+
+
+@pytest.mark.slow
+def test_a_guest_that_is_stopped_on_request_during_its_recovery_is_no_longer_down():
+    stop = do.RunHaManager(at=seconds(90), node=1, command="set vm:120 --state stopped")
+    history = simulate(150, do.CutPower(at=START, node=2), stop, ha=HA)
+    assert history.data.lanes[FactKey("vm:120", Component.GUEST)].current.labels[0] == "stopped"
+    assert list_arrows(history)[-1].endswith("> VM 120 left stopped")
+
+
+def test_a_guest_that_fails_while_it_is_about_to_be_stopped_is_not_down():
+    stop = do.RunHaManager(at=START, node=1, command="set vm:120 --state stopped")
+    history = simulate(12, stop, do.CutPower(at=seconds(10.01), node=2), ha=HA)
+    assert history.data.lanes[FactKey("vm:120", Component.GUEST)].current.labels[0] == "stopped"

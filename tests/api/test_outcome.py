@@ -94,6 +94,10 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
             "pve2 went offline, no node has quorum at the end, and VM 120 is still down.",
         ),
         (
+            """--fault 'ha_manager node=1 command="set vm:120 --state stopped" at=5s' --for 25s""",
+            "No node lost quorum, no node was fenced, and VM 120 is stopped on request.",
+        ),
+        (
             "--no-ha --fault 'partition nodes=3' --fault 'expected_votes node=3 votes=1 at=40s'",
             "The cluster is split into 2 partitions that each have quorum.",
         ),

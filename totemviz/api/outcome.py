@@ -16,7 +16,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.state.fact_log import NEVER_NS, FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.guarantees import check_guarantees
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import STOPPED_STATES, NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, has_removed
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import count_votes, is_connected_to_qdevice
@@ -102,6 +102,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
             armed. It is about 50 s in a healthy cluster, and 0 if a watchdog expired.
         downtime_s: The total time that each guest wasn't running, up to the end of the run.
         guests_down: The guests that aren't running at the end.
+        guests_stopped: Those of `guests_down` that HA keeps stopped on request.
         writes: How long writes to /etc/pve took, or None if there were none.
         longest_token_wait_s: The longest time that a node waited for the token. Below the token timeout, this is
             usually an idle pause. Above it, the node couldn't write for that long.
@@ -133,6 +134,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     watchdog_margin_s: float | None
     downtime_s: dict[str, float]
     guests_down: tuple[str, ...]
+    guests_stopped: tuple[str, ...]
     writes: WriteTimes | None
     longest_token_wait_s: float
     token_timeout_s: float
@@ -200,6 +202,7 @@ def build_outcome(session: Simulation) -> Outcome:
     voters = select(lambda node: node.qdevice_vote == "granted" and is_connected_to_qdevice(state, node.info.nodeid))
     hanging = select(lambda node: find_process_stall(node, "corosync", now_ns))
     removed = list_affected("removed")
+    down = tuple(name for name, guest in sorted(state.guests.items()) if guest.down_since_ns >= 0)
     return Outcome(
         duration_s=now_ns / SECOND,
         letters={name: node.info.letter or name for name, node in nodes.items()},
@@ -230,7 +233,8 @@ def build_outcome(session: Simulation) -> Outcome:
         },
         watchdog_margin_s=_measure_watchdog_margin_s(measured, now_ns),
         downtime_s={name: guest.get_downtime_ns(now_ns) / SECOND for name, guest in sorted(state.guests.items())},
-        guests_down=tuple(name for name, guest in sorted(state.guests.items()) if guest.down_since_ns >= 0),
+        guests_down=down,
+        guests_stopped=tuple(name for name in down if state.guests[name].state in STOPPED_STATES),
         writes=_measure_writes(measured, start_ns, now_ns),
         longest_token_wait_s=history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns) / SECOND,
         token_timeout_s=history.data.get_timeout_ns("token", now_ns) / SECOND,

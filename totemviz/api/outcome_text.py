@@ -166,10 +166,12 @@ def _describe_departures(departed: Collection[str], outcome: Outcome) -> Iterato
 
 
 def _describe_downtime(outcome: Outcome) -> str:
-    guests = outcome.guests_down or [guest for guest, time_s in outcome.downtime_s.items() if time_s]
+    failed = [guest for guest, time_s in outcome.downtime_s.items() if time_s and guest not in outcome.guests_stopped]
+    still_down = [guest for guest in outcome.guests_down if guest not in outcome.guests_stopped]
+    guests = still_down or failed or outcome.guests_stopped
     subject = format_guest(guests[0]) if len(guests) == 1 else f"{len(guests)} guests"
-    if outcome.guests_down:
-        return f"{subject} {pluralize(guests, 'is', 'are')} still down"
+    if still_down or not failed:
+        return f"{subject} {pluralize(guests, 'is', 'are')} {'still down' if still_down else 'stopped on request'}"
     downtime = format_time_range(round_downtime(outcome.downtime_s[guest]) for guest in guests)
     return f"{subject} {pluralize(guests, 'was', 'were')} down for {downtime}"
 

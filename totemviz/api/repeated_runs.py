@@ -246,7 +246,7 @@ def _iter_ranges(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:
     if any(outages_s := find_longest(outcome.without_quorum_s for outcome in outcomes)):
         yield "Quorum", f"The longest time that a node had no quorum was {format_time_range(outages_s)}."
     if any(downtimes_s := find_longest(outcome.downtime_s for outcome in outcomes)):
-        unfinished = sum(bool(outcome.guests_down) for outcome in outcomes)
+        unfinished = sum(outcome.guests_down != outcome.guests_stopped for outcome in outcomes)
         note = f" In {format_count(unfinished, 'run')}, a guest was still down at the end." if unfinished else ""
         yield "Guests", f"The longest downtime was {format_time_range(map(round_downtime, downtimes_s))}.{note}"
     writes = [outcome.writes for outcome in outcomes if outcome.writes is not None]

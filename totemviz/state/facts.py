@@ -13,7 +13,7 @@ import msgspec
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
-from totemviz.state.node import GuestSnapshot, NodeSnapshot, ProcessWait
+from totemviz.state.node import STOPPED_STATES, GuestSnapshot, NodeSnapshot, ProcessWait
 from totemviz.state.watchdog import PASSING_CAUSES, WatchdogState, explain_late_update, read_watchdog
 from totemviz.trace import events as ev
 
@@ -372,4 +372,5 @@ def read_guest_fact(state: ClusterState, guest: GuestSnapshot) -> Fact:
         return Fact(Status.DOWN_WITH_ERROR, (guest.problem_node,), guest.problem)
     if not guest.stop_reason:
         return UNKNOWN_FACT
-    return Fact(Status.DOWN if guest.stop_reason in ("host", "crashed") else Status.STOPPED)
+    has_failed = guest.stop_reason in ("host", "crashed") and not (state.is_simulated and guest.state in STOPPED_STATES)
+    return Fact(Status.DOWN if has_failed else Status.STOPPED)
