@@ -184,3 +184,18 @@ def test_a_guest_that_fails_while_it_is_about_to_be_stopped_is_not_down():
     stop = do.RunHaManager(at=START, node=1, command="set vm:120 --state stopped")
     history = simulate(12, stop, do.CutPower(at=seconds(10.01), node=2), ha=HA)
     assert history.data.lanes[FactKey("vm:120", Component.GUEST)].current.labels[0] == "stopped"
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        do.FailSwitch(at=seconds(1), duration=seconds(60)),
+        do.KillProcess(at=START, node=2, process="pmxcfs"),
+        do.KillProcess(at=seconds(9.0004), node=2, process="pmxcfs"),
+    ],
+    ids=["no quorum", "no pmxcfs", "pmxcfs exits midway"],
+)
+def test_an_ha_command_whose_write_fails_is_shown_as_failed(fault):
+    history = simulate(20, fault, do.RunHaManager(at=seconds(9), node=2, command="crm-command arm-ha"))
+    assert "ha-manager arm-ha > command fails on B" in list_arrows(history)
+    assert ask_why(history, 20).first.body.action == fault.__struct_config__.tag

@@ -70,6 +70,12 @@ class WriteRules(NetworkRules, ProcessRules):
                 return Cause(blocked, "the write has to wait")
         return self._find_blocked_peer(event, body) or self._find_delay_in_ring(event, body)
 
+    def _why_tool_answered(self, event: Event, body: ev.ToolAnswered) -> Cause | None:
+        """Attribute the error message of a command to the write that has failed just before it."""
+        write = self.timeline[event.id - 1]
+        has_failed = isinstance(write.body, ev.WriteFinished) and (write.body.result or 0) < 0 < write.body.write
+        return Cause(write.id, "so") if has_failed and write.node == event.node else None
+
     def _find_blocked_peer(self, event: Event, body: ev.WriteFinished) -> Cause | None:
         """Find the block of another node's pmxcfs that has held up a synchronization for most of a write's wait."""
         if body.took_ns < BRIEF_NS or not self._is_simulated:

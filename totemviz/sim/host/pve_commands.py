@@ -79,7 +79,7 @@ class NextWrite(NamedTuple):
 
 
 class ErrorMessage(NamedTuple):
-    """A step in which the tool `command` prints `text`, because it fails although no system call has failed."""
+    """A step in which the tool `command` prints `text`, because it fails."""
 
     command: str
     text: str
@@ -239,7 +239,7 @@ def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
 def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram, tool: str) -> ClientProgram:
     """Run the command `protected` while holding the cluster-wide lock `name` (`PVE/Cluster.pm: $cfs_lock`).
 
-    `read_file` is used to check whether the lock exists. `tool` is the command that reports a timeout to the user.
+    `read_file` is used to check whether the lock exists. `tool` is the command that reports a lock error to the user.
 
     Returns:
         The result of `protected`, or a negative errno if the lock couldn't be acquired.
@@ -248,7 +248,7 @@ def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram, tool
     if result >= 0:
         result = yield from protected
         yield LockCall("delete", f"{LOCK_DIRECTORY}/{name}")
-    elif result == -Errno.ETIMEDOUT:
+    else:
         yield ErrorMessage(tool, format_lock_error(name, result))
     return result
 
@@ -261,7 +261,10 @@ def edit_ha_file(process: ClientProcess, path: str, transform: Callable[[bytes],
     """
 
     def edit() -> ClientProgram:
-        return (yield from file_set_contents(process, path, transform(process.read_file(path) or b"")))
+        result = yield from file_set_contents(process, path, transform(process.read_file(path) or b""))
+        if result < 0:
+            yield ErrorMessage("ha-manager", strerror(result))
+        return result
 
     return (yield from run_with_lock(process.read_file, "domain-ha", edit(), "ha-manager"))
 
