@@ -91,8 +91,9 @@ def is_upper_bound(sample: Sample, period: range, wait_ns: float) -> bool:
 
 
 def is_longest_wait(sample: Sample, wait_ns: float) -> bool:
-    """Return whether a node has waited this long for the token. The plot rounds to tenths of a second."""
-    return max(list_waits_ns(sample, range(sample.now_ns), sample.actual)) >= 0.99 * wait_ns - 50 * MS
+    """Return whether a node has waited this long for the token. From 1 s on, the plot rounds to tenths."""
+    rounding_ns = 50 * MS if wait_ns >= 1000 * MS else 0
+    return max(list_waits_ns(sample, range(sample.now_ns), sample.actual)) >= 0.99 * wait_ns - rounding_ns
 
 
 def is_forming(sample: Sample, _words: re.Match[str], column: range) -> bool:

@@ -241,3 +241,10 @@ def test_the_shortest_token_timeout_is_labeled_as_such_while_its_node_runs():
     assert "shortest token timeout 3.125 s" in draw(history, 200)
     assert not history.data.do_token_timeouts_differ(seconds(25))
     assert history.data.get_timeout_ns("token", seconds(25)) == seconds(6.125)
+
+
+def test_a_longest_wait_below_a_second_is_not_rounded():
+    history = simulate(9, do.DropToken(at=START))
+    peak_ns = history.data.token_waits.get_peak(START, history.end_ns)
+    assert peak_ns < seconds(1)
+    assert f"longest wait {round(peak_ns / 1e6)} ms" in draw(history)

@@ -314,7 +314,7 @@ class TokenPlot:
         y = max(self._top, self._top + self._height - math.ceil(peak_ns / self._row_ns))
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
         room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
-        duration = format_duration(round(peak_ns, -8) or peak_ns)
+        duration = format_duration(round(peak_ns, -8) if peak_ns >= SECOND else peak_ns)
         # A node without its own capture might have waited longer.
         label = f" longest wait {'seen ' * (surface.data.source is TimelineSource.CAPTURE)}{duration} "
         text, start = choose_label((label, f" {duration} "), room), column + 1
