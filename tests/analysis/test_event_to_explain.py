@@ -162,3 +162,16 @@ def test_a_dropped_token_is_explained_up_to_the_resend_that_replaces_it(delay_s)
     chain = ask_why(simulate(9, do.DropToken(at=seconds(5 + delay_s))), 9)
     (lost,) = (step.event.body for step in chain.steps if isinstance(step.event.body, ev.DatagramDropped))
     assert chain.last.node == lost.source
+
+
+def test_a_write_that_hangs_is_explained_by_the_failure_of_pmxcfs():
+    writes = (do.WriteFile(at=seconds(at_s), node=node) for at_s, node in ((6, 1), (7, 2)))
+    history = simulate(10, do.InjectDiskFault(at=START, node=2, fault="full"), *writes)
+    assert ask_why(history, 10).first.body.action == "disk_fault"
+
+
+@pytest.mark.parametrize("process", ["pmxcfs", "corosync"])
+def test_a_write_that_hangs_is_explained_by_a_pause_on_its_node(process):
+    pause = do.PauseProcess(at=START, node=2, process=process, duration=seconds(20))
+    history = simulate(7, pause, do.WriteFile(at=seconds(5.5), node=2))
+    assert ask_why(history, 7).first.body.action == "pause"

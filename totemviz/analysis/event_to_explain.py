@@ -7,7 +7,7 @@ from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.corosync.effects import ConfigReloaded
 from totemviz.narration.statements.guests import SHOW_RECOVERY_NS
 from totemviz.narration.statements.quorum import SHOW_LOST_WRITE_NS
-from totemviz.state.facts import DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status
+from totemviz.state.facts import BLOCKED_STATUSES, DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status
 from totemviz.totem.effects import Log
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -80,9 +80,20 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
     if not isinstance(latest.body, ev.Intervened):
         return latest_id
     end_id = min(current_id, timeline.position_at(latest.time_ns + RESULT_NS))
-    events = timeline.iter_range(latest_id, end_id + 1, routine=False)
-    results = (event for event in reversed([*events]) if _is_result(event.body) and is_due_to_action(event))
-    return next((event.id for event in results), max(recurring, default=latest_id))
+    events = [*timeline.iter_range(latest_id, end_id + 1, routine=False)]
+    results = (event for event in reversed(events) if _is_result(event.body) and is_due_to_action(event))
+    is_writing = any(isinstance(event.body, ev.WriteStarted) and event.cause == latest_id for event in events)
+    remaining = recurring or (_list_obstacles(history, latest.node, current) if is_writing else [])
+    return next((event.id for event in results), max(remaining, default=latest_id))
+
+
+def _list_obstacles(history: History, nodeid: int, current: ev.Event) -> list[int]:
+    """Return the IDs of the events since which pmxcfs or corosync on a node has been unable to handle a write."""
+    keys = FactKey(nodeid, Component.PMXCFS), FactKey(nodeid, Component.COROSYNC)
+    changes = (change for change in history.data.facts.changes if change.time_ns <= current.time_ns)
+    latest = {change.key: change for change in changes if change.key in keys}
+    stuck = (change.event for change in latest.values() if change.fact.status in {Status.FAILED, *BLOCKED_STATUSES})
+    return [event.id for event in stuck if event is not None and event.id <= current.id]
 
 
 def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | None:
