@@ -554,3 +554,10 @@ def test_views_match_a_shutdown_that_waits_for_a_migration() -> None:
 def test_views_match_overlapping_outages(later: str) -> None:
     run = make_run(40, (5, "Make the NIC", 3), (7, "Run any", 1, f"action={later}"))
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
+def test_views_match_a_command_that_is_discarded_during_a_migration() -> None:
+    migrate = "action=migrate_guest node=1 vmid=110 target="
+    run = make_run(35, (5, "Run any", 1, f"{migrate}2"), (15, "Run any", 1, f"{migrate}3"))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
