@@ -332,3 +332,13 @@ def test_headline_takes_the_links_of_the_qdevice_into_account(fault: str, senten
 def test_a_removal_is_blamed_on_the_fault_that_outlasts_a_brief_outage() -> None:
     session = simulate(20, "flap_link node=3 duration=1s at=9.5s", "partition nodes=3 at=10s")
     assert "C isolated > C removed" in list_arrows(index_world(session.world))
+
+
+def test_a_majority_of_restarted_nodes_can_split_while_the_last_survivor_is_isolated() -> None:
+    restarts = (
+        f"{action} node={node} at={at_s}s" for action, at_s in (("kill", 3), ("restart", 12)) for node in (2, 3)
+    )
+    session = simulate(35, *restarts, "partition nodes=1 at=11s", "partition nodes=2 at=22s")
+    kinds = [step.kind for step in index_world(session.world).steps if step.time_ns > 22 * SECOND]
+    assert "split" in kinds
+    assert "removed" not in kinds

@@ -86,6 +86,9 @@ class MembershipChanges:
         outsiders = running - self._cluster if self._cluster else set()  # These were added, but haven't joined yet.
         rejoined = self.departed & members if is_majority else set()
         self.departed = (self.departed | removed | left) - rejoined
+        if rejoined and state.is_simulated:  # The nodes that had left can form a majority without those that stayed.
+            stayed = running & self._former_members
+            self.departed |= {nodeid for nodeid in stayed if members.isdisjoint(state.nodes[nodeid].members)} - members
         is_merge = bool(body.joined) or not (state.is_simulated or state.is_from_logs)  # A capture can miss a split.
         return MembershipChange(
             removed=tuple(sorted(removed)),
