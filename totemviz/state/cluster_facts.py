@@ -266,11 +266,15 @@ class _Network:
                 return UNKNOWN_FACT
             return replace(self._describe_reports(nodeid, peers), is_inferred=True)
         fact = self._read_links(nodeid)
-        if fact.status is Status.KNET_LINK_DOWN and not state.is_simulated and _is_absent(node):
-            return replace(fact, is_inferred=True)  # Its own reports have ended, so only the peers tell about it now.
+        return fact if state.is_simulated else self._limit_to_evidence(node, fact)
+
+    def _limit_to_evidence(self, node: NodeSnapshot, fact: Fact) -> Fact:
+        """Return as much of a fact about a recorded node's links as the recording supports."""
+        state, nodeid = self._state, node.info.nodeid
+        if fact.status is Status.KNET_LINK_DOWN and _is_absent(node):
+            return replace(fact, is_inferred=True)  # The node no longer reports on its links, so only its peers do.
         # The reports about a removed node end with the processes that made them, which doesn't mean that it is back.
-        is_healthy = fact.status in (Status.LINKS_UP, Status.OTHER_LINKS_UP)
-        if state.is_simulated or not is_healthy:
+        if fact.status not in (Status.LINKS_UP, Status.OTHER_LINKS_UP):
             return fact
         running = {peer for peer, other in state.nodes.items() if other is not node and other.state != "DOWN"}
         reported = {peer for witness, peer, _ in state.host_links if witness == nodeid}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import UTC, datetime
 
 from totemviz.narration.formatting import format_round_duration
@@ -49,6 +50,17 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
             surface.put(start, y, label.center(end - start, "┄"), Tone.DIM)
             surface.put_name(y, choose_label(["┄ compressed", "┄ skipped"], surface.left - 1), Tone.FAINT)
             taken.update(() if is_tall else range(start, end))
+    _draw_ticks(surface, y, label_y, claim)
+    if is_cursor_visible:
+        if not is_tall or surface.is_clear(surface.left + surface.cursor_column, y):
+            surface.put(surface.cursor_column, y, "│" if is_tall else "▲", Tone.HEAD)
+        if is_tall:
+            canvas.put(surface.left + chip_column, label_y, chip, Tone.INK, Tone.HEAD, bold=True)
+
+
+def _draw_ticks(surface: RunCanvas, y: int, label_y: int, claim: Callable[[int, int], bool]) -> None:
+    """Draw the ticks in row `y`, and in row `label_y` each label for whose column and width `claim` returns True."""
+    is_tall = label_y > y
     label_count = 0
     for step_ns in _list_tick_steps(surface):
         for column, label in _list_ticks(surface, step_ns):
@@ -60,11 +72,6 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
                 label_count += 1
         if is_tall or label_count >= _MIN_LABELS:  # In one row, labels fit only between the compressed waits.
             break
-    if is_cursor_visible:
-        if not is_tall or surface.is_clear(surface.left + surface.cursor_column, y):
-            surface.put(surface.cursor_column, y, "│" if is_tall else "▲", Tone.HEAD)
-        if is_tall:
-            canvas.put(surface.left + chip_column, label_y, chip, Tone.INK, Tone.HEAD, bold=True)
 
 
 def _list_tick_steps(surface: RunCanvas) -> list[int]:
