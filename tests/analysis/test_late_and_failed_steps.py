@@ -177,7 +177,7 @@ def test_a_guest_that_is_stopped_on_request_during_its_recovery_is_no_longer_dow
     stop = do.RunHaManager(at=seconds(90), node=1, command="set vm:120 --state stopped")
     history = simulate(150, do.CutPower(at=START, node=2), stop, ha=HA)
     assert history.data.lanes[FactKey("vm:120", Component.GUEST)].current.labels[0] == "stopped"
-    assert list_arrows(history)[-1].endswith("> VM 120 left stopped")
+    assert list_arrows(history)[-1].endswith("> VM 120 kept stopped")
 
 
 def test_a_guest_that_fails_while_it_is_about_to_be_stopped_is_not_down():

@@ -88,7 +88,7 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
 
 
 def _list_obstacles(history: History, nodeid: int, current: ev.Event) -> list[int]:
-    """Return the IDs of the events since which pmxcfs or corosync on a node has been unable to handle a write."""
+    """Return the IDs of the events that left pmxcfs or corosync on a node unable to handle writes."""
     keys = FactKey(nodeid, Component.PMXCFS), FactKey(nodeid, Component.COROSYNC)
     changes = (change for change in history.data.facts.changes if change.time_ns <= current.time_ns)
     latest = {change.key: change for change in changes if change.key in keys}

@@ -102,7 +102,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
             armed. It is about 50 s in a healthy cluster, and 0 if a watchdog expired.
         downtime_s: The total time that each guest wasn't running, up to the end of the run.
         guests_down: The guests that aren't running at the end.
-        guests_stopped: Those of `guests_down` that HA keeps stopped on request.
+        guests_stopped: The guests in `guests_down` that HA keeps stopped on request.
         writes: How long writes to /etc/pve took, or None if there were none.
         longest_token_wait_s: The longest time that a node waited for the token. Below the token timeout, this is
             usually an idle pause. Above it, the node couldn't write for that long.

@@ -85,7 +85,7 @@ def _read_key(line: str) -> str:
 
 
 def select_line(content: bytes, key: str, occurrence: int = 0) -> str:
-    """Return a file's line with `key` after `occurrence` others with that key, or else its first line, or ""."""
+    """Return the line with `key`, skipping the first `occurrence` matches, or else the file's first line, or ""."""
     lines = _split_lines(content)
     matching = [line for line in lines if key in (_read_key(line), line.partition(":")[0])]
     return next(iter(matching[occurrence:] or lines), "")
@@ -110,7 +110,7 @@ def _index_lines(content: bytes) -> dict[tuple[str, int], str]:
 def choose_line(path: str, old: bytes, new: bytes, current: str) -> WatchedLine:
     """Return a line that a write changes from the content `old` to `new`.
 
-    A new line is preferred to a removed line, and that to a moved line. Among those, the key `current` comes first.
+    Prefer an added line, then a removed line, and then a moved line. Within each group, prefer the key `current`.
     """
     before, after = _index_lines(old), _index_lines(new)
     added = Counter(after.values()) - Counter(before.values())

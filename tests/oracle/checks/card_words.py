@@ -383,7 +383,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES HA lock (?:expires|has expired)": list_lock_expiries,
     "GUESTS config (?:moved|deleted|move requested|deletion requested)": list_config_removals,
     "GUESTS in recovery": reported(ev.HaStateChanged, lambda body, _: body.new == "recovery"),
-    "GUESTS left stopped": reported(ev.HaStateChanged, lambda body, _: body.new == "request_stop"),
+    "GUESTS kept stopped": reported(ev.HaStateChanged, lambda body, _: body.new == "request_stop"),
     "GUESTS HA error state": reported(ev.HaStateChanged, lambda body, _: body.new == "error"),
     "GUESTS started on NODES": reported(ev.GuestStarted, lambda body, _: not body.source),
     "GUESTS migrated to NODES": reported(ev.GuestStarted, lambda body, _: body.source),

@@ -173,7 +173,7 @@ REASONS: dict[str, Callable[..., bool]] = {
     "because HA considered that node offline": has_logged("node not online"),
     "because HA was disarmed": has_logged("is disarmed"),
     "because it would have changed nothing": has_logged("already|not disarmed"),
-    "because the guest's HA state changed first": has_logged("state changed from"),
+    "because the guest's HA state changed before the command could run": has_logged("state changed from"),
     "because it was invalid": has_logged("unable to parse"),
     "so it keeps its old settings": lambda line: (
         line.event.time_ns not in {event.time_ns for event in line.list_own(ev.TimeoutsChanged)}

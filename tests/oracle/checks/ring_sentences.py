@@ -568,7 +568,7 @@ CHECKED_ELSEWHERE = (
     r"The cluster is split into \d+ partitions, each with its own token",
     "@ will lose quorum (?:within|unless) .*|The watchdog will fence .*|The QDevice's vote keeps @ quorate",
     "The QDevice's vote keeps @ quorate only until that vote times out",
-    "The disks? on @ (?:(?:is|are) (?:full,|slower)|(?:has|have) I/O errors,|confirms? each fsync) .*",
+    "The disks? on @ (?:(?:is|are) (?:full and|slower)|(?:has|have) I/O errors,|confirms? each fsync) .*",
     "The nodes haven't formed a membership yet|Gather: @ starts to form a new membership",
     "Commit: @ accepts a new membership.*|Recovery: @ (?:resends|checks) .*",
     "@ forms a single-node membership|@ is now in a new membership of .*",

@@ -165,9 +165,9 @@ class WriteRules(NetworkRules, ProcessRules):
         return Cause(change, "pmxcfs hasn't synchronized yet") if body.mode == "LEAVE" and change > joined else None
 
     def _find_reason_for_sync(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Cause | None:
-        """Find the start of a completed synchronization, or the later membership or resume that it has waited for.
+        """Find the event that started a synchronization, or a later membership or resumed process that it waited for.
 
-        The chain of its last packet is no help, because that packet can end with an unrelated write.
+        The causes of its last packet aren't followed, because that packet might end with an unrelated write.
         """
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         if installed < 0 or not isinstance(self.timeline[event.cause].body, corosync.CpgDelivered):

@@ -73,7 +73,7 @@ class HaSteps:
         if (body.subject, body.new) == ("service", "recovery"):
             self._chain.add("guest_recovered", event).add_guest(event, body.name)
         elif (body.old, body.new) == ("recovery", "request_stop") and self._data.is_simulation:
-            self._chain.add("guest_left_stopped", event).add_guest(event, body.name)
+            self._chain.add("guest_kept_stopped", event).add_guest(event, body.name)
         elif (body.subject, body.new) == ("crm", "master") and self._data.source is not TimelineSource.CAPTURE:
             self._add_master_change(event)
         elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.

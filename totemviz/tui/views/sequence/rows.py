@@ -251,7 +251,7 @@ class RowBuilder:
         if has_timed_out or token == self._sent_tokens.get(event.node):
             row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
             is_canceled = event.cause == self._hold_cancel_event_id >= 0
-            row.note = f"{name} resends {'(hold cancel)' if is_canceled else 'the token'}.", Tone.DIM
+            row.note = f"{name} resends {'on request' if is_canceled else 'the token'}.", Tone.DIM
             row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
             if has_timed_out:
                 self._resent_token_seqs[event.node] = token.token_seq
