@@ -340,3 +340,14 @@ def test_summary_of_symptoms_names_each_of_them_with_all_its_nodes() -> None:
     summary = summarize_incident(diagnose(*(line.format(node) for line in lines for node in ("pve1", "pve2"))))
     assert "token timed out on pve1 and pve2" in summary, summary
     assert "pve1 and pve2 needed 8" in summary, summary
+
+
+def test_timeout_that_is_logged_after_a_reload_is_not_called_assumed() -> None:
+    reload = "00:01 pve1 corosync[5]: [CFG   ] Config reload requested by node 1"
+    timeout = (
+        "00:34 pve1 corosync[5]: [TOTEM ] A processor failed, forming new configuration: "
+        "token timed out (1650ms), waiting 1980ms for consensus."
+    )
+    lanes = draw_lanes(replay(*QUORATE_PAIR, reload, timeout, *REMOVAL))
+    assert "token timeout 1.65 s" in lanes
+    assert "assumed" not in lanes

@@ -38,7 +38,6 @@ class HistoryData:
 
     Attributes:
         start: The body of the run's first event, which has the settings.
-        are_timeouts_assumed: Whether a recording doesn't state the timeouts in `start`.
         has_node_list: Whether a corosync.conf lists the nodes of a simulation or a capture.
         names: The label of each node by its ID.
         added_ns: The time at which each node was added, by its ID. It omits the nodes that the run started with.
@@ -60,8 +59,8 @@ class HistoryData:
         self.source = (
             TimelineSource.SIMULATION if self.is_simulation else TimelineSource(detect_recording_source(graph.timeline))
         )
-        self.are_timeouts_assumed = graph.timeline[0].inferred
-        self.has_node_list = not self.are_timeouts_assumed and any(node.is_configured for node in self.start.nodes)
+        self._is_start_assumed = graph.timeline[0].inferred
+        self.has_node_list = not self._is_start_assumed and any(node.is_configured for node in self.start.nodes)
         self.names = {node.nodeid: node.letter or node.name for node in self.start.nodes}
         self.added_ns: dict[int, int] = {}
         self.facts = FactLog()
@@ -100,6 +99,10 @@ class HistoryData:
         `key` is the name of the timeout in corosync.conf, such as `token` or `consensus`.
         """
         return max(0, self._find_timeout_change(time_ns)[1].get(key, 0)) * MS
+
+    def are_timeouts_assumed(self, time_ns: int) -> bool:
+        """Return whether `get_timeout_ns` gives only the defaults for the virtual time `time_ns` of a recording."""
+        return self._is_start_assumed and self._find_timeout_change(time_ns) is self.timeout_changes[0]
 
     def do_token_timeouts_differ(self, time_ns: int) -> bool:
         """Return whether the running nodes had different token timeouts. `get_timeout_ns` then returns the shortest."""

@@ -193,6 +193,7 @@ class TokenPlot:
         """The token timeout in each column, or 0 if it is unknown."""
         self._is_shortest = [data.do_token_timeouts_differ(end_ns) for end_ns in ends_ns]
         """Whether the token timeout in each column is only the shortest of several."""
+        self._is_assumed = [data.are_timeouts_assumed(end_ns) for end_ns in ends_ns]
         self._scale_ns = data.get_timeout_ns("token", surface.cursor_ns) or max([SECOND, *self._waits_ns])
         level = max(int(height * 0.45 - 0.5), 1 if height > 1 else 0)
         self._row_ns = max(self._scale_ns / (level + 0.5), max(self._timeouts_ns) / (height - 0.5))
@@ -211,7 +212,7 @@ class TokenPlot:
     def _get_timeout_ns(self, time_ns: int) -> int:
         """Return the token timeout, or 0 if it is unknown. A capture shows the real waits, so it needs no guess."""
         data = self._surface.data
-        is_guess = data.are_timeouts_assumed and data.source is TimelineSource.CAPTURE
+        is_guess = data.are_timeouts_assumed(time_ns) and data.source is TimelineSource.CAPTURE
         return 0 if is_guess else data.get_timeout_ns("token", time_ns)
 
     def _to_y(self, wait_ns: float) -> int:
@@ -219,7 +220,8 @@ class TokenPlot:
 
     def _list_timeout_periods(self) -> list[tuple[int, range]]:
         """Return each token timeout in nanoseconds, or 0 if it is unknown, with the columns in which it applies."""
-        groups = groupby(range(len(self._timeouts_ns)), lambda x: (self._timeouts_ns[x], self._is_shortest[x]))
+        keys = [*zip(self._timeouts_ns, self._is_shortest, self._is_assumed, strict=True)]
+        groups = groupby(range(len(keys)), keys.__getitem__)
         return [(key[0], range(first := next(same), max(same, default=first) + 1)) for key, same in groups]
 
     def _get_normal_wait_ns(self, time_ns: int) -> float:
@@ -274,10 +276,10 @@ class TokenPlot:
         labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}")
         if self._is_shortest[columns.start]:
             labels = (f"shortest token timeout {limit}", f"shortest timeout {limit}", f"shortest {limit}")
-        if surface.data.are_timeouts_assumed:
+        if self._is_assumed[columns.start]:
             labels = (f"token timeout unknown, {limit} assumed", f"assumed timeout {limit}", "timeout ?")
         if not timeout_ns:
-            reason = "without corosync.conf" if surface.data.are_timeouts_assumed else "after the reload"
+            reason = "without corosync.conf" if self._is_assumed[columns.start] else "after the reload"
             labels = (f"the token timeout is unknown {reason}", "timeout unknown", "timeout ?")
         allowed = [column in columns for column in range(surface.axis.width)]
         y = min(self._to_y(timeout_ns or self._scale_ns), self._top + self._height - 2)  # Bars fill the bottom row.
@@ -307,10 +309,11 @@ class TokenPlot:
     def _label_peak(self, verdicts: list[_Wait]) -> range:
         """Write the longest wait if it is abnormal, and return the columns of that text if it is near the bottom."""
         surface, peak_ns = self._surface, max(self._waits_ns, default=0)
-        is_estimate = surface.data.facts.state.are_timeouts_assumed and surface.data.source is TimelineSource.LOG
-        if not peak_ns or is_estimate:  # An estimate would only repeat the assumed timeout.
+        if not peak_ns:
             return range(0)
         column = self._waits_ns.index(peak_ns)
+        if self._is_assumed[column] and surface.data.source is TimelineSource.LOG:
+            return range(0)  # The estimate would only repeat the assumed timeout.
         y = max(self._top, self._top + self._height - math.ceil(peak_ns / self._row_ns))
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
         room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
