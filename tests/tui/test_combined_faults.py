@@ -342,3 +342,15 @@ def test_a_majority_of_restarted_nodes_can_split_while_the_last_survivor_is_isol
     kinds = [step.kind for step in index_world(session.world).steps if step.time_ns > 22 * SECOND]
     assert "split" in kinds
     assert "removed" not in kinds
+
+
+def test_a_loss_of_quorum_is_also_traced_to_the_node_that_left_earlier() -> None:
+    session = simulate(25, "stop_services node=3 at=5s", "power_loss node=2 at=15s")
+    assert {"B removed > A no quorum", "C left cleanly > A no quorum"} <= {*list_arrows(index_world(session.world))}
+    assert "with B and C missing, A has no quorum" in explain_last(session, "quorum_changed")
+
+
+def test_a_loss_of_quorum_is_not_traced_to_a_node_whose_vote_would_not_help() -> None:
+    session = simulate(25, "stop_services node=5 at=5s", "partition nodes=1 at=15s", nodes=5)
+    arrows = [arrow for arrow in list_arrows(index_world(session.world)) if arrow.endswith("A no quorum")]
+    assert arrows == ["A removed > A no quorum"]

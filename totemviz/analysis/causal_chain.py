@@ -17,7 +17,13 @@ from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event, is_milestone
-from totemviz.narration.formatting import RETRANSMIT_TIMEOUT, format_collapsed_steps, format_duration, format_node
+from totemviz.narration.formatting import (
+    RETRANSMIT_TIMEOUT,
+    format_collapsed_steps,
+    format_duration,
+    format_node,
+    format_nodes,
+)
 from totemviz.pmxcfs.effects import LockExpired
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
@@ -214,14 +220,22 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
     if isinstance(event.body, DaemonExited) and event.body.old_conf:
         return f"{format_node(state, event.node)} has an older corosync.conf than the other nodes, so "
     if isinstance(event.body, QuorumChanged) and not event.body.quorate and state.is_simulated:
-        if isinstance(before.body, ev.LinkChanged):
-            return f"corosync has started on {format_node(state, event.node)} while the link is still down, and "
-        if state.qdevice is not None and not state.qdevice.powered:
-            return "while the QNetd host is off, "
+        return _describe_missing_votes(before.body, event.node, event.body, state)
     is_ha_step = isinstance(event.body, ev.HaStateChanged | ev.GuestStarted | LockExpired)
     if is_ha_step and before.time_ns + HA_DELAY_NS < min(event.time_ns, state.nodes[event.node].clock_catches_up_ns):
         return f"after the clock on {format_node(state, event.node)} was set back, "
     return ""
+
+
+def _describe_missing_votes(before: ev.Body, nodeid: int, verdict: QuorumChanged, state: ClusterState) -> str:
+    """Describe the votes that a node without quorum lacks, unless the previous step names them all."""
+    if isinstance(before, ev.LinkChanged):
+        return f"corosync has started on {format_node(state, nodeid)} while the link is still down, and "
+    qdevice = "while the QNetd host is off, " if state.qdevice is not None and not state.qdevice.powered else ""
+    missing = state.nodes.keys() - verdict.members
+    if isinstance(before, totem.MembershipInstalled) and before.left and missing.difference(before.left):
+        return f"{qdevice}with {format_nodes(state, sorted(missing))} missing, "
+    return qdevice
 
 
 def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:

@@ -60,6 +60,8 @@ class CausalIndex(IncrementalIndex):
         self._event_ids: dict[tuple[type, object], list[int]] = {}
         self._node_ids: dict[str, int] = {}
         """The node IDs by host name."""
+        self._votes: dict[int, int] = {}
+        """The votes with which each node was created, by node ID."""
         self._postponed_ids: dict[type, list[int]] = {kind: [] for kind in _POSTPONED_EVENTS}
 
     def _catch_up(self) -> None:
@@ -79,6 +81,7 @@ class CausalIndex(IncrementalIndex):
     def _add_nodes(self, event: Event, body: ev.RunStarted | ev.NodeAdded) -> None:
         infos = body.nodes if isinstance(body, ev.RunStarted) else (body.info,)
         self._node_ids |= {info.name: info.nodeid for info in infos}
+        self._votes |= {info.nodeid: info.votes for info in infos}
         self._add_keys(event, body)
 
     def _add_keys(self, event: Event, body: ev.Body) -> None:
@@ -223,6 +226,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
         event.node,
         (event.node, body.ring_id),
         "joined" if body.joined else "",
+        *((event.node, "left", nodeid) for nodeid in body.left),
     ),
     totem.StateEntered: _get_state_keys,
     totem.MessageSubmitted: lambda event, body, _: ((event.node, body.number),),
