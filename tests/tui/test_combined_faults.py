@@ -354,3 +354,9 @@ def test_a_loss_of_quorum_is_not_traced_to_a_node_whose_vote_would_not_help() ->
     session = simulate(25, "stop_services node=5 at=5s", "partition nodes=1 at=15s", nodes=5)
     arrows = [arrow for arrow in list_arrows(index_world(session.world)) if arrow.endswith("A no quorum")]
     assert arrows == ["A removed > A no quorum"]
+
+
+def test_a_frozen_guest_is_not_said_to_wait_for_quorum() -> None:
+    disarm = 'ha_manager node=1 command="crm-command disarm-ha freeze" at=5s'
+    session = simulate(50, disarm, "fail_switch duration=90s at=35s", "crash_guest node=2 at=45s")
+    assert "HA leaves the guest on B (state “freeze”) until HA is active there again." in read_headline(session)

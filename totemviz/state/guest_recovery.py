@@ -175,7 +175,7 @@ def _find_lasting_obstacle(
     state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]
 ) -> RecoveryObstacle | None:
     """Return an obstacle that doesn't depend on the locks or on the health of a particular node, or None."""
-    if guest.state not in ("ignored", "error") and not any(_can_be_quorate(state, nodeid) for nodeid in state.nodes):
+    if guest.state not in _OBSTACLE_BY_HA_STATE and not any(_can_be_quorate(state, nodeid) for nodeid in state.nodes):
         return RecoveryObstacle.NO_QUORUM
     home = state.nodes[guest.home]
     is_lrm_back = home in members and home.lrm_state not in ("", "stopped") and not home.is_shutting_down
