@@ -6,13 +6,15 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 from itertools import pairwise
-from textwrap import wrap
+from textwrap import TextWrapper
 from typing import Any
 
 import msgspec
 
+from totemviz.narration.formatting import wrap_around
+
 DEFAULT_WIDTH = 80
-_NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
+_COMMAND = re.compile("`[^`]+`")
 _STEP_NUMBER = re.compile(r"\d+\. ")
 
 
@@ -137,15 +139,8 @@ def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:
 
 def _wrap_text(text: str, width: int, prefix: str = "", indent: str = "") -> list[str]:
     """Wrap text without breaking host names or commands in backticks, so that they can be copied."""
-    lines = wrap(
-        re.sub("`[^`]+`", lambda command: command[0].replace(" ", _NO_BREAK_SPACE), text),
-        width,
-        initial_indent=prefix,
-        subsequent_indent=indent,
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
-    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
+    wrapper = TextWrapper(width, prefix, indent, break_long_words=False, break_on_hyphens=False)
+    return wrap_around(_COMMAND, text, wrapper)
 
 
 def render_markdown(report: Report) -> Iterator[str]:

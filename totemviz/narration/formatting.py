@@ -6,10 +6,12 @@ For complete descriptions of events, see `totemviz.narration.event_text`.
 
 from __future__ import annotations
 
+import re
 import tomllib
 from collections.abc import Collection, Iterable
 from datetime import UTC, datetime
 from pathlib import Path
+from textwrap import TextWrapper
 
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.pmxcfs.linux_errno import get_errno_name, strerror
@@ -25,6 +27,8 @@ DEFAULT_WINDOW_SIZE = TOTEM_KEYS["window_size"].default or 50
 ALL_NODES = 0
 MAX_LISTED_NODES = 5
 """Maximum number of nodes that are listed individually. Longer lists use ranges."""
+
+_NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
 RULE_NAMES = {
     "total_order": "total order",
@@ -256,3 +260,9 @@ def format_sentence(text: str, names: Collection[str] = ()) -> str:
     text = text.removesuffix(".")
     is_name = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s") in (*names, "corosync", "pmxcfs", "sbd", "systemd")
     return f"{text if is_name else text[:1].upper() + text[1:]}."
+
+
+def wrap_around(phrase: re.Pattern[str], text: str, wrapper: TextWrapper) -> list[str]:
+    """Wrap text into lines without breaking at a space inside a match of `phrase`."""
+    lines = wrapper.wrap(phrase.sub(lambda match: match[0].replace(" ", _NO_BREAK_SPACE), text))
+    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-import textwrap
 from collections.abc import Sequence
+from textwrap import TextWrapper
 
 from textual.reactive import var
 
+from totemviz.narration.formatting import wrap_around
 from totemviz.narration.headline import NarrationTopics, select_statements
 from totemviz.narration.watched_value_text import describe_watched_values
 from totemviz.sanitize import escape_controls
@@ -19,8 +20,7 @@ from totemviz.tui.views.cluster.scene_builder import is_too_fast_to_follow
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 
 _MIN_INDENTED_WIDTH = 60
-_NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
-_SPACE_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:[mµ]?s|min)\b)")
+_NUMBER_WITH_UNIT = re.compile(r"\d (?:[mµ]?s|min)\b")
 
 
 def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> list[str]:
@@ -70,8 +70,7 @@ def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tup
 
 def _wrap(text: str, width: int, max_lines: int | None = None) -> list[str]:
     """Wrap text without separating a number from its unit."""
-    lines = textwrap.wrap(_SPACE_BEFORE_UNIT.sub(_NO_BREAK_SPACE, text), width, max_lines=max_lines, placeholder=" …")
-    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
+    return wrap_around(_NUMBER_WITH_UNIT, text, TextWrapper(width, max_lines=max_lines, placeholder=" …"))
 
 
 class NarrationBar(CanvasWidget):
