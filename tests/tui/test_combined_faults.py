@@ -283,7 +283,7 @@ def test_a_shutdown_that_waits_for_a_migration_is_said_to_be_overdue() -> None:
     assert read_headline(session).startswith("B is shutting down.")
     session.advance(20 * SECOND)
     assert read_headline(session).startswith("The shutdown of B still hasn't finished after 59 s.")
-    assert "HA doesn't start guests or migrations on B" in read_headline(session)
+    assert "HA doesn't start or migrate the guest while B" in read_headline(session)
 
 
 def test_the_token_is_not_said_to_keep_circulating_between_the_outages_of_a_nic() -> None:

@@ -471,7 +471,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         "freeze" in claim.ha_states
     ),
     "HA is moving <guests> to another node": lambda claim: claim.ha_states & {"migrate", "relocate"},
-    "HA doesn't start guests or migrations on <nodes> during the shutdown": lambda claim: claim.sample.is_shutting_down(
+    "HA doesn't start or migrate <guests> while <nodes> is shutting down": lambda claim: claim.sample.is_shutting_down(
         claim.node.nodeid
     ),
     "HA needs /etc/pve on <nodes>, but the disk there hangs": lambda claim: claim.node.is_disk_hung,

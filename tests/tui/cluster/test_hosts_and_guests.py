@@ -67,7 +67,7 @@ def test_guest_that_a_shutdown_stopped_is_not_about_to_be_restarted() -> None:
     session = simulate(7, do.ShutDownNode(at=at(6), node=2), ha=True)
     while session.world.guests.list_running(2):
         session.advance(at(0.5))
-    assert "HA doesn't start guests or migrations on B during the shutdown." in read_narration(session)
+    assert "HA doesn't start or migrate the guest while B is shutting down." in read_narration(session)
 
 
 def test_only_the_latest_ha_master_is_labeled() -> None:
