@@ -33,21 +33,29 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
         _draw_split(canvas, scene, layout, left, right)
     for ring in scene.rings if scene.layers else ():
         if ring.packet and (Layer.MESSAGES in scene.layers or ring.packet.label.tone is Tone.MEMBERSHIP):
-            _draw_packet(canvas, ring.packet, layout)
+            _draw_packet(canvas, scene, ring.packet, layout)
 
 
 def draw_link_labels(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
     """Write the fault of each node's link below its card. Call this after `draw_ring`, whose token has a margin."""
-    rows = layout.plan.rows
-    if LayoutRow.NETWORK not in rows:
+    if LayoutRow.NETWORK not in layout.plan.rows:
         return
-    y = rows.get(LayoutRow.STEMS, rows[LayoutRow.NETWORK])
+    for nodeid, region in _place_link_labels(scene, layout).items():
+        label = scene.nodes[nodeid].link
+        canvas.put(region.x, region.y, label.fit(layout.plan.width), label.tone, bold=label.tone is Tone.PROBLEM)
+        canvas.hotspots.append(Hotspot(region, "link", link=scene.faulty_links.get(nodeid)))
+
+
+def _place_link_labels(scene: ClusterScene, layout: CardLayout) -> dict[int, Region]:
+    """Return where each link label goes, by node ID. A low view has no stems, so the labels are on the cable."""
+    plan, regions = layout.plan, {}
+    y = plan.rows.get(LayoutRow.STEMS, plan.rows[LayoutRow.NETWORK])
     for nodeid, node in scene.nodes.items():
         if node.link:
-            text = node.link.fit(layout.plan.width)
-            x = min(layout.find_middle(nodeid), layout.columns[nodeid] + layout.plan.width - len(text))
-            canvas.put(x, y, text, node.link.tone, bold=node.link.tone is Tone.PROBLEM)
-            canvas.hotspots.append(Hotspot(Region(x, y, len(text), 1), "link", link=scene.faulty_links.get(nodeid)))
+            width = len(node.link.fit(plan.width))
+            x = min(layout.find_middle(nodeid), layout.columns[nodeid] + plan.width - width)
+            regions[nodeid] = Region(x, y, width, 1)
+    return regions
 
 
 def _are_cables_of_interest(scene: ClusterScene, ring: RingScene) -> bool:
@@ -120,7 +128,7 @@ def _draw_split(canvas: Canvas, scene: ClusterScene, layout: CardLayout, left: i
     canvas.hotspots.append(Hotspot(Region(start, y, end - start, 1), "partition", link=(left, right)))
 
 
-def _draw_packet(canvas: Canvas, packet: PacketScene, layout: CardLayout) -> None:
+def _draw_packet(canvas: Canvas, scene: ClusterScene, packet: PacketScene, layout: CardLayout) -> None:
     """Draw the route of a multicast, and one copy on the last stretch before each node that will receive it."""
     rows, tone = layout.plan.rows, packet.label.tone
     y, source_x = rows[LayoutRow.NETWORK], layout.find_middle(packet.source)
@@ -132,15 +140,19 @@ def _draw_packet(canvas: Canvas, packet: PacketScene, layout: CardLayout) -> Non
     all_stems = sorted(map(layout.find_middle, layout.columns))
     for x in all_stems:
         canvas.put(x, y, "┷" if stems[0] < x < stems[-1] and x not in stems else "", tone)
+    link_labels = [region for region in _place_link_labels(scene, layout).values() if region.y == y]
     for target_x in map(layout.find_middle, packet.targets):
         goes_right = target_x > source_x
-        previous_x = all_stems[all_stems.index(target_x) + (-1 if goes_right else 1)]
-        stretch = abs(target_x - previous_x)
+        left, right = sorted((target_x, all_stems[all_stems.index(target_x) + (-1 if goes_right else 1)]))
+        left = max([left, *(region.right - 1 for region in link_labels if region.x <= left)])
+        right = min([right, *(region.x for region in link_labels if region.x > left)])
+        if (stretch := right - left) < 9:
+            continue  # The link labels leave no room for even a sequence number.
         label = packet.label.fit(stretch - 7)
         text = f"{label} ▸" if goes_right else f"◂ {label}"
         slack = max(0, stretch - cell_len(text) - 5)
         offset = round(slack * (packet.progress if goes_right else 1 - packet.progress))
-        x = min(target_x, previous_x) + 2 + offset
+        x = left + 2 + offset
         canvas.put_chip(x, y, text, tone)
         term = "join message" if packet.label.kind == "join" else "multicast"
         canvas.hotspots.append(Hotspot(Region(x, y, cell_len(text) + 2, 1), term, event_id=packet.event_id))
