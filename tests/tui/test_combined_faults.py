@@ -8,6 +8,7 @@ import pytest
 
 from tests.analysis.histories import index_world, list_arrows
 from tests.sim.runs import find_events
+from tests.tui.cluster.test_combined_states import draw
 from tests.tui.harness import drive
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
@@ -360,3 +361,10 @@ def test_a_frozen_guest_is_not_said_to_wait_for_quorum() -> None:
     disarm = 'ha_manager node=1 command="crm-command disarm-ha freeze" at=5s'
     session = simulate(50, disarm, "fail_switch duration=90s at=35s", "crash_guest node=2 at=45s")
     assert "HA leaves the guest on B (state “freeze”) until HA is active there again." in read_headline(session)
+
+
+def test_a_node_that_still_reaches_the_qdevice_is_not_called_isolated() -> None:
+    session = simulate(25, "partition nodes=1 keep_qnetd=true at=5s", nodes=2, qdevice=True)
+    history = index_world(session.world)
+    assert history.describe(history.steps[0]) == ("A", "split off")
+    assert "no quorum" in draw(session) and "isolated" not in draw(session)

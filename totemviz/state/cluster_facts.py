@@ -15,7 +15,7 @@ from totemviz.state.node import NodeSnapshot
 from totemviz.state.outdated_facts import SAME_MOMENT_NS
 from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_rings
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import count_votes
+from totemviz.state.votes import count_votes, is_cut_off
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
@@ -350,16 +350,9 @@ class _Network:
         return nodeid != ev.WORLD and count > 0 and count >= len(nodes) - (nodeid in nodes)
 
     def _is_isolated(self, node: NodeSnapshot) -> bool:
-        nodeid, links = node.info.nodeid, self._state.links
         if node.get_silence(self._now_ns) == "cut off":
             return True
-        if not self._cuts[nodeid]:
-            return False
-        peers = {*self._state.nodes, *([] if self._state.qdevice is None else [ev.WORLD])} - {nodeid}
-        if not peers <= self._cuts[nodeid].keys():
-            return False
-        pairs = (pair for peer in peers for pair in ((nodeid, peer), (peer, nodeid)))
-        return all(pair in links and links[pair].cut for pair in pairs)
+        return bool(self._cuts[node.info.nodeid]) and is_cut_off(self._state, node.info.nodeid)
 
     def _is_to_blame(self, faults: _Faults, nodeid: int) -> bool:
         """Return whether a node has a fault with all of its peers, or a problem that explains the faults it has."""

@@ -145,7 +145,7 @@ def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether a node is alone in its membership, although corosync might be working on another node.
 
     A node that has just started is alone until its links come up, which doesn't count. A simulated node also isn't
-    isolated if one of its links works in either direction, even if that link leads to a node that is down.
+    isolated if one of its links works in either direction, even if it leads to the QNetd host or a node that is down.
     """
     if node.state != "OPERATIONAL" or len(node.members) != 1 or node.is_starting(now_ns) or node.are_members_assumed:
         return False

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.state.cluster import ClusterState
 from totemviz.state.stall_detection import STALL_NS
+from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 QDEVICE_TIMEOUT_NS = 30 * SECOND
@@ -130,6 +131,7 @@ def list_network_partitions(state: ClusterState) -> list[tuple[int, ...]]:
 
 
 def is_cut_off(state: ClusterState, nodeid: int) -> bool:
-    """Return whether the links between a node and all other nodes are cut in both directions."""
-    pairs = (pair for peer in state.nodes if peer != nodeid for pair in ((nodeid, peer), (peer, nodeid)))
+    """Return whether a node's links to all other nodes and to the QNetd host are cut in both directions."""
+    peers = (*state.nodes, *([] if state.qdevice is None else [ev.WORLD]))
+    pairs = (pair for peer in peers if peer != nodeid for pair in ((nodeid, peer), (peer, nodeid)))
     return all(pair in state.links and state.links[pair].cut for pair in pairs)

@@ -157,7 +157,8 @@ def list_partitions(sample: Sample, words: re.Match[str]) -> list[Report]:
         side = {*event.body.arguments["nodes"]}
         nodeids = side - {"qnetd"}
         is_named = len(nodeids) == int(re.search(r"\d+", names)[0]) if named is None else nodeids == named
-        if is_named and ("qnetd" in side) == bool(words["qdevice"]) and (len(side) == 1) == ("isolated" in words[0]):
+        is_alone = len(side) == 1 and not event.body.arguments.get("keep_qnetd")
+        if is_named and ("qnetd" in side) == bool(words["qdevice"]) and is_alone == ("isolated" in words[0]):
             changes = (
                 each for each in sample.list_events(ev.LinkChanged) if each.id < event.id or each.cause == event.id
             )

@@ -89,8 +89,8 @@ def is_removed(shown: Shown) -> bool:
 
 def is_isolated(shown: Shown) -> bool:
     """Return whether a node is alone and without quorum, and each of its links is cut in both directions."""
-    node, incoming = shown.node, shown.node.list_links(outgoing=False)
-    is_cut = all(link.cut and incoming[peer].cut for peer, link in node.list_links(outgoing=True).items())
+    node = shown.node
+    is_cut = all(link.cut for pair, link in node.world.network.links.items() if node.nodeid in pair)
     return is_cut and False in node.quorum_verdicts and len(node.ring.members) == 1
 
 
