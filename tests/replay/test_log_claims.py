@@ -351,3 +351,23 @@ def test_timeout_that_is_logged_after_a_reload_is_not_called_assumed() -> None:
     lanes = draw_lanes(replay(*QUORATE_PAIR, reload, timeout, *REMOVAL))
     assert "token timeout 1.65 s" in lanes
     assert "assumed" not in lanes
+
+
+LATE_TOKEN = "00:33 pve1 corosync[5]: [TOTEM ] Token has not been received in 2250 ms"
+FAST_RESTART = (
+    "00:35 pve1 corosync[5]: [QUORUM] Sync members[2]: 1 2",
+    "00:35 pve1 corosync[5]: [TOTEM ] A new membership (1.e) was formed. Members joined: 2 left: 2",
+    "00:35 pve1 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 2",
+)
+
+
+@pytest.mark.parametrize(("lines", "overdue_s"), [((LATE_TOKEN, *FAST_RESTART), 34), ((LATE_TOKEN,), 32)])
+def test_member_without_a_log_is_not_shown_as_running_while_the_token_is_overdue(
+    lines: tuple[str, ...], overdue_s: int
+) -> None:
+    timeline = replay(*QUORATE_PAIR, *lines, f"01:30 {SYNCED}")
+    screen = draw_cluster(timeline, overdue_s)
+    assert "The token is overdue on pve1" in screen
+    assert "(inferred)" not in screen.partition("\n")[2] and "≈ running" not in screen
+    for time_s in (29, 40):
+        assert "operational (inferred)" in draw_cluster(timeline, time_s)

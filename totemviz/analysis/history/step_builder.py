@@ -427,6 +427,8 @@ class StepBuilder:
             self._chain.add_on_node("capture_gap", event, []).detail = format_duration(body.lasted_ns)
 
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
+        if body.is_logged_wait:
+            return  # The warning or the timeout that reports it has a step.
         kind, chain = _KINDS_BY_SILENCE.get(body.silence_kind, "node_silent"), self._chain
         if body.until_ns == ev.UNKNOWN and kind in ("token_late", "token_held"):
             kind = "token_stopped"

@@ -213,7 +213,7 @@ def report_silent_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement]
         yield NodesSilent(silent, all(state.nodes[nodeid].get_silence(now_ns) == "cut off" for nodeid in silent))
     elif event is not None and isinstance(event.body, ev.NodeSilent) and event.body.is_ongoing_at(now_ns):
         # A delay is dated back to the last token that was on time.
-        is_ahead = not event.body.is_attributed and now_ns - event.time_ns < STALL_NS
+        is_ahead = not (event.body.is_attributed or state.is_from_logs) and now_ns - event.time_ns < STALL_NS
         yield TokenDelayAhead(event) if is_ahead else EventOccurred(event)
 
 

@@ -31,6 +31,7 @@ from totemviz.replay.logs.node_ids_and_timeouts import (
     has_known_timeouts,
     infer_timeouts_ms,
 )
+from totemviz.replay.logs.token_waits import find_unexplained_waits
 from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -73,8 +74,9 @@ def build_log_timeline(events: LogEvents) -> Timeline:
     )
     writer = _DraftWriter(Timeline(), drafts[0].time_ns)
     writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not has_known_timeouts(history))
-    gaps = find_log_gaps(drafts, started.timeouts_ms) if events.has_times else ()
-    for draft in _add_implied_membership(sorted((*drafts, *gaps), key=attrgetter("order"))):
+    if events.has_times:
+        drafts += (*find_log_gaps(drafts, started.timeouts_ms), *find_unexplained_waits(drafts, started.timeouts_ms))
+    for draft in _add_implied_membership(sorted(drafts, key=attrgetter("order"))):
         writer.write(draft)
     return writer.timeline
 
@@ -502,4 +504,6 @@ def _is_sign_of_failure(body: ev.Body) -> bool:
             return True
         case ev.QdeviceVoted(vote="withheld") | DaemonExited(reason="unexpectedly"):
             return True
-    return isinstance(body, ev.WatchdogExpired | ev.NodeSilent | ev.ProcessBlocked | ev.NicChanged | ev.DiskFaulted)
+        case ev.NodeSilent():
+            return not body.is_logged_wait
+    return isinstance(body, ev.WatchdogExpired | ev.ProcessBlocked | ev.NicChanged | ev.DiskFaulted)

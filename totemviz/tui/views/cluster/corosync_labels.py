@@ -85,7 +85,7 @@ class CorosyncLabels:
                 return silent, NO_LABEL
             duration = format_countdown(silent_ns)
             return silent, create_label("no_packets", Tone.PROBLEM, f"no packets for {duration}", duration)
-        if not node.state or node.is_missed_by_ha:
+        if not node.state or node.is_missed_by_ha or (self._state.is_from_logs and node.is_suspected(self._now_ns)):
             return self._label_missing_state(), NO_LABEL
         if stall:
             duration = format_countdown(self._now_ns - stall.since_ns)

@@ -1,0 +1,81 @@
+"""Detection of the logged waits for the token that no finding attributes to a node.
+
+While the token is overdue, the latest membership no longer shows that its members are running.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator
+from operator import attrgetter
+
+from totemviz.corosync.effects import DaemonExited
+from totemviz.replay.logs.events_from_lines import DraftEvent
+from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
+from totemviz.totem.states import GatherReason
+from totemviz.trace import events as ev
+from totemviz.units import MS, SECOND
+
+_FAILURES = (ev.NodeSilent, ev.NodeFenced, ev.NodePoweredOff, DaemonExited)
+_TIME = attrgetter("time_ns")
+
+
+def find_unexplained_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[DraftEvent]:
+    """Yield a `NodeSilent` event for each such wait, which names the members that log nothing during it.
+
+    Args:
+        drafts: The events of all nodes in time order.
+        timeouts_ms: The timeouts at the start of the logs.
+    """
+    lines: defaultdict[int, list[DraftEvent]] = defaultdict(list)
+    for draft in drafts:
+        if isinstance(draft.body, Log):
+            lines[draft.node].append(draft)
+    failures = [draft for draft in drafts if isinstance(draft.body, _FAILURES)]
+    covered_ns = 0
+    for ring, sign, since_ns, until_ns in _iter_waits(drafts, timeouts_ms):
+        assert isinstance(ring.body, MembershipInstalled)
+        if since_ns < covered_ns or any(_lasts(each, since_ns) for each in _select(failures, ring.time_ns, until_ns)):
+            continue
+        # The other members can log the same wait a little later.
+        quiet = (node for node in ring.body.members if not _select(lines[node], since_ns, sign.time_ns + SECOND))
+        if nodes := tuple(quiet):
+            covered_ns, body = until_ns, ev.NodeSilent(nodes, "one of them", ev.UNKNOWN, since_ns, until_ns)
+            yield DraftEvent(since_ns, sign.position - 0.5, sign.node, body, inferred=True)
+
+
+def _lasts(failure: DraftEvent, time_ns: int) -> bool:
+    """Return whether a failure hasn't ended before `time_ns`. Only a silence can end without a new membership."""
+    return not isinstance(failure.body, ev.NodeSilent) or failure.body.is_ongoing_at(time_ns)
+
+
+def _iter_waits(
+    drafts: list[DraftEvent], timeouts_ms: dict[str, int]
+) -> Iterator[tuple[DraftEvent, DraftEvent, int, int]]:
+    """Yield (membership, warning or timeout, start, end) for each wait that began in a known membership.
+
+    A wait lasts until the membership that reports a failed node, if there is one. Otherwise, it ends with its line.
+    """
+    rings: dict[int, DraftEvent] = {}
+    removals = [draft for draft in drafts if isinstance(draft.body, MembershipInstalled) and draft.body.unannounced]
+    for draft in drafts:
+        body, waited_ns = draft.body, 0
+        if isinstance(body, MembershipInstalled):
+            rings[draft.node] = draft
+        elif isinstance(body, ev.TimeoutsChanged):
+            timeouts_ms = body.timeouts_ms or timeouts_ms
+        elif isinstance(body, Log):
+            waited_ns = body.token_wait_ns or 0
+        elif isinstance(body, StateEntered) and body.reason == GatherReason.TOKEN_LOST_OPERATIONAL:
+            waited_ns = timeouts_ms["token"] * MS
+        since_ns = draft.time_ns - waited_ns
+        if waited_ns and not draft.inferred and (ring := rings.get(draft.node)) and ring.time_ns < since_ns:
+            limit_ns = since_ns + (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS + SECOND
+            own = (removal for removal in _select(removals, draft.time_ns, limit_ns) if removal.node == draft.node)
+            yield ring, draft, since_ns, next(own, draft).time_ns
+
+
+def _select(drafts: list[DraftEvent], first_ns: int, last_ns: int) -> list[DraftEvent]:
+    """Return the sorted drafts from `first_ns` up to and including `last_ns`."""
+    return drafts[bisect_left(drafts, first_ns, key=_TIME) : bisect_right(drafts, last_ns, key=_TIME)]
