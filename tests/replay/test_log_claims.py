@@ -371,3 +371,21 @@ def test_member_without_a_log_is_not_shown_as_running_while_the_token_is_overdue
     assert "(inferred)" not in screen.partition("\n")[2] and "≈ running" not in screen
     for time_s in (29, 40):
         assert "operational (inferred)" in draw_cluster(timeline, time_s)
+
+
+@pytest.mark.parametrize(
+    ("line", "card", "reason"),
+    [
+        ("got crm command: relocate vm:105 pve2", "relocate vm:105 pve2", "receives the command 'relocate vm:105"),
+        ("node 'pve1': state changed from 'online' => 'maintenance'", "enters maintenance", "into maintenance mode"),
+        ("node 'pve2': state changed from 'maintenance' => 'online'", "leaves maintenance", "out of maintenance mode"),
+    ],
+)
+def test_relocation_is_attributed_to_a_command_or_to_maintenance_mode(line: str, card: str, reason: str) -> None:
+    request = "service 'vm:105': state changed from 'started' to 'relocate'  (node = pve1, target = pve2)"
+    history = read_history(ERROR_CLEARED[0], *(f"01:00 pve1 pve-ha-crm[7]: {text}" for text in (line, request)))
+    (relocation,) = (step for step in history.steps if step.kind == "guest_relocated")
+    assert [history.describe(cause)[1] for cause in relocation.causes] == [card]
+    explanation = "\n".join(explain_event(history.timeline, relocation.event_id))
+    assert reason in explanation
+    assert "you:" not in explanation

@@ -172,7 +172,8 @@ def _label_nodes_in_intervention(body: ev.Intervened, state: ClusterState) -> st
 
 
 def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -> str:
-    return f"{'scenario' if body.is_scripted else 'you'}: {_label_nodes_in_intervention(body, state)}"
+    text = _label_nodes_in_intervention(body, state)
+    return f"{'scenario' if body.is_scripted else 'you'}: {text}" if state.is_simulated else text
 
 
 def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterState) -> str:

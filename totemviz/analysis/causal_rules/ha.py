@@ -344,11 +344,19 @@ class HaRules(MembershipRules, WriteRules):
         vmid = body.name.partition(":")[2]
         actions = [("ha_manager", vmid), _NODE_COMMAND, *([("migrate_guest", vmid)] if body.new == "migrate" else [])]
         command = self._find_latest(ev.Intervened, actions, event, HA_DELAY_NS)
-        if command <= previous and body.new in ("migrate", "relocate") and self._is_simulated:
+        if command <= previous and body.new in ("migrate", "relocate"):
+            if not self._is_simulated:
+                return self._find_logged_maintenance(event)
             if reason := self._find_reason_to_move(event, body, previous):
                 return reason
             command = self._find_latest(ev.Intervened, actions, event, event.time_ns)  # It waits for a working master.
         return Cause(command, "the HA master reads the request") if command > previous else None
+
+    def _find_logged_maintenance(self, event: Event) -> Cause | None:
+        """Find a node that entered or left maintenance mode in the round in which the HA master moves a guest."""
+        change = self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, ROUND_S * SECOND // 2)
+        is_maintenance = change >= 0 and self.timeline[change].body.is_maintenance
+        return Cause(change, "so") if is_maintenance else None
 
     def _find_reason_to_move(self, event: Event, body: ev.HaStateChanged, previous: int) -> Cause | None:
         """Find why the HA master moves a guest without a command. `previous` is the guest's last change of state."""
@@ -378,8 +386,7 @@ class HaRules(MembershipRules, WriteRules):
 
     def _find_change_of_availability(self, event: Event, body: ev.HaStateChanged) -> Cause:
         """Find the command or the membership that made the HA master see a node online or in maintenance mode."""
-        is_maintenance = "maintenance" in (body.old, body.new)
-        command = self._find_previous(ev.Intervened, _NODE_COMMAND, event) if is_maintenance else -1
+        command = self._find_previous(ev.Intervened, _NODE_COMMAND, event) if body.is_maintenance else -1
         if body.new == "maintenance":
             other = self._find_previous(ev.Intervened, ("shutdown", self._node_ids.get(body.name)), event)
         else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from totemviz.analysis.causal_index import AVAILABILITY_STATES
 from totemviz.analysis.causal_rules.cause import BECAUSE
 from totemviz.analysis.causal_rules.ha import MAX_LOCK_EXPIRY_NS
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
@@ -78,7 +79,9 @@ class HaSteps:
             self._add_master_change(event)
         elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
             self._chain.add("guest_given_up", event).add_guest(event, body.name)
-        elif body.new in MIGRATING_STATES and self._is_stopped(body.name):  # A live migration has its own step.
+        elif body.is_maintenance and not self._data.is_simulation:  # A simulation shows the command.
+            self._add_maintenance(event, body)
+        elif body.new in MIGRATING_STATES and self._is_relocation(event, body):  # A live migration has its own step.
             self._chain.add("guest_relocated", event).add_guest(event, body.name)
         elif body.old in MIGRATING_STATES and self._data.facts.state.guests[body.name].migration_failed_ns >= 0:
             self._chain.add("migration_failed", event).add_guest(event, body.name)
@@ -94,9 +97,17 @@ class HaSteps:
         elif previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
             self._chain.add_on_node("master_changed", event, self._chain.find_recent(["removed"], since_ns, [previous]))
 
-    def _is_stopped(self, guest: str) -> bool:
-        """Return whether a guest of a simulation isn't running on any node."""
-        return self._data.is_simulation and not self._data.facts.state.guests[guest].runs_on
+    def _add_maintenance(self, event: ev.Event, body: ev.HaStateChanged) -> None:
+        """Add a step for a node that enters maintenance mode, or returns from it to normal operation."""
+        if body.new in AVAILABILITY_STATES:
+            nodes = [nodeid for nodeid, name in self._data.names.items() if name == body.name]
+            self._chain.add("maintenance_began" if body.new == "maintenance" else "maintenance_ended", event, nodes)
+
+    def _is_relocation(self, event: ev.Event, body: ev.HaStateChanged) -> bool:
+        """Return whether HA moves a simulated guest that isn't running, or relocates a logged one for a known cause."""
+        if self._data.is_simulation:
+            return not self._data.facts.state.guests[body.name].runs_on
+        return body.new == "relocate" and bool(self._chain.find_causes(event, can_add=False))
 
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
         if body.source and self._data.is_simulation:

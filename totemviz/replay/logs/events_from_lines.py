@@ -41,6 +41,7 @@ _STARTUP_S = 10
 _STATES: dict[str, str] = {line: line.split()[1] for line in catalog.STATE_ENTERED if "OPERATIONAL" not in line}
 """The states that debug lines report. The line about the operational state precedes the one that gives the ring."""
 _LRM_STATES = {"wait_for_agent_lock", "active", "maintenance", "lost_agent_lock"}
+_GUEST_COMMANDS = ("migrate ", "relocate ", "stop ")
 _MODES = {mode.text: mode.name for mode in DfsmMode}
 _LEVELS = {"err": LogLevel.ERROR, "critical": LogLevel.CRITICAL, "warn": LogLevel.WARNING} | {
     str(level): level for level in LogLevel
@@ -459,6 +460,9 @@ def _read_ha_line(entry: LogEntry) -> ev.Body | None:
         return ev.LrmStateChanged("", "stopped") if is_lrm else ev.HaStateChanged("crm", entry.node, "", "stopped")
     if template in catalog.HA_NODE_STATE or template in catalog.GUEST_STATE:
         return ev.HaStateChanged("node" if template in catalog.HA_NODE_STATE else "service", *values[:3])
+    if template in catalog.CRM_COMMAND and values[0].startswith(_GUEST_COMMANDS):
+        text = f"the HA master receives the command '{values[0]}'"
+        return ev.Intervened("ha_manager", text, arguments={"command": f"crm-command {values[0]}"})
     if template in catalog.GUEST_STARTED:
         return ev.GuestStarted(values[0])
     if template in catalog.GUEST_STOPPED:
