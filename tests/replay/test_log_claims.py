@@ -389,3 +389,9 @@ def test_relocation_is_attributed_to_a_command_or_to_maintenance_mode(line: str,
     explanation = "\n".join(explain_event(history.timeline, relocation.event_id))
     assert reason in explanation
     assert "you:" not in explanation
+
+
+def test_loss_of_quorum_is_certain_even_if_its_line_has_no_timestamp() -> None:
+    lines = (*(line.removeprefix("00:00 ") for line in ISOLATION), f"Jan 05 10:00:00 {SYNCED}")
+    timeline = build_log_timeline(derive_timeline_events(diagnose_text("\n".join(lines))))
+    assert "pve1 has no quorum" in render_headline(fold(timeline))

@@ -110,13 +110,14 @@ class QueueLevelChanged(Observation, frozen=True, gc=False, tag="queue_level_cha
     percent: int
 
 
-class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
+class QuorumChanged(Observation, frozen=True, tag="quorum_changed", omit_defaults=True):
     """Corosync notified its clients of the quorum state, after a new membership or after quorum was gained or lost.
 
     Attributes:
         votes: The votes that this partition has.
         quorum: The number of votes that are needed for quorum.
         members: The node IDs of the members.
+        is_undated: Whether a log line without a timestamp states the change, so only its time can be inferred.
     """
 
     quorate: bool
@@ -125,6 +126,7 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
     quorum: int
     ring_id: RingId
     members: tuple[int, ...]
+    is_undated: bool = False
 
 
 class VotesChanged(Observation, frozen=True, tag="votes_changed"):

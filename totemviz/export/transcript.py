@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from totemviz.corosync.effects import DaemonExited
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.debugger.idle_rotations import is_idle_rotation_event
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_count
@@ -33,7 +33,7 @@ MAX_DISPLAYED_BYTES = 16
 OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
-    (Intervened, "arguments"),
+    *((Intervened, "arguments"), (QuorumChanged, "is_undated")),
 }
 """The (body type, field) pairs that transcripts omit.
 

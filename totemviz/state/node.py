@@ -544,7 +544,7 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_quorum_changed(self, event: ev.Event, body: corosync.QuorumChanged) -> None:
         """Record the node's quorum status and vote counts, as reported by votequorum."""
-        self.quorate, self.is_quorum_inferred = body.quorate, event.inferred
+        self.quorate, self.is_quorum_inferred = body.quorate, event.inferred and not body.is_undated
         self.quorum_ring_id = body.ring_id
         self.votes = body.votes
         self.expected_votes = body.expected_votes

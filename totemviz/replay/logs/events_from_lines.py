@@ -332,7 +332,8 @@ class _LineReader:
             ring_id, members = self._ring_ids.get(host.name, NO_RING), self._members.get(host.name, ())
             if quorate and entry.process != COROSYNC:  # The lines about the new membership are missing too.
                 ring_id, members = UNLOGGED_RING, ()
-            yield QuorumChanged(quorate, ev.UNKNOWN, ev.UNKNOWN, ev.UNKNOWN, ring_id, members), False
+            is_undated = entry.time_ns == NO_TIME
+            yield QuorumChanged(quorate, ev.UNKNOWN, ev.UNKNOWN, ev.UNKNOWN, ring_id, members, is_undated), False
 
     def _read_totem_line(self, entry: LogEntry, host: HostLog) -> Iterator[tuple[ev.Body, bool]]:
         template, ring_id = entry.template, self._ring_ids.get(host.name, NO_RING)
