@@ -279,7 +279,7 @@ def test_quorum_of_a_smaller_membership_is_unknown_until_its_synchronization_end
 
 
 def test_list_of_guests_from_a_log_does_not_look_complete() -> None:
-    assert "including ● VM 105" in draw_cluster(replay(*QUORATE_PAIR, ERROR_CLEARED[0]), 1)
+    assert "● VM 105 (others unknown)" in draw_cluster(replay(*QUORATE_PAIR, ERROR_CLEARED[0]), 1)
 
 
 def test_guest_that_is_down_is_listed_on_its_fenced_node() -> None:

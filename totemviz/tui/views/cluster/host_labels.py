@@ -100,9 +100,8 @@ def create_not_recorded_label(state: ClusterState) -> Label:
 
 def _mark_as_incomplete(label: Label) -> Label:
     """Return a label that lists guests, reworded to show that the node might have more guests."""
-    wordings = tuple(form.format(wording) for wording in label.wordings for form in ("including {}", "{} …"))
-    unaffected = (*label.unaffected, *(f"including {start}" for start in label.unaffected))
-    return label._replace(wordings=wordings, unaffected=unaffected)
+    endings = " (others unknown)", " …"
+    return label._replace(wordings=tuple(wording + ending for wording in label.wordings for ending in endings))
 
 
 def _format_guests(guests: list[GuestSnapshot]) -> tuple[str, str]:
