@@ -175,3 +175,30 @@ def test_a_write_that_hangs_is_explained_by_a_pause_on_its_node(process):
     pause = do.PauseProcess(at=START, node=2, process=process, duration=seconds(20))
     history = simulate(7, pause, do.WriteFile(at=seconds(5.5), node=2))
     assert ask_why(history, 7).first.body.action == "pause"
+
+
+@pytest.mark.slow
+def test_a_pending_reset_is_explained_instead_of_a_later_recovery_or_an_old_action():
+    actions = do.CutLinks(at=START, nodes=(3,)), do.SetLinkDelay(at=seconds(25), delay=seconds(0.002))
+    history = simulate(70, *actions, do.RestoreLinks(at=seconds(63)), ha=HA)
+    assert history.steps[-1].is_recovery
+    assert [ask_why(history, at_s).first.time_ns for at_s in (28, 40)] == [seconds(25), START]
+    assert isinstance(ask_why(history, 70).last.body, ev.WatchdogExpired)
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [do.PauseProcess(at=START, node=3, process="pmxcfs", duration=seconds(30)), do.CutPower(at=START, node=3)],
+    ids=["pause", "power loss"],
+)
+def test_a_lasting_problem_is_explained_instead_of_a_write_that_succeeded_a_while_ago(fault):
+    history = simulate(18, fault, do.WriteFile(at=seconds(15), node=1))
+    assert isinstance(ask_why(history, 15.9).last.body, ev.WriteFinished)
+    assert ask_why(history, 18).first.time_ns == START
+
+
+def test_a_pending_reset_is_not_blamed_on_an_earlier_problem_of_the_node():
+    pause = do.PauseProcess(at=START, node=2, process="corosync", duration=seconds(8))
+    kill = do.KillProcess(at=seconds(20), node=2, process="watchdog-mux")
+    history = simulate(25, pause, kill, do.WriteFile(at=seconds(22), node=1), ha=HA)
+    assert ask_why(history, 25).first.body.action == "kill"

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
+from totemviz.analysis.causal_rules.ha import HA_DELAY_NS
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.corosync.effects import ConfigReloaded
 from totemviz.narration.statements.guests import SHOW_RECOVERY_NS
 from totemviz.narration.statements.quorum import SHOW_LOST_WRITE_NS
+from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status
 from totemviz.totem.effects import Log
 from totemviz.trace import events as ev
@@ -18,7 +22,12 @@ DIRECT_EFFECT_NS = SECOND
 RESULT_NS = 60 * SECOND
 """The longest time from a harmless intervention to its result. The HA daemons need several rounds to move a guest."""
 
+NEWS_NS = 10 * SECOND
+"""For this long, a new fault or its latest effect takes precedence over a pending reset."""
+
 MAX_SEARCH_STEPS = 500
+
+_UNFED_STATUSES = Status.NOT_UPDATED, Status.UPDATE_OVERDUE, Status.COUNTING_DOWN, Status.EXPIRED
 
 
 def find_event_to_explain(history: History, current_id: int, picked_id: int = -1) -> int:
@@ -27,8 +36,9 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
     This is the current event if the user picked it, or if it directly follows from an intervention or an incident.
     Otherwise, the current event is routine, and the result is whichever came last: a step of an incident, or the result
     of an intervention. A problem that remains takes precedence over a repair, a rejoin, or an intervention without a
-    result. The restart of a guest takes precedence over a repair or a rejoin for as long as the headline reports it. If
-    nothing at all has happened, the result is the current event again.
+    result. The restart of a guest takes precedence over a repair or a rejoin for as long as the headline reports it.
+    Like the headline, the result soon returns to a pending reset, and from a successful write to any lasting problem.
+    If nothing at all has happened, the result is the current event again.
 
     Args:
         history: The history of the run, which must be up to date.
@@ -49,51 +59,97 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
     if latest_id < 0:
         return current_id
     latest = timeline[latest_id]
+    if isinstance(latest.body, ev.NodeFenced) and current.time_ns == latest.time_ns:
+        return latest_id  # If no node is left, the processes that the reset has ended remain the last events.
+    is_direct = current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and not isinstance(current.body, Log)
+    if is_direct and _follows(history, current, latest_id):
+        return current_id
+    topic: ev.Event = timeline[_find_outcome(history, current, latest, earlier)]
+    step, age_ns = history.data.chain.by_event.get(topic.id), current.time_ns - topic.time_ns
+    is_harmless_write = step is None and latest_id not in steps and isinstance(topic.body, ev.WriteFinished)
+    is_news = age_ns < (DIRECT_EFFECT_NS if is_harmless_write else NEWS_NS) and not (step and step.is_recovery)
+    if is_news or not history.data.is_simulation:  # A recording might not show the end of a problem.
+        return topic.id
+    problems = _list_threats(history, current, earlier)
+    if is_harmless_write and not problems:
+        problems = _list_open_problems(history, current, earlier) or _list_departures(history, current, earlier)
+    return max(problems, default=topic.id)
 
-    def follows(event: ev.Event) -> bool:
-        return any(cause.id == latest_id for cause, _ in graph.trace_back(event.id, MAX_SEARCH_STEPS))
+
+def _follows(history: History, event: ev.Event, cause_id: int) -> bool:
+    return any(cause.id == cause_id for cause, _ in history.graph.trace_back(event.id, MAX_SEARCH_STEPS))
+
+
+def _find_outcome(history: History, current: ev.Event, latest: ev.Event, earlier: list[IncidentStep]) -> int:
+    """Return the ID of what has come of `latest`, an intervention or one of the `earlier` steps, by `current`."""
+    timeline, graph = history.timeline, history.graph
 
     def is_due_to_action(result: ev.Event) -> bool:
         if not isinstance(result.body, ev.WriteFinished):
-            return follows(result)
+            return _follows(history, result, latest.id)
         # The result of a write can also be due to an earlier action, such as a slow network.
         return any(isinstance(cause.body, ev.Intervened) for cause, _ in graph.trace_back(result.id, MAX_SEARCH_STEPS))
 
-    if isinstance(latest.body, ev.NodeFenced) and current.time_ns == latest.time_ns:
-        return latest_id  # If no node is left, the processes that the reset has ended remain the last events.
-    if current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and not isinstance(current.body, Log) and follows(current):
-        return current_id
     recurring = [
         step.event_id
         for step in earlier
         if step.is_problem and any(latest.time_ns < time_ns <= current.time_ns for time_ns in step.repeats_ns)
     ]
-    step = history.data.chain.by_event.get(latest_id)
+    step = history.data.chain.by_event.get(latest.id)
     if step is not None and step.is_recovery:
         restarts = [
             one.event_id
             for one in earlier
             if one.kind == "guest_restarted" and current.time_ns - one.time_ns < SHOW_RECOVERY_NS
         ]
-        if topics := _list_open_problems(history, current) or recurring or restarts:
+        if topics := _list_open_problems(history, current, earlier) or recurring or restarts:
             return max(topics)
     if not isinstance(latest.body, ev.Intervened):
-        return latest_id
-    end_id = min(current_id, timeline.position_at(latest.time_ns + RESULT_NS))
-    events = [*timeline.iter_range(latest_id, end_id + 1, routine=False)]
+        return latest.id
+    end_id = min(current.id, timeline.position_at(latest.time_ns + RESULT_NS))
+    events = [*timeline.iter_range(latest.id, end_id + 1, routine=False)]
     results = (event for event in reversed(events) if _is_result(event.body) and is_due_to_action(event))
-    is_writing = any(isinstance(event.body, ev.WriteStarted) and event.cause == latest_id for event in events)
-    remaining = recurring or (_list_obstacles(history, latest.node, current) if is_writing else [])
-    return next((event.id for event in results), max(remaining, default=latest_id))
+    is_writing = any(isinstance(event.body, ev.WriteStarted) and event.cause == latest.id for event in events)
+    remaining = recurring or (_list_obstacles(history, [latest.node], current) if is_writing else [])
+    return next((event.id for event in results), max(remaining, default=latest.id))
 
 
-def _list_obstacles(history: History, nodeid: int, current: ev.Event) -> list[int]:
-    """Return the IDs of the events that left pmxcfs or corosync on a node unable to handle writes."""
-    keys = FactKey(nodeid, Component.PMXCFS), FactKey(nodeid, Component.COROSYNC)
-    changes = (change for change in history.data.facts.changes if change.time_ns <= current.time_ns)
-    latest = {change.key: change for change in changes if change.key in keys}
-    stuck = (change.event for change in latest.values() if change.fact.status in {Status.FAILED, *BLOCKED_STATUSES})
+def _find_facts(history: History, current: ev.Event) -> dict[FactKey, FactChange]:
+    """Return the beginning of each fact that holds at the time of an event."""
+    return {change.key: change for change in history.data.facts.changes if change.time_ns <= current.time_ns}
+
+
+def _list_obstacles(history: History, nodeids: Iterable[int], current: ev.Event) -> list[int]:
+    """Return the IDs of the events that left pmxcfs or corosync on some nodes unable to handle writes."""
+    keys = {FactKey(nodeid, daemon) for nodeid in nodeids for daemon in (Component.PMXCFS, Component.COROSYNC)}
+    changes = (change for key, change in _find_facts(history, current).items() if key in keys)
+    stuck = (change.event for change in changes if change.fact.status in {Status.FAILED, *BLOCKED_STATUSES})
     return [event.id for event in stuck if event is not None and event.id <= current.id]
+
+
+def _list_threats(history: History, current: ev.Event, steps: list[IncidentStep]) -> list[int]:
+    """Return the event IDs of the faults that have stopped the updates of a watchdog, and of the steps since then."""
+    stopped_ns: dict[int | str, int] = {}
+    for change in history.data.facts.changes:
+        if change.key.component is Component.WATCHDOG and change.time_ns <= current.time_ns:
+            if change.fact.status in _UNFED_STATUSES:
+                stopped_ns.setdefault(change.key.owner, change.time_ns)
+            else:
+                stopped_ns.pop(change.key.owner, None)
+    faults = (step for step in steps if step.is_problem or (step.type.role is StepRole.ACTION and not step.is_recovery))
+    return [
+        step.event_id
+        for step in faults
+        for since_ns in (stopped_ns[node] for node in step.nodes if node in stopped_ns)
+        if since_ns - HA_DELAY_NS <= step.last_ns and (step.time_ns <= since_ns or step.type.place == "watchdog")
+    ]
+
+
+def _list_departures(history: History, current: ev.Event, steps: list[IncidentStep]) -> list[int]:
+    """Return the event IDs of the steps in which nodes left the membership, unless it is complete again."""
+    statuses = {change.fact.status for change in _find_facts(history, current).values()}
+    is_incomplete = bool(statuses & {Status.INCOMPLETE, Status.SPLIT})
+    return [step.event_id for step in steps if is_incomplete and step.kind in ("removed", "split", "left")]
 
 
 def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | None:
@@ -116,22 +172,20 @@ def _is_side_effect(step: IncidentStep) -> bool:
     )
 
 
-def _list_open_problems(history: History, current: ev.Event) -> list[int]:
-    """Return the IDs of the events behind the guests that are down or run twice, and the watchdogs that count down."""
+def _list_open_problems(history: History, current: ev.Event, steps: list[IncidentStep]) -> list[int]:
+    """Return the IDs of the events behind pending resets, stuck daemons, and guests that are down or run twice."""
     outages: dict[FactKey, int] = {}
-    threatened: set[int | str] = set()
     for change in (change for change in history.data.facts.changes if change.time_ns <= current.time_ns):
-        if change.key.component is Component.WATCHDOG:
-            (threatened.add if change.fact.status is Status.COUNTING_DOWN else threatened.discard)(change.key.owner)
-        elif change.fact.status not in GUEST_OUTAGES | DUPLICATE_STATUSES:
+        if change.fact.status not in GUEST_OUTAGES | DUPLICATE_STATUSES:
             outages.pop(change.key, None)
         elif change.event is not None:
             outages.setdefault(change.key, change.event.id)
     down = {key.owner for key in outages}
-    problems = (step for step in history.steps if step.is_problem)
-    threats = (step.event_id for step in problems if threatened.intersection(step.nodes) or down & {*step.guests})
+    problems = (step.event_id for step in steps if step.is_problem and down & {*step.guests})
+    threats = _list_threats(history, current, steps)
     stops = (history.graph.find_guest_stop(str(guest), current) for guest in down)
-    return [event_id for event_id in (*outages.values(), *stops, *threats) if event_id <= current.id]
+    found = [event_id for event_id in (*outages.values(), *stops, *problems, *threats) if event_id <= current.id]
+    return found or _list_obstacles(history, history.data.names if history.data.is_simulation else (), current)
 
 
 def _is_result(body: ev.Body) -> bool:
