@@ -12,7 +12,7 @@ from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import StepRole
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
-from totemviz.sim.scenario import HaSpec
+from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.trace import events as ev
 
 HA = HaSpec(nodes=(1, 2, 3))
@@ -162,6 +162,15 @@ def test_a_dropped_token_is_explained_up_to_the_resend_that_replaces_it(delay_s)
     chain = ask_why(simulate(9, do.DropToken(at=seconds(5 + delay_s))), 9)
     (lost,) = (step.event.body for step in chain.steps if isinstance(step.event.body, ev.DatagramDropped))
     assert chain.last.node == lost.source
+
+
+@pytest.mark.parametrize(("nodes", "count"), [(2, 3), (3, 3), (3, 4)])
+def test_a_resent_token_is_not_blamed_on_the_loss_of_an_older_token(nodes, count):
+    history = simulate(9, do.DropToken(at=START, count=count), cluster=ClusterSpec(nodes=nodes))
+    (_, first), *_ = find_events(history.timeline, ev.DatagramDropped, after_s=4)
+    timers = find_events(history.timeline, ev.TimerExpired, after_s=5)
+    blamed = [history.graph.trace_back(event.id)[1][0].body for event, body in timers if "token re" in body.timer]
+    assert {body.source for body in blamed if isinstance(body, ev.DatagramDropped)} == {first.source}
 
 
 def test_a_write_that_hangs_is_explained_by_the_failure_of_pmxcfs():

@@ -6,7 +6,7 @@ import re
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable
 from posixpath import basename
-from typing import Any
+from typing import Any, TypeVar
 
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
@@ -15,11 +15,13 @@ from totemviz.state.fact_log import BRIEF_NS
 from totemviz.state.facts import CLEAN_EXIT_REASONS
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
-from totemviz.totem.wire import Mcast, WireError, decode
+from totemviz.totem.wire import Mcast, Token, WireError, decode
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.trace.incremental_index import IncrementalIndex
 from totemviz.trace.timeline import Timeline
+
+_Message = TypeVar("_Message", Mcast, Token)
 
 FOREIGN_NODE_REASONS = (
     GatherReason.FOREIGN_MESSAGE_OPERATIONAL,
@@ -114,20 +116,21 @@ class CausalIndex(IncrementalIndex):
         return found if found >= 0 and before.time_ns - self.timeline[found].time_ns <= window_ns else -1
 
 
-def decode_mcast(body: ev.Body) -> Mcast | None:
-    """Return the multicast in a `DatagramSent` body, or None for any other body or message."""
+def decode_sent(body: ev.Body, kind: type[_Message]) -> _Message | None:
+    """Return the message of this type in a `DatagramSent` body, or None for any other body or message."""
     try:
         message = decode(body.data) if isinstance(body, ev.DatagramSent) else None
     except WireError:
         return None
-    return message if isinstance(message, Mcast) else None
+    return message if isinstance(message, kind) else None
 
 
 def _get_dropped_keys(event: Event, body: ev.DatagramDropped, timeline: Timeline) -> tuple[object, ...]:
     """Return the index keys of a dropped packet: `token`, or a message's sequence number."""
     if body.kind in ("orf_token", "memb_commit_token"):
         return ("token",)
-    message = decode_mcast(timeline[body.sent].body) if body.kind == "mcast" and 0 <= body.sent < event.id else None
+    is_mcast = body.kind == "mcast" and 0 <= body.sent < event.id
+    message = decode_sent(timeline[body.sent].body, Mcast) if is_mcast else None
     return (message.seq,) if message is not None else ()
 
 

@@ -8,12 +8,13 @@ from itertools import pairwise
 
 from totemviz.analysis.causal_index import (
     CausalIndex,
-    decode_mcast,
+    decode_sent,
 )
 from totemviz.analysis.causal_rules.cause import Cause
 from totemviz.corosync import effects as corosync
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.totem import effects as totem
+from totemviz.totem.wire import Mcast, Token
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.units import SECOND
@@ -45,9 +46,9 @@ class NetworkRules(CausalIndex):
     def _why_datagram_sent(self, event: Event, body: ev.DatagramSent) -> Cause | None:
         """Attribute a retransmitted message to the loss of the original."""
         is_original = event.cause >= 0 and isinstance(self.timeline[event.cause].body, totem.MessageOrdered)
-        message = decode_mcast(body) if body.kind == "mcast" and not is_original else None
+        message = decode_sent(body, Mcast) if body.kind == "mcast" and not is_original else None
         lost = self._find_lost_message(message.seq, event) if message is not None else -1
-        first = decode_mcast(self.timeline[self.timeline[lost].body.sent].body) if lost >= 0 else None
+        first = decode_sent(self.timeline[self.timeline[lost].body.sent].body, Mcast) if lost >= 0 else None
         is_same = first is not None and message is not None and first.ring_id == message.ring_id
         return Cause(lost, "it was lost") if is_same else None
 
@@ -181,10 +182,28 @@ class NetworkRules(CausalIndex):
                 return None
         elif body.timer != _TOKEN_RETRANSMIT_TIMER:
             return None
-        lost = self._find_previous(ev.DatagramDropped, "token", event)
-        if lost > event.cause:
+        if (lost := self._find_lost_token(event)) >= 0:
             return Cause(lost, "no node has the message")
         return self._find_block_at_deadline(event, body) if body.timer == _TOKEN_LOSS_TIMER else None
+
+    def _find_lost_token(self, expiry: Event) -> int:
+        """Return the ID of the loss of the newest token while a timer ran, or -1.
+
+        The other nodes also resend older tokens, whose loss makes no difference.
+        """
+        latest = lost = self._find_previous(ev.DatagramDropped, "token", expiry)
+        installed = self._find_previous(totem.MembershipInstalled, expiry.node, expiry)
+        token_seqs: dict[int, int] = {}
+        while lost > expiry.cause >= 0 and installed >= 0:
+            drop = self.timeline[lost]
+            token = decode_sent(self.timeline[drop.body.sent].body, Token) if 0 <= drop.body.sent < lost else None
+            if token is not None and token.ring_id == self.timeline[installed].body.ring_id:
+                token_seqs[lost] = token.token_seq
+            lost = self._find_previous(ev.DatagramDropped, "token", drop)
+        if not token_seqs:  # A ring that is still forming has another ID.
+            return latest if latest > expiry.cause else -1
+        newest = max(token_seqs, key=token_seqs.__getitem__)
+        return newest if token_seqs[newest] >= getattr(self.timeline[expiry.cause].body, "token_seq", 0) else -1
 
     def _find_block_at_deadline(self, event: Event, body: ev.TimerExpired) -> Cause:
         """Find the block that kept corosync from reading the token until its timer was overdue."""
