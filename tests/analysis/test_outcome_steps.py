@@ -38,6 +38,13 @@ def test_a_lost_write_has_a_card_at_the_time_at_which_the_last_node_drops_it():
     assert list_lines(history, 16)[-1] == f"(at this point, no node has the write to {write.path})"
 
 
+def test_the_explanation_of_a_lost_write_names_the_page_cache_unless_the_disk_skips_syncs():
+    note = "(the write was only in the page cache on B, and not yet on its disk)"
+    assert list_lines(cut_power_after_write(), 16)[-2] == note
+    lies = (do.InjectDiskFault(at=START, node=node, fault="lies") for node in (1, 2))
+    assert note not in list_lines(cut_power_after_write(*lies), 16)
+
+
 def test_a_lost_write_has_a_card_before_the_nodes_have_synchronized():
     whole = cut_power_after_write()
     history = History(whole.timeline)

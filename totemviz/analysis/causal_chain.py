@@ -194,10 +194,20 @@ def narrate_chain(
         yield step.event, (f"→ {later}{connector}{text}" if index else text)
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
-    for write in past.state.files.stored.values():
-        if write.is_acknowledged and not (write.holders or write.is_lost):
-            yield None, f"(at this point, no node has the write to {write.path})"
-            break
+    yield from ((None, f"({note})") for note in _describe_missing_write(chain.last, past))
+
+
+def _describe_missing_write(event: ev.Event, cursor: Cursor) -> Iterator[str]:
+    """Yield notes about an acknowledged write that no node has after an event. `cursor` must be on that event."""
+    state = cursor.state
+    missing = (each for each in state.files.stored.values() if each.is_acknowledged and not each.holders)
+    if (write := next((each for each in missing if not each.is_lost), None)) is None:
+        return
+    before = cursor.fork(cursor.timeline, event.id - 1).state.files.stored.get(write.write)
+    node = state.nodes[event.node] if before is not None and event.node in before.holders else None
+    if node is not None and node.is_powered_off and node.disk_fault != "lies":
+        yield f"the write was only in the page cache on {format_node(state, event.node)}, and not yet on its disk"
+    yield f"at this point, no node has the write to {write.path}"
 
 
 def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterState) -> str:
