@@ -368,3 +368,19 @@ def test_a_node_that_still_reaches_the_qdevice_is_not_called_isolated() -> None:
     history = index_world(session.world)
     assert history.describe(history.steps[0]) == ("A", "split off")
     assert "no quorum" in draw(session) and "isolated" not in draw(session)
+
+
+@pytest.mark.parametrize(
+    ("write_s", "relation", "kind"),
+    [
+        (5.1, "the write can't complete until the votes are counted", "state_entered"),
+        (12, "the write had to wait for it", "quorum_changed"),
+    ],
+    ids=["times out", "completes"],
+)
+def test_a_write_that_waits_for_the_vote_count_is_traced_to_it(write_s: float, relation: str, kind: str) -> None:
+    faults = "qdevice_power power=off at=5s", "stop_services node=4 at=5s", f"write node=1 at={write_s}s"
+    history = index_world(simulate(18, *faults, nodes=4, qdevice=True).world)
+    (finished,) = (event for event, body in find_events(history.timeline, ev.WriteFinished) if body.write > 0)
+    _, (cause, found) = history.graph.trace_back(finished.id, 2)
+    assert (found, ev.get_event_kind(cause.body)) == (relation, kind)
