@@ -16,6 +16,7 @@ from totemviz.sim.world import World
 from totemviz.totem.effects import TotemTimer
 from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import OPERATIONAL
+from totemviz.trace.events import WatchdogExpired
 from totemviz.units import MS, SECOND
 
 TOLERANCE_NS = 2 * SECOND
@@ -224,6 +225,12 @@ class Actual(NamedTuple):
         silent_s = self.host.processes.wall_s - min(client.last_keepalive_s for client in mux._clients.values())
         may_warn = silent_s > 10 or (self.is_blocked("pmxcfs") and self.is_disk_hung)
         return {"counting"} if silent_s > 25 else {"armed", "counting"} if may_warn else {"armed"}
+
+    @property
+    def has_watchdog_client_expired(self) -> bool:
+        """Whether a timeout is the reason for the pending reset, rather than a daemon that has died or is frozen."""
+        cause = self.host.ha.watchdog.reset_cause
+        return cause >= 0 and isinstance(body := self.world.timeline[cause].body, WatchdogExpired) and body.silent_s > 0
 
     @property
     def must_warn_of_reset(self) -> bool:

@@ -7,6 +7,7 @@ import pytest
 from tests.state.test_fact_log import A, C, Cluster
 from totemviz.corosync.effects import DaemonExited
 from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
+from totemviz.state.facts import Component, Status
 from totemviz.state.watchdog import FenceCause, Watchdog, WatchdogState, find_next_watchdog_change_ns, read_watchdog
 from totemviz.totem.effects import StateEntered
 from totemviz.trace import events as ev
@@ -174,6 +175,21 @@ def test_reason_of_an_expiry(cluster: Cluster, jumped_s_ago: int, silent_s: int,
     cluster.wait(jumped_s_ago)
     cluster.add(C, ev.WatchdogExpired(silent_s))
     assert cluster.log.state.nodes[C].expiry_reason == reason
+
+
+@pytest.mark.parametrize(
+    ("earlier", "status"),
+    [
+        ([ev.WatchdogExpired(61)], Status.EXPIRED),
+        ([ev.WatchdogExpired(0)], Status.RESET_DUE),
+        ([], Status.RESET_DUE),
+        ([ev.WatchdogExpired(61), ev.WatchdogChanged("idle")], Status.RESET_DUE),
+    ],
+    ids=["a timeout", "a client dies", "watchdog-mux dies", "watchdog-mux dies after a restart"],
+)
+def test_only_a_timeout_counts_as_expired(cluster: Cluster, earlier: list[ev.Observation], status: Status) -> None:
+    cluster.add(C, *earlier, ev.WatchdogChanged("expired", cluster.now_ns + 10 * SECOND))
+    assert cluster.get(C, Component.WATCHDOG).status is status
 
 
 def test_crm_hangs_on_a_failed_pmxcfs_so_its_older_update_counts(cluster: Cluster) -> None:

@@ -105,6 +105,7 @@ class Status(StrEnum):
     UPDATE_OVERDUE = auto()
     NOT_UPDATED = auto()
     COUNTING_DOWN = auto()
+    RESET_DUE = auto()
     EXPIRED = auto()
     BROKEN = auto()
     # Networks
@@ -204,7 +205,7 @@ _WATCHDOG_STATUSES = {
     WatchdogState.IDLE: Status.UNUSED,
     WatchdogState.ARMED: Status.ARMED,
     WatchdogState.COUNTING: Status.COUNTING_DOWN,
-    WatchdogState.EXPIRED: Status.EXPIRED,
+    WatchdogState.EXPIRED: Status.RESET_DUE,
     WatchdogState.BROKEN: Status.BROKEN,
 }
 
@@ -246,6 +247,8 @@ def read_watchdog_fact(state: ClusterState, node: NodeSnapshot, now_ns: int) -> 
             return Fact(Status.UPDATE_OVERDUE)
     if watchdog.state is WatchdogState.ARMED and now_ns < node.clock_catches_up_ns:
         return Fact(Status.CLOCK_SET_BACK)
+    if watchdog.state is WatchdogState.EXPIRED and node.expiry_reason in ("timeout", "clock"):
+        return Fact(Status.EXPIRED)  # If a daemon has died, the reset is just as certain, but nothing has expired.
     is_inferred = watchdog.is_inferred and watchdog.state is WatchdogState.COUNTING
     return Fact(_WATCHDOG_STATUSES[watchdog.state], is_inferred=is_inferred)
 

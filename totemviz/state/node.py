@@ -103,7 +103,7 @@ class NodeSnapshot(msgspec.Struct):
         watchdog: The latest report about the watchdog, or None if there is none. Use `watchdog.read_watchdog`.
         is_watchdog_inferred: Whether that report was inferred from a log message.
         announced_reset_ns: The deadline of the latest countdown that continues even if its cause has gone, or -1.
-        expiry_reason: Why the watchdog last expired: `timeout`, `clock` (a jump), `crash` (of a daemon), or "".
+        expiry_reason: Why the watchdog has expired: `timeout`, `clock` (a jump), `crash` (of a daemon), or "".
         ha_lock: The state of the node's HA lock: `held`, `lost` (a renewal failed), `expired`, or `released` (also if
             it was never acquired). Empty if unknown.
         clock_ahead_ns: How far the node's wall clock is ahead. Negative if the clock is behind.
@@ -533,6 +533,8 @@ class NodeSnapshot(msgspec.Struct):
     def on_watchdog_changed(self, event: ev.Event, body: ev.WatchdogChanged) -> None:
         """Record the new state and deadline of the watchdog."""
         self.watchdog, self.is_watchdog_inferred = body, event.inferred
+        if body.state != "expired":
+            self.expiry_reason = ""
 
     def on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:
         """Record that the LRM has acquired, lost, or given up its HA lock."""

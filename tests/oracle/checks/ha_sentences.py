@@ -338,7 +338,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     ),
     "After its clock jump, <nodes> will be fenced unless HA updates the watchdog now": has_clock_jumped,
     "Nothing can prevent the reset now|Watchdogs expire after 60 s and reset the node about 10 s later": is_general,
-    "The watchdogs? on <nodes> ha(?:s|ve) expired": lambda claim: "expired" in claim.node.watchdog_states,
+    "The watchdogs? on <nodes> no longer accepts? updates": lambda claim: "expired" in claim.node.watchdog_states,
     f"<nodes> is frozen{_REST}, so the reset can't happen before the pause ends": lambda claim: (
         claim.node.is_frozen and ends_pause_in_time(claim)
     ),

@@ -126,6 +126,7 @@ def is_quorum_fact_true(sample: Sample, node: Actual, fact: Fact) -> bool:
 
 def list_watchdog_statuses(node: Actual) -> set[Status]:
     names = {"idle": Status.UNUSED, "counting": Status.COUNTING_DOWN}
+    names["expired"] = Status.EXPIRED if node.has_watchdog_client_expired else Status.RESET_DUE
     statuses = {names.get(state) or Status(state) for state in node.watchdog_states}
     if statuses == {Status.ARMED, Status.COUNTING_DOWN}:
         statuses |= {Status.UPDATE_OVERDUE}

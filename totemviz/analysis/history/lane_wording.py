@@ -12,7 +12,7 @@ from totemviz.analysis.history.state_lanes import LaneSeverity, LaneState, Speci
 from totemviz.narration.formatting import format_count, format_duration
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import OFFLINE_STATUSES, Component, Fact, Status
-from totemviz.trace.events import WORLD, WatchdogExpired
+from totemviz.trace.events import WORLD
 
 LANE_TEMPLATES = {
     Status(name): LaneState(
@@ -73,8 +73,6 @@ def describe_change(
     # A label without the link number would suggest that the whole network is down.
     if fact.status is Status.KNET_LINK_DOWN and fact.name:
         labels = tuple(label for label in labels if "name" in _list_fields(label))
-    if fact.status is Status.EXPIRED and change.event is not None and change.event.body == WatchdogExpired(0):
-        labels = labels[:-1]  # An HA daemon has exited, and no timeout has expired.
     if fact.status in _STATUSES_WITH_FIELDS:
         fields = _format_fields(fact, format_nodes, is_total_unknown)
         labels = tuple(label.format_map(fields) for label in labels if all(map(fields.get, _list_fields(label))))
