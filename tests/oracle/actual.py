@@ -54,6 +54,11 @@ class Actual(NamedTuple):
             self.world.now_ns - self.host.processes.threads[process].blocked_since_ns if self.is_blocked(process) else 0
         )
 
+    def find_disk_user(self, process: str) -> str:
+        """Return the daemon whose request to the disk blocks the thread of a process, or "" if there is none."""
+        wait = self.host.processes.threads[process].wait
+        return "" if wait is None else wait.process
+
     # corosync
 
     @property

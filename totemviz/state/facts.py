@@ -89,6 +89,7 @@ class Status(StrEnum):
     BLOCKED_BY_DISK = auto()
     BLOCKED_IN_FSYNC = auto()
     BLOCKED_BY_PMXCFS = auto()
+    BLOCKED_BY_COROSYNC = auto()
     STALLED = auto()
     SILENT = auto()
     CONNECTING = auto()
@@ -160,6 +161,7 @@ BLOCKED_STATUSES = frozenset(
         Status.BLOCKED_BY_DISK,
         Status.BLOCKED_IN_FSYNC,
         Status.BLOCKED_BY_PMXCFS,
+        Status.BLOCKED_BY_COROSYNC,
     }
 )
 
@@ -286,9 +288,8 @@ def _describe_wait(state: ClusterState, process: str, wait: ProcessWait) -> Fact
         return Fact(Status.BLOCKED)
     if not wait.is_for_disk:
         return Fact(Status.PAUSED)
-    # In the article model, the daemons share a thread, but only pmxcfs uses the database.
-    if process == "corosync" and wait.file.startswith("config.db"):
-        return Fact(Status.BLOCKED_BY_PMXCFS)
+    if blocker := wait.find_blocker(process):  # In the article model, the daemons share a thread.
+        return Fact(Status.BLOCKED_BY_PMXCFS if blocker == "pmxcfs" else Status.BLOCKED_BY_COROSYNC)
     return Fact(Status.BLOCKED_IN_FSYNC, name=wait.file) if wait.file else Fact(Status.BLOCKED_BY_DISK)
 
 

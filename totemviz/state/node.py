@@ -48,6 +48,7 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
         file: The file that the process is syncing, or "".
         is_frozen: Whether the whole host is paused, including its guests.
         until_ns: The virtual time at which a simulated pause ends, or -1 if it is unknown.
+        caller: The process whose request to the disk blocks a shared thread, or "".
     """
 
     since_ns: int
@@ -57,6 +58,11 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
     file: str = ""
     is_frozen: bool = False
     until_ns: int = -1
+    caller: str = ""
+
+    def find_blocker(self, process: str) -> str:
+        """Return the other process on the thread that `process` waits for, or "" if the wait is its own."""
+        return "" if self.caller == process else self.caller
 
 
 class AruReadings(NamedTuple):
@@ -437,7 +443,9 @@ class NodeSnapshot(msgspec.Struct):
     def on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         """Record which processes are blocked, since when, and whether they wait for the disk."""
         file = self.fsync_file if body.disk and self.fsync_since_ns == event.time_ns else ""
-        wait = ProcessWait(event.time_ns, bool(body.disk), body.processes, body.reason, file, body.is_frozen)
+        wait = ProcessWait(
+            event.time_ns, bool(body.disk), body.processes, body.reason, file, body.is_frozen, caller=body.caller
+        )
         if "corosync" in body.processes and "corosync" not in self.waits:
             self.queued_packets = 0  # The end of a very short wait has no event.
         # A process that is already paused keeps the start time of the earlier pause.

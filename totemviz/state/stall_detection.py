@@ -32,6 +32,12 @@ def find_process_stall(node: NodeSnapshot, process: str, now_ns: int) -> Process
     return wait
 
 
+def list_disk_users(node: NodeSnapshot, now_ns: int) -> list[str]:
+    """Return the names of the processes that are stalled by their own requests to the disk."""
+    stalls = {process: find_process_stall(node, process, now_ns) for process in node.waits}
+    return [process for process, wait in stalls.items() if wait and wait.is_for_disk and not wait.find_blocker(process)]
+
+
 def measure_token_wait_ns(state: ClusterData, node: NodeSnapshot, now_ns: int) -> int:
     """Return how long a node has waited for an overdue token, or 0 if the token isn't overdue.
 

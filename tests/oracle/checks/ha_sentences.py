@@ -354,8 +354,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         has_blocked_daemon(claim.node) and True in claim.node.quorum_verdicts
     ),
     "Without .*, there is no quorum": is_needed_for_quorum,
-    "pmxcfs is waiting for the disk": lambda claim: claim.node.is_blocked("pmxcfs"),
-    "corosync is waiting for the disk": lambda claim: claim.node.is_blocked("corosync"),
+    "pmxcfs is waiting for the disk": lambda claim: claim.node.find_disk_user("pmxcfs") == "pmxcfs",
+    "corosync is waiting for the disk": lambda claim: claim.node.find_disk_user("corosync") == "corosync",
     **{
         f"{name} on <nodes> is paused{_REST}{_NO_RENEWAL}": lambda claim, name=name: (
             is_paused(claim.node, *([name] if name in _SERVICES else _SERVICES)) and ends_pause_in_time(claim)

@@ -207,6 +207,13 @@ def is_on_a_disk(shown: Shown) -> bool:
     return any(is_removal or node.read_durable_version(write.path.rpartition("/")[2]) >= first for node in nodes)
 
 
+def blames_right_daemon(shown: Shown) -> bool:
+    """Return whether a daemon waits for what the label says: the other daemon on its thread, or else the disk."""
+    process = "corosync" if shown.label.kind == "cpg_waits" else "pmxcfs"
+    named = [name for name in ("corosync", "pmxcfs") if name in shown.text]
+    return [shown.node.find_disk_user(process)] == (named or [process])
+
+
 # The ring
 
 
@@ -390,7 +397,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
         shown.node.is_blocked("pmxcfs")
         and ("paused" not in shown.text or shown.node.host.processes.threads["pmxcfs"].paused)
     ),
-    "pmxcfs_waits storage_waits": lambda shown: shown.node.host.processes.threads["pmxcfs"].wait is not None,
+    "pmxcfs_waits storage_waits cpg_waits": blames_right_daemon,
     "pmxcfs_down": lambda shown: shown.node.host.pmxcfs is None,
     "pmxcfs_error": lambda shown: shown.node.pmxcfs_mode == "ERROR",
     "pmxcfs_syncing": lambda shown: shown.node.pmxcfs_mode != "SYNCED" or shown.node.is_blocked("pmxcfs"),
@@ -411,11 +418,13 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "disk_type": lambda shown: (
         shown.node.host.disk.profile.name == shown.value and not (shown.node.is_disk_hung or shown.node.disk_faults)
     ),
+    "database": lambda shown: not shown.numbers,
+    "ring_id_file": lambda shown: shown.node.find_disk_user("corosync") == "corosync",
     "disk_syncs": lambda shown: shown.node.is_blocked("pmxcfs") or shown.node.is_blocked("corosync"),
     # corosync
     "corosync_down": lambda shown: shown.node.ring is None,
     "corosync_starting": lambda shown: shown.node.ring is not None and not shown.node.is_operational,
-    "corosync_blocked cpg_waits": lambda shown: shown.node.is_blocked("corosync"),
+    "corosync_blocked": lambda shown: shown.node.is_blocked("corosync"),
     "unread": lambda shown: bool(shown.node.host.processes.threads["corosync"].inbox),
     "corosync_forming": lambda shown: shown.node.is_blocked("corosync") or shown.node.ring.state.value == shown.value,
     "sends_joins": lambda shown: shown.node.is_in(GATHER),
@@ -437,7 +446,8 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     # The ring
     "ring token": lambda shown: bool(shown.running),
     "ring_forming commit_token": is_forming,
-    "join joins": lambda shown: is_forming(shown) or shown.sample.is_in_flight("memb_join"),
+    "join": lambda shown: is_forming(shown) or shown.sample.is_in_flight("memb_join"),
+    "joins": lambda shown: any(node.ring.state is GATHER and not node.is_blocked("corosync") for node in shown.running),
     "ring_slow": lambda shown: shown.sample.is_in_flight("orf_token"),
     "ring_stalled token_lost": lambda shown: not shown.sample.is_token_moving([node.nodeid for node in shown.nodes]),
     "token_unread": lambda shown: any(not node.is_operational or len(node.ring.members) == 1 for node in shown.running),
@@ -468,7 +478,6 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "qdevice_pending": lambda shown: is_connected_to_qnetd(shown.node),
     # Captions of the parts of a node, which must not appear on a node without power or contain a value.
     "cpg_idle fuse_idle storage_idle": lambda shown: shown.node.is_powered and not shown.numbers,
-    "database": lambda shown: not shown.numbers,
     # Columns that replace a row of the cards in a large cluster
     "copy": shows_copy,
     "fail_set": shows_fail_set,

@@ -62,7 +62,9 @@ def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
         return working
     thread = node.host.processes.threads[process]
     blocked = {Status.PAUSED} if thread.paused else set()
-    blocked |= {Status.BLOCKED_BY_DISK, Status.BLOCKED_IN_FSYNC, Status.BLOCKED_BY_PMXCFS} if thread.wait else set()
+    if user := node.find_disk_user(process):
+        own = {Status.BLOCKED_BY_DISK, Status.BLOCKED_IN_FSYNC}
+        blocked |= own if user == process else {Status[f"BLOCKED_BY_{user.upper()}"]}
     return blocked if node.measure_block_ns(process) > BRIEF_NS else blocked | working
 
 

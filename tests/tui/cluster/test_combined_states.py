@@ -15,6 +15,7 @@ from totemviz.narration.event_text import describe_event
 from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import generate_proxmox_conf
 from totemviz.state.cluster import ClusterState
 from totemviz.state.watchdog import read_watchdog
@@ -463,3 +464,13 @@ def test_unsent_write_is_not_mistaken_for_an_earlier_write_in_the_order_log() ->
     pictures = [draw(session, height=height) for height in range(18, 34)]
     tables = [picture.partition("Order")[2] for picture in pictures if "nothing applied" in picture]
     assert tables and all("101.conf" in table for table in tables)
+
+
+def test_corosync_that_waits_for_its_ring_id_file_sends_no_joins_and_blocks_pmxcfs() -> None:
+    faults = do.InjectDiskFault(at=at(3), node=3, fault="stuck"), do.CutPower(at=at(3), node=4)
+    session = simulate(13, *faults, nodes=4, host_model=HostModel.ARTICLE)
+    node, text = get_scene(session).nodes[3], draw(session, 200, 50)
+    assert session.cursor.state.nodes[3].state == "GATHER"
+    assert (node.cpg.wordings[0], node.pmxcfs.detail.wordings[0]) == ("▲ waits for the disk", "waits for corosync")
+    assert "disk ring ID file" in text
+    assert "join messages" not in text

@@ -404,7 +404,8 @@ class HostProcesses:
         thread.blocked_since_ns = self.now_ns
         thread.blocked_event = -1
         if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
-            wait.record = partial(self.record, cause, ev.ProcessBlocked(thread.processes, reason, disk))
+            caller = process if thread.processes[1:] else ""
+            wait.record = partial(self.record, cause, ev.ProcessBlocked(thread.processes, reason, disk, caller=caller))
             thread.blocked_event = wait.record()
             if COROSYNC in thread.processes:
                 self.stall_causes.note_node_stopped(self.info.nodeid, thread.blocked_event)

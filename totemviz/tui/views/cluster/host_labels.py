@@ -23,7 +23,7 @@ from totemviz.state.host_status import (
     is_lock_renewal_failing,
 )
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
-from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.stall_detection import find_process_stall, list_disk_users
 from totemviz.state.watchdog import FULL_COUNTDOWN_NS, FenceCause, WatchdogState, explain_late_update, read_watchdog
 from totemviz.state.watched_line import WatchedLine
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
@@ -368,7 +368,9 @@ class HostLabels:
             word = "blocked" if stall.is_for_disk else "paused"
             wordings = [*self._add_duration(stall.since_ns, word), word]
             blocked = create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=not stall.is_for_disk)
-            cause = create_label("pmxcfs_waits", Tone.PROBLEM, "waits for the disk", "waits for disk", "waits")
+            blocker = stall.find_blocker("pmxcfs")
+            wordings = [f"waits for {blocker}"] if blocker else ["waits for the disk", "waits for disk"]
+            cause = create_label("pmxcfs_waits", Tone.PROBLEM, *wordings, "waits")
             return LayerLabels(blocked, self._label_backlog() or memdb, cause if stall.is_for_disk else NO_LABEL)
         if mode := _PMXCFS_LABELS[find_pmxcfs_problem(self._state, node)]:
             return LayerLabels(mode, memdb, mode if mode.kind == "pmxcfs_read_only" else NO_LABEL)
@@ -421,7 +423,7 @@ class HostLabels:
 
         For a node that is powered off, this is `NO_LABEL`.
         """
-        if self._pmxcfs_stall and self._pmxcfs_stall.is_for_disk:
+        if "pmxcfs" in list_disk_users(self._node, self._now_ns):
             return create_label("storage_waits", Tone.PROBLEM, "┗━▶", "┗")
         if self._stage in (WriteStage.CACHED, WriteStage.SYNCING):
             return create_label("storage_writes", Tone.DATA, "┗━▶", "┗")
@@ -435,6 +437,8 @@ class HostLabels:
             if node.disk_fault:  # The kernel doesn't say whether config.db is on that disk.
                 return LayerLabels(self._label_disk_activity(), NO_LABEL)
             return LayerLabels(NO_LABEL, file, create_not_recorded_label(self._state))
+        if list_disk_users(node, now_ns) == ["corosync"]:  # corosync writes no other file.
+            file = create_label("ring_id_file", Tone.DIM, "ring ID file", "ring ID")
         if node.is_disk_hung(now_ns):
             # The fault outlasts a power loss, but nothing waits for the disk of a node that is off.
             wordings = [] if node.is_powered_off else self._add_duration(node.disk_hung_since_ns, "hung for", "hung")
@@ -486,7 +490,7 @@ class HostLabels:
         if self._node.is_powered_off:
             return NO_LABEL
         if stall and stall.is_for_disk:
-            target = "pmxcfs" if "pmxcfs" in stall.thread else "the disk"
+            target = stall.find_blocker("corosync") or "the disk"
             return create_label("cpg_waits", Tone.PROBLEM, f"▲ waits for {target}", "▲ waits")
         if self._step and self._stage is WriteStage.DELIVERED:
             seq = self._state.writes[self._step.write].changes[self._step.change].seq

@@ -130,9 +130,10 @@ class NetworkLabels:
         return PacketScene(source, targets, label, self.measure_progress(source, targets[0], sent_ns), event_id)
 
     def label_network(self, ring: RingGroup) -> Label:
-        """Return the caption of a ring's network, which is "join messages" during gather, and otherwise `NO_LABEL`."""
+        """Return the caption of a ring's network: "join messages" while a node sends them, and otherwise `NO_LABEL`."""
         state = self._state
-        if any(state.nodes[nodeid].state == "GATHER" for nodeid in ring.nodeids):
+        nodes = (state.nodes[nodeid] for nodeid in ring.nodeids)
+        if any(node.state == "GATHER" and "corosync" not in node.waits for node in nodes):
             interval_ms = state.get_timeout_ms(ring.witness, "join")
             wordings = [f"join messages every {interval_ms} ms"] if interval_ms else []
             return create_label("joins", Tone.MEMBERSHIP, *wordings, "join messages", "joins")

@@ -128,7 +128,7 @@ def _draw_disk(card: Card) -> None:
     else:
         has_room = card.width - indent >= len(" config.db ○ RAM ")
         names_file = has_room and card.scene.write and not card.scene.is_lesson and state.tone is not Tone.PROBLEM
-        name = "config.db" if names_file else "disk"
+        name = database.wordings[-1] if names_file else "disk"
         card.put_header(name, durability if is_quiet and durability.tone is not Tone.FAINT else state, indent)
 
 
