@@ -11,6 +11,7 @@ from tests.oracle.actual import Actual
 from tests.oracle.checks import data
 from tests.oracle.checks.ring_sentences import Span, can_reach, expires_in, list_active_links
 from tests.oracle.sample import Sample, also_mid_step
+from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.sim.interventions import SkewClock
 from totemviz.state.writes import REMOVING_OPERATIONS, WriteProgress, WriteStage
 from totemviz.totem.effects import TotemTimer
@@ -139,6 +140,14 @@ def shows_lock_age(shown: Shown) -> bool:
         ended = (event for event in shown.sample.list_events(ev.WriteFinished) if event.body.write in writes)
         renewed_ns = max([renewed_ns, *(event.time_ns for event in ended if event.body.result == 0)])
     return abs(shown.sample.now_ns - renewed_ns - shown.value) < SECOND
+
+
+def was_unlocked(shown: Shown) -> bool:
+    """Return whether the last change of the node's HA lock was its removal, even by a pmxcfs that has since stopped."""
+    path = f"priv/lock/ha_agent_{shown.node.host.info.name}_lock"
+    changes = (event.body for event in reversed(shown.sample.list_events(ChangeApplied)) if event.body.path == path)
+    last = next((change for change in changes if change.entry is not None or change.gone), None)
+    return last is not None and last.operation == "unlock"
 
 
 def cannot_write(node: Actual) -> bool:
@@ -369,7 +378,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "lock_renewed lock_overdue": shows_lock_age,
     "lock_free lock_lost": lambda shown: not shown.node.holds_ha_lock,
     "lock_not_renewed": lambda shown: not shown.node.holds_ha_lock and not shown.node.has_lost_ha_lock,
-    "lock_expired": lambda shown: not shown.node.holds_ha_lock or shown.node.is_lock_taken_away,
+    "lock_expired": lambda shown: not shown.node.holds_ha_lock or shown.node.is_lock_taken_away or was_unlocked(shown),
     # Writes
     "client_waits fuse_call write_running": lambda shown: any(node.is_writing for node in shown.nodes),
     "write": lambda shown: shown.sample.was_written(shown.label.wordings[-1]),
