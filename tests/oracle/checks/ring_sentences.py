@@ -159,6 +159,29 @@ def is_read_only(node: Actual) -> bool:
     return False in node.quorum_verdicts and node.host.pmxcfs is not None
 
 
+def are_all_read_only_nodes(sample: Sample, named: Nodes) -> bool:
+    """Return whether the nodes are read-only, and no other node with a membership is certain to be."""
+    others = (node for node in sample.actual.values() if node not in named and node.is_operational and node.host.pmxcfs)
+    return all(map(is_read_only, named)) and all(
+        is_about_to_count(node) or True in node.quorum_verdicts for node in others
+    )
+
+
+def is_about_to_count(node: Actual) -> bool:
+    return bool(node.host.daemon.votequorum._syncing)
+
+
+def has_partitions(sample: Sample, count: str) -> bool:
+    """Return whether there are this many memberships, apart from those that a newer one is replacing."""
+    rings = [node.ring for node in sample.actual.values() if node.is_operational]
+    newest = (
+        max((ring.ring_id for ring in rings if node.nodeid in ring.members), key=lambda ring_id: ring_id.seq)
+        for node in sample.actual.values()
+        if node.is_operational
+    )
+    return len({*newest}) == int(count)
+
+
 def count_quorate_rings(sample: Sample) -> int:
     quorate = (node for node in sample.actual.values() if node.ring and True in node.quorum_verdicts)
     return len({node.ring.ring_id for node in quorate})
@@ -435,14 +458,15 @@ SENTENCES: dict[str, Callable[..., object]] = {
         "orf_token", target=named[0].nodeid
     ),
     # Quorum
-    r"The cluster is split into \d+ partitions, and none of them has quorum": lambda sample: has_no_other_quorum(
-        sample, []
+    r"The cluster is split into (\d+) partitions, and none of them has quorum": lambda sample, count: (
+        has_no_other_quorum(sample, []) and has_partitions(sample, count)
     ),
+    r"The cluster is split into (\d+) partitions, each with its own token": has_partitions,
     "The cluster is split, and only the partition with @ has quorum": has_no_other_quorum,
     r"The cluster is split, and (\d+) partitions have quorum": lambda sample, count: (
         count_quorate_rings(sample) >= int(count)
     ),
-    "/etc/pve is read-only on @": each(is_read_only),
+    "/etc/pve is read-only on @": are_all_read_only_nodes,
     "/etc/pve is read-only on all nodes": lambda sample: all(map(is_read_only, sample.actual.values())),
     "@ (?:has|have) no quorum, so /etc/pve is read-only there": each(is_read_only),
     "@ (?:has|have) no quorum, so /etc/pve is read-only on all nodes": lambda sample, _: all(
@@ -565,7 +589,6 @@ CHECKED_ELSEWHERE = (
     "corosync runs on @, but pmxcfs there is disconnected and gets no changes",
     "The network works again, but the partitions haven't merged yet",
     "@ (?:is|are) shutting down|No node is running corosync|@ (?:has|have) no quorum",
-    r"The cluster is split into \d+ partitions, each with its own token",
     "@ will lose quorum (?:within|unless) .*|The watchdog will fence .*|The QDevice's vote keeps @ quorate",
     "The QDevice's vote keeps @ quorate only until that vote times out",
     "The disks? on @ (?:(?:is|are) (?:full and|slower)|(?:has|have) I/O errors,|confirms? each fsync) .*",

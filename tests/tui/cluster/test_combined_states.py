@@ -474,3 +474,12 @@ def test_corosync_that_waits_for_its_ring_id_file_sends_no_joins_and_blocks_pmxc
     assert (node.cpg.wordings[0], node.pmxcfs.detail.wordings[0]) == ("▲ waits for the disk", "waits for corosync")
     assert "disk ring ID file" in text
     assert "join messages" not in text
+
+
+@pytest.mark.parametrize(("nodes", "sentence"), [(4, "read-only on all nodes"), (5, "read-only on A and B")])
+def test_node_that_starts_during_a_split_counts_as_read_only(nodes: int, sentence: str) -> None:
+    cuts = [do.CutLinks(at=at(2), nodes=(node,)) for node in (1, 2)]
+    session = simulate(17, *cuts, do.CutPower(at=at(2), node=1), do.StartNode(at=at(14), node=1), nodes=nodes)
+    assert session.cursor.state.nodes[1].is_starting(at(17))
+    assert sentence in read_narration(session)
+    assert "2 partitions" not in read_narration(session)

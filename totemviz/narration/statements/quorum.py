@@ -41,7 +41,7 @@ class ClusterPartitioned(Statement, frozen=True):
     Attributes:
         partitions: The node IDs in each partition.
         quorate_partitions: The partitions that have quorum, or None if that isn't known yet.
-        read_only: The IDs of the nodes in the other partitions, except for those on which pmxcfs isn't running.
+        read_only: The IDs of the nodes that are in the other partitions or still alone, if pmxcfs runs on them.
     """
 
     partitions: tuple[tuple[int, ...], ...]
@@ -133,15 +133,17 @@ def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterParti
     """Yield a statement if the cluster is partitioned.
 
     A node that is listed in a newer ring counts as a member of that ring, even if it hasn't reported the ring yet. A
-    node that has just started is alone until its links come up, which is no partition.
+    node that has just started is alone until its links come up, which is no partition. The partitions can't be counted
+    during that time, so they are reported only if one of them has quorum.
     """
+    starting = [nodeid for nodeid, node in state.nodes.items() if node.is_starting(now_ns) and len(node.members) == 1]
     nodes = {
         nodeid: node
         for nodeid, node in state.nodes.items()
         if node.state == "OPERATIONAL"
         and (node.members or state.is_from_logs)  # A capture that doesn't show a ring's members can miss its end too.
         and not is_corosync_blocked(node)
-        and not (node.is_starting(now_ns) and len(node.members) == 1)
+        and nodeid not in starting
     }
     memberships = [(node.ring_id, node.members) for node in nodes.values() if node.ring_id is not None]
     rings: dict[RingId, tuple[int, ...]] = {}
@@ -162,9 +164,11 @@ def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterParti
         is_known &= not any(node.quorate and node.qdevice_vote == "asked" for node in state.nodes.values())
         if state.is_simulated:  # A node that has yet to notice a change, or to count its votes, can't write.
             is_known &= all(_has_settled(nodes[nodeid], partition) for partition in quorate for nodeid in partition)
-        others = sorted(nodeid for partition in partitions if partition not in quorate for nodeid in partition)
-        read_only = tuple(nodeid for nodeid in others if nodes[nodeid].pmxcfs_alive or not state.is_simulated)
-        yield ClusterPartitioned(partitions, quorate if is_known else None, read_only)
+        others = [nodeid for partition in partitions if partition not in quorate for nodeid in partition]
+        others += [nodeid for nodeid in starting if state.nodes[nodeid].quorate is False]
+        read_only = sorted(nodeid for nodeid in others if state.nodes[nodeid].pmxcfs_alive or not state.is_simulated)
+        if not starting or (quorate and is_known):
+            yield ClusterPartitioned(partitions, quorate if is_known else None, tuple(read_only))
 
 
 def report_restored_network(state: ClusterState, split: ClusterPartitioned) -> Iterator[Statement]:
