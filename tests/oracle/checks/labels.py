@@ -206,6 +206,19 @@ def has_failed(shown: Shown) -> bool:
     return result is None or result < 0
 
 
+def names_writer(shown: Shown) -> bool:
+    started = next(event for event in shown.sample.list_events(ev.WriteStarted) if event.body.write == shown.value)
+    name, writer = started.body.path.rpartition("/")[2], shown.sample.scene.nodes[started.node].short_name
+    return shown.text == f"{name} from {writer}"
+
+
+def is_mistakable(shown: Shown) -> bool:
+    """Return whether a write has failed, and the last two writes were made on different nodes."""
+    started = (event for event in shown.sample.list_events(ev.WriteStarted) if event.body.write > 0)
+    writers = {event.node for event in [*started][-2:]}
+    return len(writers) > 1 and has_failed(shown)
+
+
 def is_on_a_disk(shown: Shown) -> bool:
     """Return whether a disk has the write. The version alone can also come from another history of /etc/pve."""
     write = find_write(shown)
@@ -381,7 +394,8 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "lock_expired": lambda shown: not shown.node.holds_ha_lock or shown.node.is_lock_taken_away or was_unlocked(shown),
     # Writes
     "client_waits fuse_call write_running": lambda shown: any(node.is_writing for node in shown.nodes),
-    "write": lambda shown: shown.sample.was_written(shown.label.wordings[-1]),
+    "write": lambda shown: shown.sample.was_written(shown.label.wordings[-1]) and not is_mistakable(shown),
+    "write_by_node": names_writer,
     "client_file": names_own_write,
     "client_ok": lambda shown: shown.node.is_powered and has_result(shown, succeeded=True),
     "client_failed": lambda shown: has_result(shown, succeeded=False),

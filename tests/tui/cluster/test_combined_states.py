@@ -483,3 +483,9 @@ def test_node_that_starts_during_a_split_counts_as_read_only(nodes: int, sentenc
     assert session.cursor.state.nodes[1].is_starting(at(17))
     assert sentence in read_narration(session)
     assert "2 partitions" not in read_narration(session)
+
+
+def test_failed_one_of_two_simultaneous_writes_is_named_by_its_node() -> None:
+    session = simulate(10.1, do.WriteFile(at=at(10), node=1), do.WriteFile(at=at(10), node=3), seed=1)
+    (failed,) = (write for write in session.cursor.state.writes.values() if write.failed)
+    assert f"100.conf from {'ABC'[failed.node - 1]}  ✕ It failed." in draw(session)

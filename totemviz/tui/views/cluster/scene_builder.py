@@ -112,7 +112,7 @@ class _SceneBuilder:
             faulty_links=self._faulty_links,
             redundant_links=self._network.label_redundant_links(self._context.session.link_numbers),
             qdevice=self._network.label_qdevice() if Layer.QUORUM in self._layers else NO_LABEL,
-            write=_label_write(write) if write else NO_LABEL,
+            write=_label_write(state, write) if write else NO_LABEL,
             verdict=_label_verdict(state, write) if write else NO_LABEL,
             watched=self._watched,
             guarantees=self._guarantees,
@@ -304,9 +304,13 @@ def _find_blank_layers(nodes: Collection[NodeScene]) -> set[Layer]:
     return {layer for layer, each in labels.items() if all(label.kind in ("", "unrecorded") for label in each)}
 
 
+def _list_latest_writes(state: ClusterState) -> list[WriteProgress]:
+    return list(islice(reversed(state.writes.values()), MAX_CONCURRENT_WRITES))
+
+
 def _find_current_write(state: ClusterState, now_ns: int) -> WriteProgress | None:
     """Return the latest write, unless it has been safe or has been given up for a while."""
-    latest = list(islice(reversed(state.writes.values()), MAX_CONCURRENT_WRITES))
+    latest = _list_latest_writes(state)
     if not latest:
         return None
     step = state.write_tracker.last_step
@@ -338,8 +342,13 @@ def _choose_line(state: ClusterState, write: WriteProgress | None) -> WatchedLin
     return WatchedLine(write.path)
 
 
-def _label_write(write: WriteProgress) -> Label:
+def _label_write(state: ClusterState, write: WriteProgress) -> Label:
+    """Name a write by its file, and also by its node if it has failed and could be mistaken for another node's."""
     name = write.path.rpartition("/")[2]
+    if write.failed and any(each.node != write.node for each in _list_latest_writes(state)):
+        writer = format_node(state, write.node)
+        wordings = f"{name} from {writer}", f"write on {writer}"
+        return create_label("write_by_node", Tone.TEXT, *wordings, value=write.write)
     changes = write.changes[-MAX_CHECKLIST_MESSAGES:]
     parts = ", ".join(f"{change.operation} {change.seq}" if change.seq >= 0 else change.operation for change in changes)
     return create_label("write", Tone.TEXT, f"{name} ({parts})" if parts else name, name, value=write.write)

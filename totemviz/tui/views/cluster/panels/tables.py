@@ -70,7 +70,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
         return
     is_writing = Layer.CHECKLIST in scene.layers and scene.verdict.kind not in ("", "write_lost")
     # Unless the footer names the write, the table would seem to be about an earlier write in the order log.
-    is_ambiguous = not has_footer and _has_failed_before_sending(scene)
+    is_ambiguous = not has_footer and (scene.write.kind == "write_by_node" or _has_failed_before_sending(scene))
     if is_writing and not is_ambiguous and region.width - _CHECKLIST_WIDTH - name_width - 2 >= _MIN_ORDER_WIDTH:
         region, checklist = region.split_vertical(-max(_CHECKLIST_WIDTH + name_width, min(region.width // 4, 50)))
         region = region.shrink((0, 2, 0, 0))
