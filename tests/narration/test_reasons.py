@@ -107,8 +107,8 @@ def test_predicted_exclusions_come_true() -> None:
     ("duration_s", "other_faults", "expected"),
     [
         (30, (), "The watchdog on A is counting down, but the pause ends before the deadline."),
-        (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A recovers within 34 s."),
-        (54, (), "unless A recovers within 34 s."),
+        (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A recovers within 33 s."),
+        (54, (), "unless A recovers within 33 s."),
         (70, (), "unless the pause ends early."),
     ],
 )

@@ -113,6 +113,14 @@ def test_forecast_card_has_the_same_range_as_the_headline() -> None:
     assert time_left[0] in read_timeline(session)
 
 
+def test_forecast_card_and_headline_leave_the_same_time_to_act() -> None:
+    session = simulate(45, "partition nodes=3")
+    condition = re.search(r"in (\d+) s (unless C regains quorum within (\d+) s)", read_headline(session))
+    assert condition is not None
+    assert int(condition[1]) - int(condition[3]) == 12
+    assert condition[2] in read_timeline(session)
+
+
 def test_forecast_card_names_no_way_out_for_an_expired_watchdog() -> None:
     session = simulate(90, "partition_one_way source=1 target=2")
     deadline = index_world(session.world).find_deadline()
@@ -194,7 +202,7 @@ def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:
 
 def test_headline_warns_that_quorum_can_return_too_late() -> None:
     session = simulate(59, "fail_switch duration=52s at=8s", nodes=5)
-    assert "unless they regain quorum within 6 to 8 s." in read_headline(session)
+    assert "unless they regain quorum within 5 to 7 s." in read_headline(session)
     session.advance(4 * SECOND)
     assert all(node.quorate for node in session.cursor.state.nodes.values())
     session.advance(15 * SECOND)

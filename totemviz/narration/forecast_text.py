@@ -9,6 +9,9 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, Outcome
 from totemviz.units import SECOND
 
+_EXPIRY_MARGIN_NS = SECOND
+"""watchdog-mux counts whole seconds, so an update isn't certain to be accepted in the last second before the expiry."""
+
 _CONDITIONS = {
     Condition.DISK_RESPONDS: ("the disk responds {when}", "the disks respond {when}"),
     Condition.DISK_CATCHES_UP: ("the disk catches up {when}", "the disks catch up {when}"),
@@ -78,6 +81,7 @@ def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
     lead_ns = min(forecast.lead_ns for forecast in forecasts)
     if not lead_ns:
         return "in time"
+    lead_ns += _EXPIRY_MARGIN_NS
     if max(forecast.latest_ns for forecast in forecasts) - lead_ns - now_ns < SECOND:
         return "immediately"
     return f"within {format_time_left(forecasts, now_ns + lead_ns)}"

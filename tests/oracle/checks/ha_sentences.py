@@ -567,19 +567,24 @@ def check_ha_sentences_are_true(sample: Sample) -> Iterator[str]:
                 yield f"“{sentence}” {'has no check' if is_true is None else 'is false'}"
 
 
-_TIME_TO_ACT = re.compile(
-    rf"will fence {_NODES} in [^.]* unless [^.]* (?:immediately|within (?:(?P<low>\d+) to )?(?P<high>\d+) s)"
-)
+_TIME_TO_ACT = r"unless [^.]* (?:immediately|within (?:(?P<low>\d+) to )?(?P<high>\d+) s)"
 
 
 def check_time_to_act(sample: Sample) -> Iterator[str]:
-    """Compare the time that a forecast leaves for its condition with the time until a watchdog client expires."""
-    for statement in sample.statements:
-        if match := _TIME_TO_ACT.search(statement.render(sample.state)):
-            high_s = int(match["high"] or 0)
-            low_s = int(match["low"] or high_s)
-            for nodeid in _read_nodeids(match["nodes"]):
-                # A client expires at the first check after 61 s. The clock and the sentence have whole seconds.
-                left_s = [max(0, 61 - silent_s) for silent_s in list_silences_s(sample.actual[nodeid])]
-                if not any(low_s - 1 <= each <= high_s + 2 for each in left_s):
-                    yield f"“{match[0]}” is false: the watchdog clients on node {nodeid} expire in {left_s} s"
+    """Compare the time that the headline and the forecast's card leave for a condition with the watchdog's timeout."""
+    claims = [
+        (match, _read_nodeids(match["nodes"]))
+        for statement in sample.statements
+        if (match := re.search(rf"will fence {_NODES} in [^.]* {_TIME_TO_ACT}", statement.render(sample.state)))
+    ]
+    if (step := sample.history.find_deadline(sample.now_ns)) and (match := re.search(_TIME_TO_ACT, step.detail)):
+        claims.append((match, step.nodes))
+    for match, nodeids in claims:
+        high_s = int(match["high"] or 0)
+        low_s = int(match["low"] or high_s)
+        for host in (sample.actual[nodeid].host for nodeid in nodeids):
+            # Only an update within 60 s of the previous one is certain to count. The sentence rounds down.
+            wall_ns, updates_ns = host.processes.clock.read_ns(sample.now_ns), host.ha.watchdog._updates_ns.values()
+            left_s = [max(0, 60 * SECOND + update_ns - wall_ns) // SECOND for update_ns in updates_ns]
+            if not any(low_s <= each <= high_s for each in left_s):
+                yield f"“{match[0]}” is false: the watchdog clients on {host.info.name} have {left_s} s left"

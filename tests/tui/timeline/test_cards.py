@@ -160,7 +160,7 @@ def test_a_healthy_stretch_has_only_its_own_label():
 
 def test_a_forecast_names_its_condition_until_the_watchdog_has_expired():
     before, after = (list_cards(draw_timeline(show(run_demo(1, at_s)), 120, 34).canvas)[-1] for at_s in (45, 70))
-    assert before == ("?", "C will be fenced unless the disk responds in time")
+    assert before == ("?", "C will be fenced unless the disk responds within 19 s")
     assert after == ("?", "node C will be fenced")
 
 

@@ -133,12 +133,13 @@ class History(IncrementalIndex):
         index = bisect_left(self.steps, step.order, key=lambda other: other.order)
         return index + 1 if self.steps[index : index + 1] == [step] else None
 
-    def find_deadline(self) -> IncidentStep | None:
+    def find_deadline(self, now_ns: int | None = None) -> IncidentStep | None:
         """Return a predicted step of an incident for the next watchdog reset, or None if none is pending.
 
         Its `time_ns` is the virtual time of the earliest reset, and its `detail` says what can still prevent it, such
         as `unless C regains quorum in time`. If a reset is certain, nodes that can be saved are left out. The result
         is None if the fault is scheduled to end early enough, and for a recording, whose future is already known.
+        With the virtual time `now_ns` of the cursor, `detail` has the time that is left to act, as in the headline.
         """
         state = self.data.facts.state
         forecasts = forecast_fencing(state, self.end_ns) if state.is_simulated else []
@@ -146,7 +147,7 @@ class History(IncrementalIndex):
             return None
         expired = [each for each in forecasts if each.unless is Condition.SHUTDOWN_COMPLETES]
         forecasts = [forecast for forecast in forecasts if forecast.unless is None] or expired or forecasts
-        nodes, unless = [forecast.node for forecast in forecasts], format_unless(state, forecasts)
+        nodes, unless = [forecast.node for forecast in forecasts], format_unless(state, forecasts, now_ns)
         step_type = STEP_TYPES["watchdog_due_unless"] if unless else None
         due_ns, spread_ns = forecasts[0].due_ns, max(each.latest_ns for each in forecasts) - forecasts[0].due_ns
         return IncidentStep(

@@ -63,7 +63,7 @@ class DisplayedRun:
             subject, _, verb = self.note.partition(" ")
             steps.append(IncidentStep("note", self.note_ns, self.note_event_id, process=subject, detail=verb))
             steps.sort(key=lambda step: step.order)
-        deadline = history.find_deadline()
+        deadline = history.find_deadline(axis_ns + self.origin_ns)
         if deadline is not None and not predict_early:
             watchdogs = (history.data.get_state(node, Component.WATCHDOG) for node in deadline.nodes)
             deadline = deadline if any(state.is_problem for state in watchdogs) else None
