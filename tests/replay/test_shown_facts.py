@@ -537,3 +537,9 @@ def test_log_without_a_host_name_or_timeout_gets_plain_labels(tmp_path: Path) ->
     assert "local NIC" in picture, picture
     assert "token wait" in picture
     assert "longest wait" not in picture
+
+
+@pytest.mark.parametrize(("name", "is_undone"), [("lost-write", True), ("lost-write-returns", False)])
+def test_card_says_whether_an_unreplicated_write_is_undone(name: str, is_undone: bool) -> None:
+    lanes = draw_lanes(open_files(find_recording(name).directory).timeline)
+    assert ("is undone later" in lanes) == is_undone
