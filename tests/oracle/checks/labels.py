@@ -313,11 +313,11 @@ def blames_right_links(field: str) -> Callable[[Shown], bool]:
     return is_true
 
 
-def list_heartbeats(shown: Shown) -> list[bool]:
-    """Return whether the knet link of the label is up, for each pair of members."""
+def list_heartbeats(shown: Shown, link: int, ends: frozenset[int] | None = None) -> list[bool]:
+    """Return whether a knet link is up, for each pair of members, or for each such pair among `ends`."""
     heartbeats = shown.sample.world.knet._heartbeats
     pairs = [(node.nodeid, peer) for node in shown.running for peer in node.ring.members if peer != node.nodeid]
-    return [heartbeats[nodeid][peer][shown.value].is_up for nodeid, peer in pairs]
+    return [heartbeats[nodeid][peer][link].is_up for nodeid, peer in pairs if ends is None or {nodeid, peer} <= ends]
 
 
 def is_link_in_use(shown: Shown) -> bool:
@@ -487,9 +487,9 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "link_lossy": blames_right_links("loss_percent"),
     "link_duplicates": blames_right_links("duplicate_percent"),
     "link_slow": blames_right_links("delay_ns"),
-    "knet_down": lambda shown: not all(list_heartbeats(shown)),
-    "knet_link": lambda shown: all(list_heartbeats(shown)),
-    "knet_active": lambda shown: all(list_heartbeats(shown)) and is_link_in_use(shown),
+    "knet_down": lambda shown: not all(list_heartbeats(shown, *shown.value)),
+    "knet_link": lambda shown: all(list_heartbeats(shown, shown.value)),
+    "knet_active": lambda shown: all(list_heartbeats(shown, shown.value)) and is_link_in_use(shown),
     "qdevice": lambda shown: shown.nodes[0].host.qdevice._server.powered and shown.numbers == [1],
     "qdevice_offline": lambda shown: not shown.nodes[0].host.qdevice._server.powered,
     "qdevice_unreachable": lambda shown: (

@@ -7,10 +7,13 @@ import pytest
 from tests.diagnosis.incident.test_timeline_events import open_log
 from tests.replay.recordings import DATA
 from tests.replay.test_read_back import ISOLATION
+from tests.replay.test_shown_facts import draw_cluster, open_logs, simulate
+from tests.sim.runs import seconds
 from tests.tui.cluster.situations import open_files
 from tests.tui.cluster.test_wording import get_context
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.headline import render_headline
+from totemviz.sim.interventions import CutPower
 from totemviz.trace.events import NodeSilent
 from totemviz.tui.views.cluster.revealable_layers import Layer
 from totemviz.tui.views.cluster.scene import NodeScene
@@ -61,3 +64,23 @@ def test_first_instant_of_a_silence_has_no_duration_and_does_not_stop_the_token(
         node.corosync.content.kind == "no_packets" for node in build_scene(get_context(session)).nodes.values()
     )
     assert "has stopped" not in render_headline(session.cursor.state)
+
+
+def test_link_is_drawn_as_down_only_between_the_nodes_that_it_fails_to_connect(tmp_path: Path) -> None:
+    lines = (
+        "10:00:00+00:00 pve2 corosync[5]: [TOTEM ] A new membership (1.9) was formed. Members joined: 1 3",
+        "10:00:00+00:00 pve2 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+        "10:00:30+00:00 pve2 corosync[5]: [KNET  ] link: host: 3 link: 1 is down",
+    )
+    (row,) = (row for row in draw_cluster(open_log(tmp_path, *lines).timeline, 31).splitlines() if "✕ link 1" in row)
+    working, _, failed = row.partition("┴")
+    assert "┄" not in working
+    assert "┄ ✕ link 1" in failed
+
+
+def test_nodes_that_fail_one_after_the_other_get_the_same_link_label(tmp_path: Path) -> None:
+    world = simulate(5, 40, CutPower(at=seconds(8), node=2), CutPower(at=seconds(22), node=4))
+    session = open_logs(world, tmp_path).open_session()
+    session.cursor.move_to(len(session.timeline) - 1)
+    cards = build_scene(get_context(session)).nodes
+    assert cards[2].link.value == cards[4].link.value == (1, 3, 5)

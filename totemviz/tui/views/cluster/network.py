@@ -5,6 +5,9 @@ The network lies inside the ring's loop, so a message never appears to travel wi
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import pairwise
+
 from rich.cells import cell_len
 from textual.geometry import Region
 
@@ -94,16 +97,27 @@ def _draw_cables(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: C
         is_down = label.tone is Tone.PROBLEM
         color = Blend(Tone.PAGE, label.tone, 0.7) if is_down or label.tone is Tone.MEMBERSHIP else Tone.LINE
         joints = "╰┴╯" if y == buses[-1][0] else "├┼┤"
-        _draw_bus(canvas, stems, y, color, joints + ("┄" if is_down else "─"))
+        nodeids = _find_labeled_stretch(ring, label)
+        start, end = layout.find_middle(nodeids[0]), layout.find_middle(nodeids[-1])
+        _draw_bus(canvas, stems, y, Tone.LINE, joints + "─")
+        for x in range(start, end + 1):
+            canvas.put(x, y, "┄" if is_down and x not in stems else canvas.get_cell(x, y)[0], color)
         if label:
-            _draw_bus_label(canvas, scene, ring, layout, label, y)
+            _draw_bus_label(canvas, scene, nodeids, layout, label, y)
+
+
+def _find_labeled_stretch(ring: RingScene, label: Label) -> Sequence[int]:
+    """Return the nodes along the cable that a label is about. A link can be down between only some of the nodes."""
+    ends = label.value[1] if label.kind == "knet_down" and isinstance(label.value, tuple) else ()
+    indexes = [index for index, nodeid in enumerate(ring.nodeids) if nodeid in ends]
+    return ring.nodeids[indexes[0] : indexes[-1] + 1] if indexes[1:] else ring.nodeids
 
 
 def _draw_bus_label(
-    canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout, label: Label, y: int
+    canvas: Canvas, scene: ClusterScene, nodeids: Sequence[int], layout: CardLayout, label: Label, y: int
 ) -> None:
-    """Write a label on the first stretch of cable that isn't cut."""
-    for left, right in zip(ring.nodeids, ring.nodeids[1:], strict=False):
+    """Write a label on the first stretch of cable between `nodeids` that isn't cut."""
+    for left, right in pairwise(nodeids):
         if (left, right) not in scene.splits:
             start, end = layout.find_middle(left), layout.find_middle(right)
             text = f" {label.fit(end - start - 5)} "

@@ -183,6 +183,8 @@ class NetworkLabels:
         # knet has no link to a corosync that isn't running, however good the network is.
         running = {end for end, node in nodes.items() if node.state != "DOWN" and node.state_text != LEFT_CLEANLY}
         ends = [pair for pair in sorted(self._cuts) if nodeid in pair and running >= set(pair)]
+        # A link between two removed nodes would make only one of them look isolated.
+        ends = [pair for pair in ends if any(nodes[end].state_text != REMOVED for end in pair)] or ends
         return sorted({sum(pair) - nodeid for pair in ends if max(pair, key=count_problems) == nodeid})
 
     def _find_impaired_links(self, nodeid: int, field: str, minimum: float) -> list[ev.LinkChanged]:
@@ -247,7 +249,8 @@ class NetworkLabels:
     def label_redundant_links(self, configured: Sequence[int]) -> tuple[Label, ...]:
         """Return a label for each of corosync's redundant links, or an empty tuple if there is only one link.
 
-        `configured` has the link numbers in corosync.conf, and is empty if they are unknown.
+        `configured` has the link numbers in corosync.conf, and is empty if they are unknown. The value of a label is
+        the link number. For a link that is down, it is (link number, IDs of the nodes at the ends of the failed paths).
         """
         state = self._state
         links = sorted({*configured, *(link for *_, link in state.host_links), *state.best_links.values()})
@@ -272,7 +275,8 @@ class NetworkLabels:
                 where = f" {preposition} {format_nodes(state, sorted(common))}" if common else ""
                 name = f"✕ link {link}"
                 wordings = [f"{name} is down{where}", *([f"{name}{where}"] if where else []), f"{name} down", name]
-                labels.append(create_label("knet_down", Tone.PROBLEM, *wordings, value=link))
+                value = link, frozenset.union(*pairs)
+                labels.append(create_label("knet_down", Tone.PROBLEM, *wordings, value=value))
             elif link in in_use:
                 labels.append(create_label("knet_active", Tone.TEXT, f"link {link} in use", f"link {link}", value=link))
             else:
