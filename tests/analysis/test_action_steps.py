@@ -8,6 +8,7 @@ from tests.analysis.histories import list_arrows, simulate
 from tests.analysis.test_event_to_explain import HA, START, ask_why
 from tests.sim.runs import seconds
 from totemviz.analysis.history import History
+from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.headline import render_headline
 from totemviz.sim import interventions as do
@@ -144,3 +145,11 @@ def test_a_card_names_many_nodes_as_a_range():
 def test_nodes_that_gain_quorum_through_a_new_node_share_a_card():
     history = simulate(25, do.CutPower(at=seconds(5), node=1), do.AddNode(at=seconds(15)))
     assert "D joined > B C D quorate" in list_arrows(history)
+
+
+@pytest.mark.parametrize(
+    ("kind", "subject"), [("corosync_exited", "corosync on A–E"), ("watchdog_due_unless", "A–E will be fenced")]
+)
+def test_component_precedes_nodes_that_are_not_named_one_by_one(kind: str, subject: str) -> None:
+    history = simulate(0.1, cluster=ClusterSpec(nodes=6))
+    assert history.describe(IncidentStep(kind, 0, -1, nodes=[1, 2, 3, 4, 5]))[0] == subject

@@ -116,6 +116,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         undone_verb: The `verb` of a recovery after which the fault has returned, or "" if the step is no such recovery.
         is_outcome: Whether the step belongs in a one-line summary of the run.
         also_about: A component other than `place` that the step's finding says something about, or "".
+        subject_has_verb: Whether the words after `{nodes}` in `subject` are a verb instead of a component.
     """
 
     subject: str
@@ -130,6 +131,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     undone_verb: str = ""
     also_about: str = ""
     process: str = ""
+    subject_has_verb: bool = False
 
 
 _TABLES = tomllib.loads(Path(__file__).with_name("incident_steps.toml").read_text(encoding="utf-8"))

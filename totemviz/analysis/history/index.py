@@ -214,11 +214,12 @@ class History(IncrementalIndex):
         are_named = names == [self.data.names.get(node) for node in sorted(step.nodes)]
         subject, is_plural = style.subject, len(step.nodes) > 1
         has_component = subject.replace("{process}", step.process).strip().startswith("{nodes} ")
+        has_component &= not style.subject_has_verb
         if "{nodes}" in style.verb and are_named:
             nodes = join_with_and(names)
         elif has_component and nodes == UNNAMED_NODE:
             nodes = "local"  # For example, `local NIC`.
-        elif has_component and is_plural and not (are_named or self.data.is_simulation):
+        elif has_component and is_plural and not are_named:
             subject, is_plural = f"{subject.removeprefix('{nodes} ')} on {{nodes}}", False  # `corosync on 3 nodes`
         values = {
             "nodes": nodes,
