@@ -474,6 +474,17 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "a pause prevents the vote count": (make_busy_run(189306)._replace(duration_s=21, step_share=0), check_causes),
     "watchdog-mux is killed": (make_run(12, (8, "Run any", 2, "action=kill process=watchdog-mux")), check_node_lanes),
     "the node that removed a lock is fenced": (make_random_run(192017)._replace(duration_s=40), check_labels_are_true),
+    "a node starts during a split": (
+        make_run(
+            17,
+            (2, "Isolate", 1),
+            (2, "Isolate", 2),
+            (2, "Cut the power to {", 1),
+            (14, "Run any", 1, "action=restart"),
+            nodes=4,
+        ),
+        check_ring_sentences,
+    ),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

@@ -636,7 +636,7 @@ GENERAL_FACTS = (
 )
 """Sentences about the protocols rather than the run."""
 
-_MODULES = {nodes.__name__, ring.__name__, writes.__name__}
+_MODULES = {nodes.__name__, quorum.__name__, ring.__name__, writes.__name__}
 _STAGES = ring.TokenStageCompleted, ring.AruExplained, writes.WriteStageReached, writes.SendWindowFull
 """The only statements that are checked in the middle of a scheduler step, where the daemons are already ahead."""
 
