@@ -27,7 +27,7 @@ NEWS_NS = 10 * SECOND
 
 MAX_SEARCH_STEPS = 500
 
-_UNFED_STATUSES = Status.NOT_UPDATED, Status.UPDATE_OVERDUE, Status.COUNTING_DOWN, Status.EXPIRED
+_UNFED_STATUSES = Status.NOT_UPDATED, Status.UPDATE_OVERDUE, Status.COUNTING_DOWN, Status.RESET_DUE, Status.EXPIRED
 
 
 def find_event_to_explain(history: History, current_id: int, picked_id: int = -1) -> int:
