@@ -457,11 +457,11 @@ def match_words(pattern: str, text: str) -> re.Match[str] | None:
 
 def find_reports(sample: Sample, text: str) -> tuple[re.Match[str], list[Report]] | None:
     """Return the parts of a card's words, and the occurrences of what they say. Unknown words give None."""
-    # The patterns begin with the nodes, but a card such as `corosync on all 5` begins with the component.
-    text = re.sub(rf"^(?!write )(\S+|HA lock) on ({_NAMES}) ", r"\2 \1 ", text)
-    for pattern, reporter in REPORTS.items():
-        if words := match_words(pattern, text):
-            return words, reporter(sample, words)
+    # Most patterns begin with the nodes, but a card such as `corosync on all 5` begins with the component.
+    for wording in (text, re.sub(rf"^(\S+|HA lock) on ({_NAMES}) ", r"\2 \1 ", text)):
+        for pattern, reporter in REPORTS.items():
+            if words := match_words(pattern, wording):
+                return words, reporter(sample, words)
     for pattern, fields in ACTIONS.items():
         if words := match_words(pattern, text):
             expected = fields | {name: value for name, value in words.groupdict().items() if name != "nodes"}
