@@ -139,7 +139,10 @@ class NodeSnapshot(msgspec.Struct):
     corosync_resumed_ns: int = -1
     """When a block of corosync last ended. Timers that expired during the block take effect only then."""
     corosync_pause_ns: tuple[int, int] = (-1, -1)
-    """When the last completed pause of corosync began and ended. knet doesn't answer pings during a pause."""
+    """When the last completed pause of corosync began and ended. knet doesn't answer pings during a pause.
+
+    Pauses count as one if the links had no time to come up between them.
+    """
     pmxcfs_alive: bool = False
     pmxcfs_exit: str = ""
     """How pmxcfs ended (`killed` or `stopped`), or "" if it is running or hasn't run since the last boot."""
@@ -467,7 +470,9 @@ class NodeSnapshot(msgspec.Struct):
         if "corosync" in resumed:
             self.corosync_resumed_ns = event.time_ns
             if (pause := self.waits.get("corosync")) is not None and not pause.is_for_disk:
-                self.corosync_pause_ns = pause.since_ns, event.time_ns
+                began_ns, ended_ns = self.corosync_pause_ns
+                is_continued = ended_ns >= 0 and pause.since_ns < ended_ns + STARTUP_NS
+                self.corosync_pause_ns = began_ns if is_continued else pause.since_ns, event.time_ns
         self.waits = {process: wait for process, wait in self.waits.items() if process not in resumed}
         self.blocked_since_ns, self.blocked_reason, self.blocked_processes = -1, "", ()
         for daemon in ("pmxcfs", "corosync"):
