@@ -136,14 +136,17 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
     forecasts = forecast_fencing(state, now_ns)
     final = (None, Condition.SHUTDOWN_COMPLETES)  # An update no longer helps these nodes.
     groups = [tuple(each for each in forecasts if each.unless is condition) for condition in final]
-    for group in filter(None, (*groups, tuple(each for each in forecasts if each.unless not in final))):
+    savable = tuple(each for each in forecasts if each.unless not in final)
+    # Three warnings fit in two lines only without details, and if the longest one has the first line.
+    is_crowded = all((*groups, savable))
+    for group in filter(None, (savable, *groups) if is_crowded else (*groups, savable)):
         by_cause: dict[FenceCause, tuple[int, ...]] = {}
         for forecast in group:
             cause = explain_late_update(state.nodes[forecast.node], now_ns) or FenceCause.UNKNOWN
             by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))
         is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
         is_unexplained = has_ring_problem and state.is_simulated and is_vague
-        is_brief = is_unexplained or (group[0].unless in final and group != tuple(forecasts))
+        is_brief = is_crowded or is_unexplained or (group[0].unless in final and group != tuple(forecasts))
         costs_quorum = does_quorum_depend_on(state, [each.node for each in group if not each.is_repair_early])
         yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, is_brief=is_brief)
     managed = [guest for guest in state.guests.values() if guest.state != "ignored"]
