@@ -100,6 +100,7 @@ class Status(StrEnum):
     QUORATE = auto()
     NO_QUORUM = auto()
     QUORUM_OUTDATED = auto()
+    NO_COROSYNC = auto()
     # Watchdogs
     ARMED = auto()
     CLOCK_SET_BACK = auto()
@@ -346,8 +347,11 @@ def _read_running_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int)
 
 
 def _read_quorum(state: ClusterState, node: NodeSnapshot) -> Fact:
+    if node.quorate is None and node.state == "DOWN":
+        has_ended = node.corosync_started_ns > node.booted_ns  # Otherwise, corosync is about to start.
+        return Fact(Status.NO_COROSYNC) if has_ended else _UNUSED
     if node.quorate is None or (node.state == "SILENT" and node.state_text != "cut off"):
-        return _UNUSED if node.state == "DOWN" else UNKNOWN_FACT
+        return UNKNOWN_FACT
     is_mounted = state.has_pmxcfs and not node.pmxcfs_exit
     return _QUORATE if node.quorate else Fact(Status.NO_QUORUM, name="/etc/pve" if is_mounted else "")
 

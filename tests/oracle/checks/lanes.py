@@ -70,6 +70,7 @@ def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
 
 def list_quorum_statuses(node: Actual) -> set[Status]:
     statuses = {Status.QUORATE if is_quorate else Status.NO_QUORUM for is_quorate in node.quorum_verdicts}
+    statuses |= {Status.NO_COROSYNC} if node.ring is None else set()
     is_new = node.ring is None or not node.ring.listening or len(node.ring.members) <= 1 or not node.is_operational
     return statuses | {Status.UNUSED, Status.UNKNOWN} if is_new or Status.NO_QUORUM in statuses else statuses
 
