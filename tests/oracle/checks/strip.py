@@ -9,7 +9,7 @@ from itertools import pairwise, starmap
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.causal_rules.membership import DAEMONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
-from totemviz.totem.effects import StateEntered, TokenReceived
+from totemviz.totem.effects import MembershipInstalled, StateEntered, TokenReceived
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.views.timeline import scene_renderer
@@ -58,18 +58,25 @@ def lacks_quorum(sample: Sample, period: range) -> bool:
 
 
 def list_token_timeouts_ns(sample: Sample, time_ns: int) -> list[int]:
-    """Return the different token timeouts of the corosync processes that were running at a time, in ascending order."""
+    """Return the different token timeouts of the corosync processes that were running at a time, in ascending order.
+
+    A process that has never had a peer counts only if that is true of all of them.
+    """
     timeouts_ms: dict[int, int] = {}
     running: set[int] = set()
-    for event in sample.list_events(ev.RunStarted, ev.TimeoutsChanged, *_STARTS_AND_EXITS):
+    joined: set[int] = set()
+    for event in sample.list_events(ev.RunStarted, ev.TimeoutsChanged, MembershipInstalled, *_STARTS_AND_EXITS):
         if event.time_ns > max(time_ns, 0):
             break
         if isinstance(event.body, (ev.RunStarted, ev.TimeoutsChanged)):
             nodeids = sample.actual if event.node == ev.WORLD else [event.node]
             timeouts_ms |= dict.fromkeys(nodeids, event.body.timeouts_ms["token"])
+        elif isinstance(event.body, MembershipInstalled):
+            joined |= {event.node} if event.body.members[1:] else set()
         elif "corosync" in list_processes(event):
             (running.add if isinstance(event.body, ev.ProcessStarted) else running.discard)(event.node)
-    return sorted({timeouts_ms[nodeid] * MS for nodeid in running})
+            joined.discard(event.node)
+    return sorted({timeouts_ms[nodeid] * MS for nodeid in joined or running})
 
 
 def list_configured_ns(sample: Sample) -> list[int]:

@@ -243,6 +243,13 @@ def test_the_shortest_token_timeout_is_labeled_as_such_while_its_node_runs():
     assert history.data.get_timeout_ns("token", seconds(25)) == seconds(6.125)
 
 
+def test_a_node_that_boots_with_an_old_configuration_neither_lowers_the_timeout_nor_regains_quorum():
+    edit = do.EditConf(at=seconds(12), node=1, key="totem.token", value="6000")
+    history = simulate(35, do.CutPower(at=seconds(3), node=3), edit, do.StartNode(at=seconds(15), node=3))
+    assert history.data.get_timeout_ns("token", seconds(16.5)) == seconds(6.125)
+    assert re.search(r"quorum .*none: corosync isn't running", draw(history, 200))
+
+
 def test_a_longest_wait_below_a_second_is_not_rounded():
     history = simulate(9, do.DropToken(at=START))
     peak_ns = history.data.token_waits.get_peak(START, history.end_ns)

@@ -41,6 +41,8 @@ class PlotBuilder:
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
         self._long_pauses_ns: dict[int, tuple[int, int]] = {}
         """The start and the end of each node's latest logged pause that was longer than the token timeout."""
+        self._newcomers: set[int] = set()
+        """The nodes that have been alone since their corosync started. Their timeouts don't affect the other nodes."""
         self._highest_seqs: dict[totem.RingId, int] = {}
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
@@ -244,6 +246,9 @@ class PlotBuilder:
         self._captured_requests, self._repeats = (), RepeatedMulticasts()  # Each membership has new sequence numbers.
         if body.joined:
             self._settled_ns = event.time_ns + JOIN_SETTLING_NS
+        if event.node in self._newcomers and body.members[1:]:
+            self._newcomers.remove(event.node)
+            self._update_timeouts(event.time_ns)
         waits = self._data.token_waits
         if self._data.source is TimelineSource.LOG:
             waits.stop(event.node, event.time_ns)
@@ -258,6 +263,7 @@ class PlotBuilder:
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         if body.process != Component.COROSYNC:
             return
+        self._newcomers.add(event.node)
         self._update_timeouts(event.time_ns)
         # A capture doesn't show when the previous process exited and stopped waiting.
         if self._data.source is TimelineSource.CAPTURE:
@@ -286,9 +292,9 @@ class PlotBuilder:
         state, changes = self._data.facts.state, self._data.timeout_changes
         if not state.is_simulated or state.run is None or not state.run.timeouts_ms:
             return
-        running = [
-            node.own_timeouts_ms or state.run.timeouts_ms for node in state.nodes.values() if node.corosync_alive
-        ]
+        alive = [nodeid for nodeid, node in state.nodes.items() if node.corosync_alive]
+        established = [nodeid for nodeid in alive if nodeid not in self._newcomers]
+        running = [state.nodes[nodeid].own_timeouts_ms or state.run.timeouts_ms for nodeid in established or alive]
         shortest = min(running, key=itemgetter("token"), default=changes[-1][1])
         do_differ = any(timeouts_ms["token"] != shortest["token"] for timeouts_ms in running)
         if (shortest, do_differ) != changes[-1][1:]:
