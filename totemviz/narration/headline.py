@@ -274,6 +274,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     if warnings or any(each.quorate_partitions is not None for each in partitions):
         inquorate = [statement for statement in inquorate if isinstance(statement, quorum.NodesToStart)]
     offline = [] if is_fence_reported else [*_omit_reported_causes(nodes.report_offline_nodes(state, now_ns), warnings)]
+    failures = [*guests.report_ha_failures(state, now_ns)]
     qdevice = [*quorum.report_unreachable_qdevice(state, now_ns)]
     broken = [*watchdog.report_broken_watchdogs(state)]
     clocks = [*watchdog.report_clocks_set_back(state, now_ns)]
@@ -295,10 +296,11 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *nodes.report_shutdowns(state, now_ns),
         *(() if warnings else _report_pmxcfs_outages(state, now_ns)),
         *quorum.report_lost_writes(state, now_ns),
-        *guests.report_ha_failures(state, now_ns),
+        *(() if down and offline else failures),
         *(() if down else recovered),
         *nodes.report_blocked_node_outside_ring(state, now_ns),
         *offline,
+        *(failures if down and offline else ()),
         *at_risk,
         *down,
         *(recovered if down else ()),
