@@ -487,6 +487,15 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     ),
     "three kinds of reset are pending": (make_random_run(193142)._replace(duration_s=67), check_visible_headline),
     "a second pause precedes the reconnect": (make_random_run(193147)._replace(duration_s=44), check_sound_network),
+    "a minority expects fewer votes": (
+        make_run(
+            18,
+            (2, "Cut the power to {", 2),
+            (2, "Cut the power to {", 3),
+            (12, "Run any", 1, "action=expected_votes votes=1"),
+        ),
+        check_ring_sentences,
+    ),
     "a card gets a backdated node last": (make_busy_run(160021), check_card_words),
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),

@@ -392,3 +392,14 @@ def test_a_write_that_waits_for_the_vote_count_is_traced_to_it(write_s: float, r
     (finished,) = (event for event, body in find_events(history.timeline, ev.WriteFinished) if body.write > 0)
     _, (cause, found) = history.graph.trace_back(finished.id, 2)
     assert (found, ev.get_event_kind(cause.body)) == (relation, kind)
+
+
+def test_a_minority_is_not_said_to_continue_without_the_reason() -> None:
+    faults = "power_loss node=2 at=5s", "power_loss node=3 at=5s", "expected_votes node=1 votes=1 at=15s"
+    assert "There is quorum only because the expected votes are set to 1." in read_headline(simulate(20, *faults))
+    assert "expected votes" not in read_headline(simulate(20, faults[0]))
+
+
+def test_an_offline_node_comes_before_the_migration_that_failed_because_of_it() -> None:
+    session = simulate(40, "migrate_guest node=1 vmid=110 target=2 at=10s", "power_loss node=2 at=14s")
+    assert re.match("B is offline.* HA tried to migrate VM 110", read_headline(session))

@@ -24,6 +24,13 @@ def count_votes(state: ClusterState, nodeids: Collection[int]) -> int:
     return sum(state.nodes[nodeid].info.votes if nodeid in state.nodes else 1 for nodeid in nodeids)
 
 
+def find_lowered_expected_votes(state: ClusterState) -> int:
+    """Return the expected votes of a simulated node that has quorum only because they are lower than usual, or 0."""
+    total = count_votes(state, state.nodes)
+    quorate = (node for node in state.nodes.values() if node.quorate and state.is_simulated)
+    return next((node.expected_votes for node in quorate if 2 * node.votes <= total > node.expected_votes), 0)
+
+
 def count_reachable_votes(state: ClusterState, nodeid: int, excluded: Collection[int] = ()) -> int:
     """Return the votes that a node will have once it notices all current failures.
 

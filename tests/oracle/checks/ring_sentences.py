@@ -167,6 +167,16 @@ def are_all_read_only_nodes(sample: Sample, named: Nodes) -> bool:
     )
 
 
+def is_quorate_minority(sample: Sample, expected: str) -> bool:
+    """Return whether a node expects these votes, and has quorum although it lacks a majority of all nodes."""
+    quorate = (node for node in sample.actual.values() if node.ring and True in node.quorum_verdicts)
+    return any(
+        node.host.daemon.votequorum.table.us.expected_votes == int(expected)
+        and 2 * len(node.ring.members) <= len(sample.actual)
+        for node in quorate
+    )
+
+
 def is_about_to_count(node: Actual) -> bool:
     return bool(node.host.daemon.votequorum._syncing)
 
@@ -466,6 +476,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     r"The cluster is split, and (\d+) partitions have quorum": lambda sample, count: (
         count_quorate_rings(sample) >= int(count)
     ),
+    r"There is quorum only because the expected votes are set to (\d+)": is_quorate_minority,
     "/etc/pve is read-only on @": are_all_read_only_nodes,
     "/etc/pve is read-only on all nodes": lambda sample: all(map(is_read_only, sample.actual.values())),
     "@ (?:has|have) no quorum, so /etc/pve is read-only there": each(is_read_only),

@@ -15,6 +15,7 @@ from totemviz.state.rings import was_removed
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
+    find_lowered_expected_votes,
 )
 from totemviz.state.watchdog import WatchdogState, is_waiting_for_hung_disk, read_watchdog
 from totemviz.trace.events import ToolAnswered
@@ -197,6 +198,7 @@ class NodesOffline(Statement, frozen=True):
         is_powered_off: Whether the whole hosts are off, and not only corosync.
         has_token: Whether the token is in flight to the only node.
         has_quorate_peer: Whether another node has quorum, so that the cluster can work without these.
+        lowered_votes: The expected votes of a minority that has quorum only because they are that low, or 0.
     """
 
     nodes: tuple[int, ...]
@@ -205,6 +207,7 @@ class NodesOffline(Statement, frozen=True):
     is_powered_off: bool
     has_token: bool = False
     has_quorate_peer: bool = False
+    lowered_votes: int = 0
 
 
 class NodesShuttingDown(Statement, frozen=True):
@@ -272,11 +275,13 @@ def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffl
         for nodeid, node in state.nodes.items()
         if node.quorate and is_corosync_running(node)
     )
+    lowered_votes = find_lowered_expected_votes(state) if has_quorate_peer else 0
     for (cause, is_powered_off), ages_ns in groups.items():
         ago_ns = min(ages_ns.values()) if len({age_ns // SECOND for age_ns in ages_ns.values()}) == 1 else -1
         if 0 < ago_ns < SECOND and max(ages_ns.values()) > 1.1 * ago_ns:
             ago_ns = 0  # Times under one second are shown precisely, so one value wouldn't fit all nodes.
-        yield NodesOffline(tuple(ages_ns), cause, ago_ns, is_powered_off, has_quorate_peer=has_quorate_peer)
+        yield NodesOffline(tuple(ages_ns), cause, ago_ns, is_powered_off, False, has_quorate_peer, lowered_votes)
+        lowered_votes = 0  # Once is enough.
 
 
 def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
