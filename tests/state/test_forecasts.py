@@ -67,7 +67,7 @@ def cluster() -> Cluster:
 @pytest.fixture
 def failed(cluster: Cluster) -> Cluster:
     """Return the cluster at 20 s, after C was fenced at 10 s and the master has noticed."""
-    cluster.add(C, ev.NodeFenced())
+    cluster.add(C, ev.NodeFenced(stays_off=True))
     cluster.wait(10)
     install_with_quorum(cluster, A, B)
     cluster.add(A, ev.HaStateChanged("node", "pve3", "online", "unknown"))
@@ -190,6 +190,13 @@ def test_estimate_is_withdrawn_once_the_timeouts_have_passed(failed: Cluster) ->
 def test_no_restart_is_forecast_after_a_command_that_can_act_later(failed: Cluster, action: str) -> None:
     failed.add(A, ev.Intervened(action, ""))
     assert find_wait(failed) == GuestWait(RecoveryObstacle.FENCE_DELAY, C)
+
+
+@pytest.mark.parametrize(("stays_off", "is_cut"), [(False, False), (False, True), (True, False)])
+def test_no_restart_is_forecast_while_a_node_is_about_to_rejoin(failed: Cluster, stays_off: bool, is_cut: bool) -> None:
+    failed.add(ev.WORLD, *(ev.LinkChanged(C, peer, is_cut, 0, 0) for peer in (A, B)))
+    failed.add(C, ev.NodeFenced(stays_off=stays_off))
+    assert bool(forecast(failed)) == (stays_off or is_cut)
 
 
 def test_no_obstacle_is_named_while_two_partitions_have_quorum(failed: Cluster) -> None:

@@ -1,8 +1,8 @@
 """What an HA-managed guest that is down is waiting for, and by when HA will start it again.
 
 The obstacle is a fact about the present. A deadline is added only while the guest waits for a timeout that hasn't
-passed yet, and nothing else is wrong with the quorate partition. The remaining steps of pve-ha-manager then take a
-known number of rounds, whatever happened earlier.
+passed yet, nothing else is wrong with the quorate partition, and no node is about to join it. The remaining steps of
+pve-ha-manager then take a known number of rounds, whatever happened earlier.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import MAX_STARTUP_NS, MIGRATING_STATES, STOPPED_STATES, GuestSnapshot, NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import can_keep_quorum, has_degraded_link
+from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, has_degraded_link
 from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.units import SECOND
 
@@ -162,7 +162,7 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
     is_home_back = home in members and guest.state not in ("fence", "recovery")
     wait = (_find_own_start_wait if is_home_back else _find_failover_wait)(guest, home, members, now_ns)
     is_predictable = guest.state in ("started", "fence") and _is_undisturbed(state, members, now_ns)
-    return wait if is_predictable else wait._replace(due_ns=-1)
+    return wait if is_predictable and not _is_join_expected(state, members, now_ns) else wait._replace(due_ns=-1)
 
 
 def measure_lock_age_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
@@ -294,6 +294,19 @@ def _is_undisturbed(state: ClusterState, members: list[NodeSnapshot], now_ns: in
     if state.is_ha_overridden or is_cut or has_degraded_link(state, {*state.nodes}):
         return False
     return all({*node.members} == nodeids and _is_healthy(node, now_ns) for node in members)
+
+
+def _is_join_expected(state: ClusterState, members: list[NodeSnapshot], now_ns: int) -> bool:
+    """Return whether a reachable node outside the quorate partition runs corosync, or will run it after a reboot.
+
+    Its return can restart the timeouts of all locks.
+    """
+    nodeids = {node.info.nodeid for node in members}
+    return any(
+        node.state != "DOWN" or node.is_returning or read_watchdog(node, now_ns).is_counting_down
+        for nodeid, node in state.nodes.items()
+        if nodeid not in nodeids and not nodeids <= find_unreachable_peers(state, nodeid)
+    )
 
 
 def _is_healthy(node: NodeSnapshot, now_ns: int) -> bool:
