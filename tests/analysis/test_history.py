@@ -21,7 +21,7 @@ from totemviz.state.facts import Component, FactKey, Status
 from totemviz.totem.effects import HOLD_TIME_OVER, TokenReceived, TokenReleased
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 STORIES = {
     1: """C disk hangs
@@ -314,3 +314,13 @@ def test_an_idle_token_lap_after_an_incident_is_not_its_consequence():
     )
     visit = next(e for e in timeline.iter_range(release.id, len(timeline)) if isinstance(e.body, TokenReceived))
     assert [step.kind for step in history.explain(visit.id, "B receives the token")] == ["explained_event"]
+
+
+def test_the_longest_waiter_is_named_only_if_another_wait_ended_meanwhile() -> None:
+    waits = LongestWaitSeries(includes_open_waits=True)
+    for node, time_ms in (1, 0), (2, 500), (1, 7000), (2, 7001), (1, 12000), (1, 19000):
+        waits.restart(node, time_ms * MS)
+    assert waits.find_longest_waiter(6000 * MS, 7000 * MS) == 0
+    assert waits.find_longest_waiter(18000 * MS, 19000 * MS) == 2
+    waits.stop(2, 20000 * MS)
+    assert waits.find_longest_waiter(18000 * MS, 19000 * MS) == 2

@@ -97,10 +97,11 @@ def is_upper_bound(sample: Sample, period: range, wait_ns: float) -> bool:
     return max(list_waits_ns(sample, period, nodeids), default=0) <= 1.01 * wait_ns
 
 
-def is_longest_wait(sample: Sample, wait_ns: float) -> bool:
-    """Return whether a node has waited this long for the token. From 1 s on, the plot rounds to tenths."""
+def is_longest_wait(sample: Sample, words: re.Match[str], _period: range) -> bool:
+    """Return whether the named node, or else any node, has waited this long. From 1 s on, the plot rounds to tenths."""
+    wait_ns, nodeids = read_duration_ns(words), [ord(words[3]) - 64] if words[3] else [*sample.actual]
     rounding_ns = 50 * MS if wait_ns >= 1000 * MS else 0
-    return max(list_waits_ns(sample, range(sample.now_ns), sample.actual)) >= 0.99 * wait_ns - rounding_ns
+    return max(list_waits_ns(sample, range(sample.now_ns), nodeids)) >= 0.99 * wait_ns - rounding_ns
 
 
 def is_forming(sample: Sample, _words: re.Match[str], column: range) -> bool:
@@ -130,8 +131,7 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     ),
     f"(?:shortest(?: token timeout| timeout|)|token timeout|timeout|limit) {_DURATION}": is_timeout,
     "no token while a membership forms|membership forms|forming": is_forming,
-    f"longest wait {_DURATION}": lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
-    _DURATION: lambda sample, words, _: is_longest_wait(sample, read_duration_ns(words)),
+    f"(?:longest wait )?{_DURATION}(?: on ([A-P]))?": is_longest_wait,
 }
 """For each note in the token plot, a function that says whether it is true of the period that it is written over."""
 

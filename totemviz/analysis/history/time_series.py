@@ -96,9 +96,10 @@ class LongestWaitSeries(PeakSeries):
         super().__init__()
         self.open_waits: dict[int, int] = {}
         self._includes_open_waits = includes_open_waits
-        # The long waits that aren't part of a longer one. Both lists are sorted.
+        # The long waits that aren't part of a longer one. Both lists of times are sorted.
         self._starts_ns: list[int] = []
         self._ends_ns: list[int] = []
+        self._nodes: list[int] = []
         # Until the latest sample ends, a wait that is at most this long changes nothing.
         self._sample_end_ns = self._negligible_ns = -1
 
@@ -110,15 +111,15 @@ class LongestWaitSeries(PeakSeries):
             return
         # This runs for every token visit. On a busy ring, most waits are too short to change the latest sample.
         if time_ns >= self._sample_end_ns or time_ns - start_ns > self._negligible_ns:
-            self.add_wait(start_ns, time_ns)
+            self.add_wait(start_ns, time_ns, node)
 
     def stop(self, node: int, time_ns: int) -> None:
         """End the wait of the node with the ID `node` at the virtual time `time_ns`. If it has none, do nothing."""
         if node in self.open_waits:
-            self.add_wait(self.open_waits.pop(node), time_ns)
+            self.add_wait(self.open_waits.pop(node), time_ns, node)
 
-    def add_wait(self, start_ns: int, end_ns: int) -> None:
-        """Record a completed wait between two virtual times. Waits must be added in the order of their `end_ns`."""
+    def add_wait(self, start_ns: int, end_ns: int, node: int = 0) -> None:
+        """Record a completed wait of a node between two virtual times. Add waits in the order of their ends."""
         self.add(end_ns, end_ns - start_ns)
         self._sample_end_ns = self._times_ns[-1] + RESOLUTION_NS
         self._negligible_ns = min(self._levels[0][-1], RESOLUTION_NS)
@@ -126,8 +127,10 @@ class LongestWaitSeries(PeakSeries):
             while self._starts_ns and self._starts_ns[-1] >= start_ns:
                 self._starts_ns.pop()
                 self._ends_ns.pop()
+                self._nodes.pop()
             self._starts_ns.append(start_ns)
             self._ends_ns.append(end_ns)
+            self._nodes.append(node)
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
         spanning = bisect_left(self._ends_ns, end_ns)
@@ -135,6 +138,17 @@ class LongestWaitSeries(PeakSeries):
         if self._includes_open_waits and self.open_waits:
             since_ns = min(since_ns, *self.open_waits.values())
         return max(super().get_peak(start_ns, end_ns), end_ns - since_ns)
+
+    def find_longest_waiter(self, start_ns: int, end_ns: int) -> int:
+        """Return the ID of the node with the longest wait in a period, or 0 if all nodes shared most of that wait."""
+        recorded = range(bisect_left(self._ends_ns, start_ns), bisect_left(self._starts_ns, end_ns))
+        waits = [(self._starts_ns[index], min(self._ends_ns[index], end_ns), self._nodes[index]) for index in recorded]
+        if self._includes_open_waits:
+            waits += [(since_ns, end_ns, node) for node, since_ns in self.open_waits.items() if since_ns < end_ns]
+        since_ns, until_ns, node = max(waits, key=lambda wait: wait[1] - wait[0], default=(0, 0, 0))
+        margin_ns = (until_ns - since_ns) // 4  # The nodes begin and end a shared wait at slightly different times.
+        has_other_wait_ended = super().get_peak(since_ns + margin_ns, until_ns - margin_ns) > 0
+        return node if has_other_wait_ended else 0
 
 
 class CountSeries:

@@ -318,6 +318,9 @@ class TokenPlot:
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
         room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
         duration = format_duration(round(peak_ns, -8) if peak_ns >= SECOND else peak_ns)
+        node = surface.data.token_waits.find_longest_waiter(*self._columns[column])
+        if node and surface.data.is_simulation:
+            duration += f" on {surface.data.format_nodes([node])}"
         # A node without its own capture might have waited longer.
         label = f" longest wait {'seen ' * (surface.data.source is TimelineSource.CAPTURE)}{duration} "
         text, start = choose_label((label, f" {duration} "), room), column + 1
