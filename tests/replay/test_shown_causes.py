@@ -28,7 +28,7 @@ from totemviz.trace import events as ev
 from totemviz.tui.svg.timeline import build_incident_scene
 from totemviz.tui.views.timeline.lane_rows import LaneRows
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 
 def list_cards(inputs: Inputs) -> list[str]:
@@ -408,6 +408,24 @@ def test_token_warning_and_unchanged_membership_are_shown(tmp_path: Path) -> Non
     history.update()
     assert history.data.token_waits.get_peak(0, seconds(100)) == 2_737_000_000
     assert "membership forms again" in list_cards(inputs)
+    assert "at least 2.7 s" in draw_lanes(inputs.timeline)
+
+
+@pytest.mark.parametrize("is_membership_known", [True, False])
+@pytest.mark.parametrize(("second", "wait_ms"), [("05", 7737), ("30", 2737)])
+def test_warned_wait_lasts_until_the_removal_that_it_leads_to(
+    tmp_path: Path, is_membership_known: bool, second: str, wait_ms: int
+) -> None:
+    lines = (
+        "10:00:00+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.9) was formed. Members joined: 2 3",
+        "10:00:50+00:00 pve1 corosync[8]:   [KNET  ] link: host: 3 link: 0 is down",
+        "10:01:00+00:00 pve1 corosync[8]:   [TOTEM ] Token has not been received in 2737 ms",
+        f"10:01:{second}+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.d) was formed. Members left: 3",
+        f"10:01:{second}+00:00 pve1 corosync[8]:   [TOTEM ] Failed to receive the leave message. failed: 3",
+    )
+    history = History(open_log(tmp_path, *lines[not is_membership_known :]).timeline)
+    history.update()
+    assert history.data.token_waits.get_peak(0, seconds(100)) == wait_ms * MS
 
 
 def test_headline_after_a_stated_cause_is_a_sentence(tmp_path: Path) -> None:

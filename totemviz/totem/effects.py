@@ -171,12 +171,14 @@ class Log(Observation, frozen=True, gc=False, tag="log", omit_defaults=True):
 
     `subsystem` is the corosync subsystem, such as `TOTEM`, or the pmxcfs log domain, such as `dcdb`.
     `token_wait_ns` is the wait that a token warning in a recorded log states, or None for any other message.
+    `does_wait_continue` is true if that wait lasted until the node's next membership, which removed a failed node.
     """
 
     level: LogLevel
     subsystem: str
     text: str
     token_wait_ns: int | None = None
+    does_wait_continue: bool = False
 
 
 # Observations: the four stages of a token visit in order, followed by membership and message events

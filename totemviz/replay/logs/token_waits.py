@@ -1,4 +1,4 @@
-"""Detection of the logged waits for the token that no finding attributes to a node.
+"""The logged waits for the token: how long they lasted, and which of them no finding attributes to a node.
 
 While the token is overdue, the latest membership no longer shows that its members are running.
 """
@@ -10,6 +10,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from operator import attrgetter
 
+from msgspec.structs import replace
+
 from totemviz.corosync.effects import DaemonExited
 from totemviz.replay.logs.events_from_lines import DraftEvent
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
@@ -19,6 +21,16 @@ from totemviz.units import MS, SECOND
 
 _FAILURES = (ev.NodeSilent, ev.NodeFenced, ev.NodePoweredOff, DaemonExited)
 _TIME = attrgetter("time_ns")
+
+
+def mark_continued_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> None:
+    """Mark each token warning whose wait ended only with a removal. The arguments are as in `find_unexplained_waits`.
+
+    Only the nodes whose timer expires first log the timeout, so the warning can be all that the other nodes log.
+    """
+    for _, sign, _, until_ns in _iter_waits(drafts, timeouts_ms):
+        if isinstance(sign.body, Log) and until_ns > sign.time_ns:
+            sign.body = replace(sign.body, does_wait_continue=True)
 
 
 def find_unexplained_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[DraftEvent]:
@@ -35,6 +47,8 @@ def find_unexplained_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]
     failures = [draft for draft in drafts if isinstance(draft.body, _FAILURES)]
     covered_ns = 0
     for ring, sign, since_ns, until_ns in _iter_waits(drafts, timeouts_ms):
+        if ring is None:
+            continue
         assert isinstance(ring.body, MembershipInstalled)
         if since_ns < covered_ns or any(_lasts(each, since_ns) for each in _select(failures, ring.time_ns, until_ns)):
             continue
@@ -52,8 +66,8 @@ def _lasts(failure: DraftEvent, time_ns: int) -> bool:
 
 def _iter_waits(
     drafts: list[DraftEvent], timeouts_ms: dict[str, int]
-) -> Iterator[tuple[DraftEvent, DraftEvent, int, int]]:
-    """Yield (membership, warning or timeout, start, end) for each wait that began in a known membership.
+) -> Iterator[tuple[DraftEvent | None, DraftEvent, int, int]]:
+    """Yield (membership or None, warning or timeout, start, end) for each wait that no membership interrupted.
 
     A wait lasts until the membership that reports a failed node, if there is one. Otherwise, it ends with its line.
     """
@@ -69,8 +83,8 @@ def _iter_waits(
             waited_ns = body.token_wait_ns or 0
         elif isinstance(body, StateEntered) and body.reason == GatherReason.TOKEN_LOST_OPERATIONAL:
             waited_ns = timeouts_ms["token"] * MS
-        since_ns = draft.time_ns - waited_ns
-        if waited_ns and not draft.inferred and (ring := rings.get(draft.node)) and ring.time_ns < since_ns:
+        since_ns, ring = draft.time_ns - waited_ns, rings.get(draft.node)
+        if waited_ns and not draft.inferred and (ring is None or ring.time_ns < since_ns):
             limit_ns = since_ns + (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS + SECOND
             own = (removal for removal in _select(removals, draft.time_ns, limit_ns) if removal.node == draft.node)
             yield ring, draft, since_ns, next(own, draft).time_ns

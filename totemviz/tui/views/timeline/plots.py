@@ -312,7 +312,9 @@ class TokenPlot:
         if not peak_ns:
             return range(0)
         column = self._waits_ns.index(peak_ns)
-        if self._is_assumed[column] and surface.data.source is TimelineSource.LOG:
+        # A warning is logged while the wait continues, so the wait might even have reached the timeout.
+        is_warning = surface.data.source is TimelineSource.LOG and peak_ns < self._timeouts_ns[column]
+        if self._is_assumed[column] and surface.data.source is TimelineSource.LOG and not is_warning:
             return range(0)  # The estimate would only repeat the assumed timeout.
         y = max(self._top, self._top + self._height - math.ceil(peak_ns / self._row_ns))
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
@@ -323,7 +325,9 @@ class TokenPlot:
             duration += f" on {surface.data.format_nodes([node])}"
         # A node without its own capture might have waited longer.
         label = f" longest wait {'seen ' * (surface.data.source is TimelineSource.CAPTURE)}{duration} "
-        text, start = choose_label((label, f" {duration} "), room), column + 1
+        short = f" at least {duration} " if is_warning else f" {duration} "
+        label = f" the wait lasted{short}" if is_warning else label
+        text, start = choose_label((label, short), room), column + 1
         if not text:  # A peak at the right edge has room only on its left.
             is_free = [surface.canvas.get_cell(surface.left + x, y)[0] == " " for x in range(column)]
             free = find_longest_true_streak(is_free)
