@@ -16,6 +16,7 @@ from tests.tui.timeline.situations import read_files
 from totemviz.export.logfiles import write_logs
 from totemviz.export.pcapng import encode_packet_block, write_capture
 from totemviz.lessons.recordings import find_recording
+from totemviz.narration.formatting import format_time_of_day
 from totemviz.narration.headline import render_headline
 from totemviz.replay.capture.pcap import Capture
 from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
@@ -539,7 +540,16 @@ def test_log_without_a_host_name_or_timeout_gets_plain_labels(tmp_path: Path) ->
     assert "longest wait" not in picture
 
 
-@pytest.mark.parametrize(("name", "is_undone"), [("lost-write", True), ("lost-write-returns", False)])
-def test_card_says_whether_an_unreplicated_write_is_undone(name: str, is_undone: bool) -> None:
-    lanes = draw_lanes(open_files(find_recording(name).directory).timeline)
-    assert ("is undone later" in lanes) == is_undone
+@pytest.mark.parametrize(
+    ("name", "cards"),
+    [
+        ("lost-write", {"is found missing": "05:34:17", "is undone": "05:34:29"}),
+        ("lost-write-returns", {"is found missing": "05:23:54"}),
+    ],
+)
+def test_cards_of_an_unreplicated_write_have_the_times_of_what_they_say(name: str, cards: dict[str, str]) -> None:
+    history = Session(open_files(find_recording(name).directory).timeline).history
+    history.update()
+    steps = (step for step in history.steps if step.kind == "finding:write_lost")
+    epoch_ns = history.data.start.epoch_ns
+    assert {history.describe(step)[1]: format_time_of_day(epoch_ns + step.time_ns)[:8] for step in steps} == cards

@@ -239,7 +239,7 @@ class FindingTemplates(NamedTuple):
         next_lines: What the next lines of the log would show if the finding mattered.
         more_evidence: The log or file that would give more information.
         source: The upstream code or documentation that the text is based on.
-        onset: What is true at the finding's first line, if `template` also describes later lines.
+        onset: What is true at the line of the finding's card, if `template` also describes other lines.
     """
 
     template: str = ""

@@ -6,8 +6,8 @@ only the keys that differ.
     template       What the lines show: a complete sentence without a time or a final period.
     summary        A shorter description for the first sentence of a report. If a case has a `summary` but no
                    `template`, the summary is used for both.
-    onset          What is true at the first line, if the `template` in the same table also describes later lines,
-                   such as a duration or a count. A replay shows this sentence when the cursor reaches that line.
+    onset          What is true at the line of the card, if the `template` in the same table also describes other
+                   lines, as with a duration. A replay shows this sentence when the cursor reaches that line.
     likely         What is probable but isn't shown by the lines, followed by the command that would settle it.
     advice         What the admin should do.
     next_lines     What the next lines of the log would show if the finding mattered.

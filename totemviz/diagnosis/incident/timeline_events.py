@@ -116,6 +116,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         "qdevice_unreachable": EpisodeBuilder.add_card,
         "quorum_lost": _add_quorum_loss,
         "guest_failed": add_guest_failure,
+        "write_lost": _add_lost_write,
     }
     ranks = {kind: rank for rank, kind in enumerate(handlers)}
     findings = [finding for finding in diagnosis.events if not finding.is_current]
@@ -421,6 +422,14 @@ def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
         if not any(cause.kind == "quorum_lost" for cause in episodes.diagnosis.graph.find_causes(finding)):
             is_delay = all(entry.template in catalog.RETRY for entry in finding.evidence)
             episodes.add_card(finding, replace(finding, case="retries") if is_delay else None)
+
+
+def _add_lost_write(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Add the moment at which the other nodes turned out to lack a write, and the one at which it was undone."""
+    cards = episodes.create_cards(replace(finding, case=""))
+    if finding.case == "undone":
+        cards += episodes.create_cards(finding, finding.evidence[1])
+    episodes.add_episode(finding, cards)
 
 
 # High availability
