@@ -434,3 +434,15 @@ def test_headline_after_a_stated_cause_is_a_sentence(tmp_path: Path) -> None:
         "10:00:00+00:00 pve1 corosync[8]:   [MAIN  ] Could not open /etc/corosync/authkey: No such file or directory",
     )
     assert "corosync on pve1 can't start" in render_headline(fold(inputs.timeline))
+
+
+def test_debug_log_states_the_timeouts_at_the_start_of_corosync(tmp_path: Path) -> None:
+    prefix = "10:00:00+00:00 pve1 corosync[8]:   [TOTEM ]"
+    inputs = open_log(
+        tmp_path,
+        f"{prefix} Token Timeout (10650 ms) retransmit timeout (2535 ms)",
+        f"{prefix} join (50 ms) send_join (0 ms) consensus (15000 ms) merge (200 ms)",
+        f"{prefix} A new membership (1.9) was formed. Members joined: 2 3",
+    )
+    state = fold(inputs.timeline)
+    assert (state.get_timeout_ms(1, "token"), state.get_timeout_ms(1, "consensus")) == (10650, 15000)

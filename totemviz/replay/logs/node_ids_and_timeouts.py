@@ -242,6 +242,15 @@ def _find_logged_timeouts_ms(history: LogHistory, min_warnings: int = 1) -> dict
     for entry in sorted(select(*catalog.TOKEN_LOST), key=lambda entry: entry.time_ns):
         if stated := read_stated_timeouts_ms(entry):
             return stated
+    settings = {"token": (catalog.TOKEN_SETTING, 0), "consensus": (catalog.CONSENSUS_SETTING, 2)}
+    stated = {  # A debug log lists the timeouts when corosync starts.
+        key: value_ms
+        for key, (templates, index) in settings.items()
+        for entry in sorted(select(*templates), key=lambda entry: entry.time_ns)[:1]
+        if (value_ms := round(parse_number(entry.values[index])))
+    }
+    if "token" in stated:
+        return stated
     for entry in select(*catalog.NOT_SCHEDULED):
         if threshold_ms := parse_number(entry.values[-1]):
             return {"token": round(threshold_ms / PAUSE_THRESHOLD_FRACTION)}
