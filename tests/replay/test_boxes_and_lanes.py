@@ -1,4 +1,4 @@
-"""Tests that the Cluster view and the lanes of the Timeline view show the same facts about logs."""
+"""Tests that the Cluster view and the lanes of the Timeline view show the same facts about a recording."""
 
 from itertools import pairwise
 from pathlib import Path
@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.diagnosis.incident.test_timeline_events import CASES, open_files
+from totemviz.lessons.recordings import find_recording
 from totemviz.session.session import Session
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Component, FactKey
@@ -13,6 +14,7 @@ from totemviz.trace.events import WatchdogWarned
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene import NodeScene
 from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.units import SECOND
 
 LANE_WORDS = {
     Component.COROSYNC: {
@@ -97,3 +99,10 @@ def test_box_shows_the_countdown_that_a_later_warning_implies() -> None:
     before, warning = next(pair for pair in pairwise(session.timeline) if isinstance(pair[1].body, WatchdogWarned))
     session.cursor.move_to(before.id)
     assert get_boxes(session, warning.time_ns - 1)[warning.node].watchdog.kind == "watchdog_not_updated"
+
+
+@pytest.mark.parametrize("time_s", [8, 14])
+def test_box_shows_a_captured_stall_before_and_after_the_removal(time_s: int) -> None:
+    session = Session(open_files(find_recording("corosync-paused").directory).timeline)
+    session.cursor.move_to(max(event.id for event in session.timeline if event.time_ns <= time_s * SECOND))
+    assert get_boxes(session, time_s * SECOND)[3].corosync.state.wordings[0] == "≈ stalled"

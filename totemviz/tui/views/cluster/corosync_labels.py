@@ -79,7 +79,7 @@ class CorosyncLabels:
         if not node.is_missed_by_ha and (silent_ns := measure_silence_ns(self._state, node, self._now_ns)):
             if node.get_silence(self._now_ns) == "cut off":  # corosync might run, but the other nodes can't hear it.
                 return None if node.state in FORMING_STATES else (self._label_missing_state(), NO_LABEL)
-            silent = create_label("corosync_silent", Tone.PROBLEM, "silent", solid=True)
+            silent = self._label_silence()
             # Logs show neither the packets nor when they stopped. At the first instant, there is no duration yet.
             if self._state.is_from_logs or silent_ns == 1:
                 return silent, NO_LABEL
@@ -97,6 +97,11 @@ class CorosyncLabels:
             return blocked, create_label("unread", Tone.PROBLEM, *wordings) if node.queued_packets else NO_LABEL
         return None
 
+    def _label_silence(self) -> Label:
+        is_stalled = read_corosync(self._state, self._node, self._now_ns).status is Status.STALLED
+        wordings = ("≈ stalled", "silent") if is_stalled else ("silent",)
+        return create_label("corosync_silent", Tone.PROBLEM, *wordings, solid=True)
+
     def _label_missing_state(self) -> Label:
         """Return the label for a corosync that hasn't started yet, or whose Totem state a recording doesn't show."""
         if self._state.is_simulated:
@@ -106,8 +111,8 @@ class CorosyncLabels:
             return create_label("corosync_logged", Tone.DIM, "≈ stopped")
         if status is Status.RUNNING:
             return create_label("corosync_logged", Tone.DIM, "running")
-        if status in (Status.SILENT, Status.STALLED) and self._state.is_from_logs:
-            return create_label("corosync_silent", Tone.PROBLEM, "silent", solid=True)
+        if status in (Status.SILENT, Status.STALLED):
+            return self._label_silence()
         return create_label("unrecorded", Tone.FAINT, "unknown", "?")  # A capture might show the node later.
 
     def _label_forming(self) -> tuple[Label, Label] | None:
