@@ -146,7 +146,7 @@ def test_isolated_node_does_not_know_that_its_peers_are_running() -> None:
 def test_failed_link_has_an_inferred_time_and_names_all_its_connections() -> None:
     timeline = open_files(TRACES / "k-two-links/pve2.pcap.gz", TRACES / "k-two-links/authkey").timeline
     assert draw_lanes(timeline).count("≈ 16:27:35") == 2
-    assert "Other connections on link 0 are down too." in draw_cluster(timeline, 12)
+    assert "At least one other connection on link 0 is down." in draw_cluster(timeline, 12)
 
 
 @needs_lab_recordings
