@@ -15,6 +15,7 @@ from tests.tui.synthetic import B, Playable, Story, domino
 from totemviz.errors import UserError
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -129,6 +130,18 @@ def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new
     assert events[canceled.event.cause].body.reason == "hold canceled"
     copies = [row for row in hops if row.event.body.data == canceled.event.body.data]
     assert [row.note and row.note[0] for row in copies] == [None, "A resends on request."]
+
+
+@pytest.mark.parametrize("model", HostModel)
+def test_every_fsync_is_marked_in_the_same_way_however_short_it_is(model: HostModel):
+    timeline = simulate(3.1, do.WriteFile(at=at(3), node=1), nodes=7, host_model=model).timeline
+    builder = RowBuilder(ClusterState())
+    builder.add_events(timeline)
+    rows = [row for row in builder.rows if row.kind is RowKind.EVENT and row.event.time_ns >= at(3)]
+    fsyncs = [event for event in timeline if isinstance(event.body, ev.FsyncStarted) and event.time_ns >= at(3)]
+    assert fsyncs and [event for row in rows if "fsync" in row.text for event in row.outcomes.values()] == fsyncs
+    assert all(row.lifelines[row.event.node].is_blocked for row in rows if "fsync" in row.text)
+    assert not any("blocked" in row.text or "resumed" in row.text for row in rows)
 
 
 def test_ha_traffic_is_hidden_by_default_but_its_numbers_are_accounted_for():

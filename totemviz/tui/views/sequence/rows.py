@@ -77,7 +77,7 @@ class Lifeline(NamedTuple):
 
     Attributes:
         state: `DOWN`, `STARTING`, one of the four Totem states, or "" if it is unknown.
-        is_blocked: Whether a process on the node is blocked.
+        is_blocked: Whether a process on the node is blocked, or waits for an fsync of any length.
         lacks_message: Whether the node has missed a message that it still needs.
     """
 
@@ -173,8 +173,8 @@ class RowBuilder:
                 self._add_packet(event, body)
             elif type(body) in _LABELS and (predicate is None or predicate(event)):
                 self._add_event(event, _LABELS[type(body)](body))
-            elif type(body) in _STATEFUL_TYPES and (predicate is None or predicate(event)):
-                self._add_event(event, _label_with_state(self._state, event))
+            elif type(body) in _STATEFUL_LABELS and (predicate is None or predicate(event)):
+                self._add_event(event, _STATEFUL_LABELS[type(body)](self._state, event))
 
     def _add_row(self, kind: RowKind, event: Event, tone: Tone, *labels: tuple[str, Emphasis]) -> Row:
         self.rows.append(Row(kind, event, tone, labels, self._read_lifelines()))
@@ -183,7 +183,7 @@ class RowBuilder:
     def _read_lifelines(self) -> dict[int, Lifeline]:
         lacking = self._state.multicasts.list_lacking_nodes()
         lifelines = {
-            nodeid: Lifeline(node.state, node.is_blocked, nodeid in lacking)
+            nodeid: Lifeline(node.state, node.is_blocked or node.fsync_since_ns >= 0, nodeid in lacking)
             for nodeid, node in self._state.nodes.items()
         }
         if lifelines != self._lifelines:  # Most rows can share one dictionary.
@@ -363,6 +363,21 @@ def _name_processes(processes: tuple[str, ...]) -> str:
     return " and ".join(processes) if len(processes) <= 2 else f"{len(processes)} processes"
 
 
+def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
+    """Label the start of a wait, which is an `FsyncStarted` or a `ProcessBlocked` event.
+
+    Only the longer fsyncs have both events. To make all of them look alike, their `ProcessBlocked` gets no label.
+    """
+    body: Any = event.body
+    if isinstance(body, ev.FsyncStarted):
+        is_shared = state.run is not None and state.run.host_model == "article"
+        waiting = "corosync and pmxcfs wait" if is_shared else f"{body.process} waits"
+        return f"{waiting} for fsync of {body.file}", Tone.TEXT
+    if body.disk and state.nodes[event.node].fsync_since_ns == event.time_ns:
+        return None
+    return f"{_name_processes(body.processes)} blocked: {body.reason}", Tone.PROBLEM
+
+
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
     if body.write <= 0:  # The HA services write all the time.
         return None
@@ -372,7 +387,7 @@ def _label_finished_write(body: ev.WriteFinished) -> Span | None:
 
 
 def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
-    """Label a membership, a change of quorum, or a fault. `event` must have one of the `_STATEFUL_TYPES`."""
+    """Label a membership, a change of quorum, or a fault."""
     match event.body:
         case totem.MembershipInstalled(ring_id=ring_id) if not ring_id.seq:  # A log can merely list the members.
             return "membership", Tone.HEAD
@@ -403,15 +418,18 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
 
 _OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
 _FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.NicChanged, ev.HostLinkChanged
-_STATEFUL_TYPES = frozenset({totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES})
+_STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
+    **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
+    **dict.fromkeys((ev.FsyncStarted, ev.ProcessBlocked), _label_wait),
+}
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.Intervened: lambda body: None if body.action.startswith("write") else (f"▲ {body.text}", Tone.HEAD),
     ev.ProcessStarted: lambda body: (f"{body.process} starts", Tone.TEXT),
     ev.ProcessKilled: lambda body: (f"{body.process} stops abruptly", Tone.PROBLEM),
-    ev.ProcessBlocked: lambda body: (f"{_name_processes(body.processes)} blocked: {body.reason}", Tone.PROBLEM),
     ev.ProcessResumed: lambda body: (
-        f"{_name_processes(body.processes)} resumed after {format_duration(body.blocked_ns)}",
-        Tone.TEXT,
+        (f"{_name_processes(body.processes)} resumed after {format_duration(body.blocked_ns)}", Tone.TEXT)
+        if body.blocked_ns > SLOW_FSYNC_NS
+        else None
     ),
     ev.FsyncFinished: lambda body: (
         (f"fsync took {format_duration(body.took_ns)}", Tone.PROBLEM) if body.took_ns > SLOW_FSYNC_NS else None
