@@ -40,9 +40,6 @@ def lacks_message(traffic: Traffic, nodeid: int, packet: Any, seq: int) -> bool:
 
 NOTES: dict[str, Callable[[Traffic, int, Any, int], bool]] = {
     "resends the token": lambda traffic, nodeid, token, _: token in traffic.sent[nodeid],
-    "resends on request": lambda traffic, nodeid, token, _: (
-        token in traffic.sent[nodeid] and isinstance(traffic.received[nodeid][-1], wire.HoldCancel)
-    ),
     "raises aru": lambda traffic, nodeid, token, _: token.aru > traffic.find_received_token(nodeid, token).aru,
     "lowers aru": lambda traffic, nodeid, token, _: token.aru < traffic.find_received_token(nodeid, token).aru,
     "requests": lambda traffic, nodeid, token, seq: (

@@ -129,7 +129,7 @@ def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new
     canceled = next(row for row in hops if row.event.node == 1 and row.event.time_ns > write.at)
     assert events[canceled.event.cause].body.reason == "hold canceled"
     copies = [row for row in hops if row.event.body.data == canceled.event.body.data]
-    assert [row.note and row.note[0] for row in copies] == [None, "A resends on request."]
+    assert [row.note and row.note[0] for row in copies] == [None, "A resends the token."]
 
 
 @pytest.mark.parametrize("model", HostModel)

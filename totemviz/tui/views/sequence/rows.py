@@ -25,7 +25,6 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.kept_copies import find_message_at_stake
 from totemviz.state.multicasts import NO_ARU
-from totemviz.state.timers import HOLD_CANCELED
 from totemviz.state.watched_line import read_watched_value
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
@@ -139,7 +138,7 @@ class RowBuilder:
         self._previous_joins: dict[int, tuple[tuple[int, ...], ...]] = {}
         self._latest_shown_seqs: dict[totem.RingId, int] = {}
         self._visit_notes: dict[int, Span] = {}
-        self._resend_event_id = self._hold_cancel_event_id = -1
+        self._resend_event_id = -1
         self._resent_token_seqs: dict[int, int] = {}
         self._sent_tokens: dict[int, wire.Token] = {}
         self._values = {nodeid: read_watched_value(state, nodeid).text for nodeid in state.nodes}
@@ -167,8 +166,6 @@ class RowBuilder:
                 self._note_gap(event.node, body)
             elif type(body) is totem.TokenReleased and body.reason == RETRANSMIT_TIMEOUT:
                 self._resend_event_id = event.id
-            elif type(body) is totem.TokenReleased and body.reason == HOLD_CANCELED:
-                self._hold_cancel_event_id = event.id
             elif type(body) is ev.DatagramSent and (predicate is None or predicate(event)):
                 self._add_packet(event, body)
             elif type(body) in _LABELS and (predicate is None or predicate(event)):
@@ -250,8 +247,7 @@ class RowBuilder:
         # A hold cancel message or the hold timer can also make a node send a token that it has already passed on.
         if has_timed_out or token == self._sent_tokens.get(event.node):
             row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
-            is_canceled = event.cause == self._hold_cancel_event_id >= 0
-            row.note = f"{name} resends {'on request' if is_canceled else 'the token'}.", Tone.DIM
+            row.note = f"{name} resends the token.", Tone.DIM
             row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
             if has_timed_out:
                 self._resent_token_seqs[event.node] = token.token_seq
