@@ -199,3 +199,9 @@ def test_an_ha_command_whose_write_fails_is_shown_as_failed(fault):
     history = simulate(20, fault, do.RunHaManager(at=seconds(9), node=2, command="crm-command arm-ha"))
     assert "ha-manager arm-ha > command fails on B" in list_arrows(history)
     assert ask_why(history, 20).first.body.action == fault.__struct_config__.tag
+
+
+def test_a_dropped_token_that_the_hold_timer_replaces_has_a_card_and_an_explanation():
+    history = simulate(5, do.DropToken(at=seconds(3)), do.WriteFile(at=seconds(3), node=1))
+    assert list_arrows(history) == ["token drop requested", "token drop requested > token resent"]
+    assert "is lost (dropped as requested)" in explain(history, 5)[1]

@@ -108,7 +108,7 @@ def _find_outcome(history: History, current: ev.Event, latest: ev.Event, earlier
         return latest.id
     end_id = min(current.id, timeline.position_at(latest.time_ns + RESULT_NS))
     events = [*timeline.iter_range(latest.id, end_id + 1, routine=False)]
-    results = (event for event in reversed(events) if _is_result(event.body) and is_due_to_action(event))
+    results = (event for event in reversed(events) if _is_result(event, latest) and is_due_to_action(event))
     is_writing = any(isinstance(event.body, ev.WriteStarted) and event.cause == latest.id for event in events)
     remaining = recurring or (_list_obstacles(history, [latest.node], current) if is_writing else [])
     return next((event.id for event in results), max(remaining, default=latest.id))
@@ -188,8 +188,11 @@ def _list_open_problems(history: History, current: ev.Event, steps: list[Inciden
     return found or _list_obstacles(history, history.data.names if history.data.is_simulation else (), current)
 
 
-def _is_result(body: ev.Body) -> bool:
-    """Return whether an intervention that causes no incident can end with such an event."""
+def _is_result(event: ev.Event, action: ev.Event) -> bool:
+    """Return whether an intervention that causes no incident can end with an event."""
+    body = event.body
+    if isinstance(body, ev.DatagramDropped):
+        return event.cause == action.id
     if isinstance(body, ev.WriteFinished):
         return body.write > 0
     if isinstance(body, ev.ProcessStarted):

@@ -71,6 +71,20 @@ def count_votes(sample: Sample, nodeids: Iterable[int]) -> int:
     return sum(sample.actual[nodeid].host.info.votes for nodeid in nodeids)
 
 
+def list_resent_tokens(sample: Sample, _words: re.Match[str]) -> Iterator[Report]:
+    """Yield each expiry of a retransmit timer, and each end of a hold that sends the bytes of a lost token again."""
+    timeline, lost = sample.world.timeline, set()
+    for event in sorted(sample.list_events(ev.DatagramSent, ev.DatagramDropped), key=lambda event: event.id):
+        if event.body.kind not in ("orf_token", "memb_commit_token"):
+            continue
+        if isinstance(event.body, ev.DatagramDropped):
+            lost.add(timeline[event.body.sent].body.data)
+        elif isinstance(release := timeline[event.cause].body, totem.TokenReleased) and (
+            release.reason == RETRANSMIT_TIMEOUT or event.body.data in lost
+        ):
+            yield Report(event.time_ns, (event.node,))
+
+
 def list_failures(sample: Sample) -> Iterator[tuple[int, set[int], set[int]]]:
     """Yield the time, the members, and the failed nodes of each membership that lost nodes without a leave message."""
     for event in sample.list_events(totem.MembershipInstalled):
@@ -342,7 +356,7 @@ REPORTS: dict[str, Reporter] = {
     "token lost": list_lost_tokens,
     "token lost for OTHERS": require_whole_ring(list_lost_tokens),
     "token stuck at NODES": reported(ev.DatagramQueued, lambda body, _: body.kind == "orf_token"),
-    "token resent": reported(totem.TokenReleased, lambda body, _: body.reason == RETRANSMIT_TIMEOUT),
+    "token resent": list_resent_tokens,
     "messages resent": lambda sample, _: [
         Report(event.time_ns, ()) for event in sample.list_events(totem.RetransmitChecked) for _seq in event.body.resent
     ],

@@ -133,8 +133,19 @@ class NetworkRules(CausalIndex):
         return loss if is_total and not 0 <= cut < loss else cut
 
     def _why_token_released(self, event: Event, body: totem.TokenReleased) -> Cause | None:
-        """Attribute a recorded token retransmission to the lack of a response."""
+        """Attribute the resend of a held token to its loss, and a recorded retransmission to the lack of a response."""
+        if self._is_simulated and body.reason != RETRANSMIT_TIMEOUT:
+            return Cause(self._find_lost_copy(event, body.token_seq), "no other node has the token")
         return Cause(event.cause, "no node answered") if event.inferred and body.reason == RETRANSMIT_TIMEOUT else None
+
+    def _find_lost_copy(self, release: Event, token_seq: int) -> int:
+        """Return the ID of the latest loss of a token if it was the one that a node now sends again, or -1."""
+        lost = self._find_previous(ev.DatagramDropped, "token", release)
+        if lost <= self._find_previous(totem.MembershipInstalled, release.node, release):
+            return -1
+        drop = self.timeline[lost].body
+        token = decode_sent(self.timeline[drop.sent].body, Token) if drop.source == release.node else None
+        return lost if token is not None and token.token_seq == token_seq else -1
 
     def _why_datagram_dropped(self, event: Event, body: ev.DatagramDropped) -> Cause | None:
         """Attribute a lost packet to the change that cut its link or made it lossy, instead of the latest change."""

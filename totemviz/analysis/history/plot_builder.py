@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import islice
 from operator import itemgetter
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
@@ -135,7 +136,7 @@ class PlotBuilder:
     def _on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
         was_dropped = event.node in self._unheard
         self._unheard.discard(event.node)
-        if body.reason != RETRANSMIT_TIMEOUT:
+        if body.reason != RETRANSMIT_TIMEOUT and not (was_dropped and self._replaces_lost_token(event)):
             return
         self._data.tokens_resent.add(event.time_ns)
         # Nodes resend the token during every stall. That is a step of the story only if it replaces a lost packet.
@@ -143,6 +144,11 @@ class PlotBuilder:
         kind = causes[0].kind if causes else ""
         if kind == "packets_lost" or (kind in ("drop_token", "drop_packet") and was_dropped):
             self._data.chain.count("token_resent", event, causes)
+
+    def _replaces_lost_token(self, release: ev.Event) -> bool:
+        """Return whether the end of a hold makes up for a lost token, before the retransmit timer expires."""
+        causes = self._data.graph.iter_best_causes(release)
+        return any(isinstance(cause.body, ev.DatagramDropped) for cause, _ in islice(causes, 1))
 
     def _count_recorded_retransmits(self, event: ev.Event, body: totem.RetransmitChecked) -> int:
         """Return the number of retransmits that a token visit in a recording adds to those that are already counted."""
