@@ -129,6 +129,23 @@ def find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:
     return {end for pair, link in state.links.items() if link.cut and nodeid in pair for end in pair} - {nodeid}
 
 
+def list_unlinked_peers(state: ClusterState, nodeid: int) -> tuple[int, ...]:
+    """Return the nodes that miss a simulated node's join messages only because knet still considers their links down.
+
+    That happens after a pause or a repair, until enough pings have been answered.
+    """
+    node = state.nodes[nodeid]
+    if not state.is_simulated or node.state != "GATHER" or "corosync" in node.waits:
+        return ()
+    changes: dict[int, set[str]] = {}
+    for (source, host, _), event in state.host_links.items():
+        if source == nodeid:
+            changes.setdefault(host, set()).add(getattr(event.body, "change", ""))
+    awaited = {*node.proc} - {*node.failed} - find_unreachable_peers(state, nodeid)
+    peers = (state.nodes[peer] for peer in sorted(awaited) if changes.get(peer) == {"down"})
+    return tuple(peer.info.nodeid for peer in peers if peer.corosync_alive and "corosync" not in peer.waits)
+
+
 def list_network_partitions(state: ClusterState) -> list[tuple[int, ...]]:
     """Return the node IDs of each side if the simulated cuts split the network cleanly, and otherwise an empty list."""
     cuts = {pair for pair, link in state.links.items() if link.cut}

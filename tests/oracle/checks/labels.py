@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Callable, Iterator
+from itertools import permutations
 from typing import Any, NamedTuple
 
 from tests.oracle.actual import Actual
@@ -471,6 +472,10 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "ring_forming commit_token": is_forming,
     "join": lambda shown: is_forming(shown) or shown.sample.is_in_flight("memb_join"),
     "joins": lambda shown: any(node.ring.state is GATHER and not node.is_blocked("corosync") for node in shown.running),
+    "joins_lost": lambda shown: any(
+        node.ring.state is GATHER and not list_active_links(node, peer.nodeid)
+        for node, peer in permutations(shown.running, 2)
+    ),
     "ring_slow": lambda shown: shown.sample.is_in_flight("orf_token"),
     "ring_stalled token_lost": lambda shown: not shown.sample.is_token_moving([node.nodeid for node in shown.nodes]),
     "token_unread": lambda shown: any(not node.is_operational or len(node.ring.members) == 1 for node in shown.running),

@@ -489,3 +489,11 @@ def test_failed_one_of_two_simultaneous_writes_is_named_by_its_node() -> None:
     session = simulate(10.1, do.WriteFile(at=at(10), node=1), do.WriteFile(at=at(10), node=3), seed=1)
     (failed,) = (write for write in session.cursor.state.writes.values() if write.failed)
     assert f"100.conf from {'ABC'[failed.node - 1]}  ✕ It failed." in draw(session)
+
+
+def test_joins_are_shown_as_lost_until_knet_brings_a_link_up_after_a_pause() -> None:
+    pause = do.PauseProcess(at=at(3), node=2, duration=at(5))
+    session = simulate(8.5, pause, nodes=2)
+    assert "corosync on B has no active link to A." in read_narration(session)
+    assert "knet link down" in draw(session, 80, 19)
+    assert "link" not in read_narration(simulate(7.5, pause, nodes=2)), "the pause is the reason while it lasts"

@@ -16,6 +16,7 @@ from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
     find_lowered_expected_votes,
+    list_unlinked_peers,
 )
 from totemviz.state.watchdog import WatchdogState, is_waiting_for_hung_disk, read_watchdog
 from totemviz.trace.events import ToolAnswered
@@ -374,6 +375,14 @@ def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Lat
         (problem, left_ns), nodeids = next(iter(by_problem.items()))
         blocks_token = problem == "hangs" and state.run is not None and state.run.host_model == "article"
         yield LatentDiskProblem(tuple(nodeids), problem, left_ns, blocks_token)
+
+
+def report_lost_joins(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement about the first node whose join messages are lost because knet has no active link."""
+    for nodeid in state.nodes:
+        if peers := list_unlinked_peers(state, nodeid):
+            yield KnetLinkDown(nodeid, peers[0], 0, -1, False, peers[1:])
+            return
 
 
 def report_link_down(state: ClusterState) -> Iterator[Statement]:

@@ -17,7 +17,7 @@ from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup
-from totemviz.state.votes import count_qdevice_votes, is_connected_to_qdevice
+from totemviz.state.votes import count_qdevice_votes, is_connected_to_qdevice, list_unlinked_peers
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.node_glyphs import format_node_set
 from totemviz.tui.drawing.palette import Tone
@@ -130,8 +130,11 @@ class NetworkLabels:
         return PacketScene(source, targets, label, self.measure_progress(source, targets[0], sent_ns), event_id)
 
     def label_network(self, ring: RingGroup) -> Label:
-        """Return the caption of a ring's network: "join messages" while a node sends them, and otherwise `NO_LABEL`."""
+        """Return the caption of a ring's network, which is about join messages, or `NO_LABEL` if none are sent."""
         state = self._state
+        if any(peer in ring.nodeids for nodeid in ring.nodeids for peer in list_unlinked_peers(state, nodeid)):
+            wordings = ["✕ knet link down, joins lost", "✕ knet link down", "✕ link down"]
+            return create_label("joins_lost", Tone.PROBLEM, *wordings)
         nodes = (state.nodes[nodeid] for nodeid in ring.nodeids)
         if any(node.state == "GATHER" and "corosync" not in node.waits for node in nodes):
             interval_ms = state.get_timeout_ms(ring.witness, "join")
