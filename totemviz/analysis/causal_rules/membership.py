@@ -60,6 +60,8 @@ class MembershipRules(NetworkRules):
             return (
                 Cause(event.cause, "no node answered") if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL else None
             )
+        if body.reason == GatherReason.CONSENSUS_TIMEOUT and self._is_simulated:
+            return Cause(self._find_link_left_down(body.failed, event), "knet discards the join messages")
         if body.reason not in FOREIGN_NODE_REASONS or event.cause < 0:
             return None
         trigger = self.timeline[event.cause].body
@@ -71,6 +73,23 @@ class MembershipRules(NetworkRules):
         first = bisect_left(gathers, self._find_previous(totem.MembershipInstalled, event.node, event))
         is_stuck = bisect_left(gathers, event.id) - first > MAX_EXPLAINED_GATHERS
         return Cause(gathers[first], "the nodes can't agree") if is_stuck else None
+
+    def _find_link_left_down(self, peers: Collection[int], event: Event) -> int:
+        """Return the ID of the event in which a stall took down a knet link to a peer that is running again, or -1.
+
+        The link must still be down, and none of the peers may have another fault that explains its silence.
+        """
+        found = [
+            max(self._find_stalled_link(pair, event) for pair in permutations((event.node, peer))) for peer in peers
+        ]
+        return -1 if any(self._find_failures(peer, event) for peer in peers) else min(found, default=-1)
+
+    def _find_stalled_link(self, pair: tuple[int, ...], before: Event) -> int:
+        """Return the ID of the event since which a (node, peer) knet link is down because of a stall, or -1."""
+        down, up = (self._find_previous(ev.HostLinkChanged, (*pair, change), before) for change in ("down", "up"))
+        cause = self.timeline[down].cause if down > up else -1
+        is_stall = cause >= 0 and isinstance(self.timeline[cause].body, ev.ProcessBlocked | ev.ProcessResumed)
+        return down if is_stall else -1
 
     def _find_reconnection(self, event: Event, peer: int, node: int = 0) -> int:
         """Return the ID of the latest event that reconnected a peer to `node`, by default the event's node, or -1.
@@ -214,12 +233,14 @@ class MembershipRules(NetworkRules):
         failed = set(body.unannounced) - set(body.members)
         if not failed:
             return
+        timeout = self._find_previous(totem.StateEntered, "timeout", event)
+        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         if self._is_simulated:  # If the token is already lost, a failing node doesn't cause another timeout.
             for fault in (self.timeline[one] for node in sorted(failed) for one in self._find_failures(node, event)):
                 yield from (fault.id, fault.cause) if isinstance(fault.body, ev.ProcessBlocked) else (fault.cause,)
+            if timeout > installed and self._find_link_left_down(failed, event) >= 0:
+                yield timeout  # The best explanation leads to the link instead.
             return
-        timeout = self._find_previous(totem.StateEntered, "timeout", event)
-        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         # A node that fails while the token is already stuck, or during gather, causes no timeout of its own.
         silences = (self._find_previous(ev.NodeSilent, (kind, node), event) for node in failed for kind in _ABSENCES)
         since = max(installed, self.timeline[timeout].cause if timeout >= 0 else -1)

@@ -67,6 +67,9 @@ _EFFECTS_OF_OUTAGES = frozenset(
 )
 """The step kinds attributed to a flapping NIC or failed switch, even if they occur when the links come back up."""
 
+_INDIRECT_LINK_FAULTS = frozenset({"delay", "loss", "pause", "corosync_blocked"})
+"""The kinds after which it is worth a step that knet marks a link down. A cut link is obviously down."""
+
 _SYMPTOMS_OF_LOSS = frozenset(
     {"packets_lost", "link_down", "token_lost", "token_resent", "messages_resent", "token_timeout"}
 )
@@ -479,8 +482,8 @@ class StepChain:
                 is_restated = any(cause.kind == "drop_token" for cause in causes)
                 return causes[0] if is_restated else self.add("token_lost", event, causes=causes)
             case ev.HostLinkChanged(change="down") if not event.inferred:
-                causes = self.find_causes(event)
-                if any(cause.kind in ("delay", "loss") for cause in causes):  # A cut link is obviously down.
+                causes = [(one.kind == "resumed" and one.ends) or one for one in self.find_causes(event)]
+                if any(cause.kind in _INDIRECT_LINK_FAULTS for cause in causes):
                     return self.add("link_down", event, causes=causes)
         return None
 
