@@ -360,7 +360,7 @@ def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: Clust
         return expired
     if current.is_watchdog_broken:
         return f"{expired}, but the watchdog is broken and can't reset {node}"
-    return f"{expired}, so a reset is due in about {RESET_AFTER_EXPIRY_S} s"
+    return f"{expired}, so a reset is due within {RESET_AFTER_EXPIRY_S} s"
 
 
 def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterState) -> str:

@@ -150,7 +150,7 @@ REASONS: dict[str, Callable[..., bool]] = {
     "because a node has stopped receiving messages": has_received("orf_token"),
     "because it has just started": has_timer_expired("startup"),
     r"an HA daemon hasn't updated it for (\d+) s\)": has_missed_updates,
-    r"so a reset is due in about (\d+) s": is_reset_in_time,
+    r"so a reset is due within (\d+) s": is_reset_in_time,
     "but the watchdog is broken": lambda line: all(
         event.node != line.event.node for event in line.list_later(ev.NodeFenced, 13)
     ),
