@@ -497,3 +497,8 @@ def test_joins_are_shown_as_lost_until_knet_brings_a_link_up_after_a_pause() -> 
     assert "corosync on B has no active link to A." in read_narration(session)
     assert "knet link down" in draw(session, 80, 19)
     assert "link" not in read_narration(simulate(7.5, pause, nodes=2)), "the pause is the reason while it lasts"
+
+
+def test_a_client_has_not_waited_yet_at_the_instant_of_its_call() -> None:
+    session = start_write()
+    assert get_scene(session).nodes[1].client.state.wordings[0] == "calls pmxcfs"

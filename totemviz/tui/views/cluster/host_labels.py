@@ -316,6 +316,8 @@ class HostLabels:
             wordings = [f"waiting for {waited}", f"waits {waited}", "waits"]
             if not is_client_waiting(self._node, write, self._now_ns):
                 wordings = [f"running for {waited}", f"runs {waited}", "runs"]
+            elif self._now_ns == write.started_ns:
+                wordings = ["calls pmxcfs", "calls"]
             return LayerLabels(
                 create_label("client_waits", Tone.DATA, *wordings, solid=self._stage is WriteStage.CALLED), file
             )
