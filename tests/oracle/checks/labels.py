@@ -193,6 +193,12 @@ def names_own_write(shown: Shown) -> bool:
     return write.path.endswith(shown.text) or shown.text.encode() in write.content
 
 
+def names_no_other_file(shown: Shown) -> bool:
+    """Return whether the file that a result names, if any, is that of the node's write."""
+    named = re.match(r"✓ (.+): OK", shown.label.wordings[0])
+    return named is None or find_client_write(shown).path.endswith(named[1])
+
+
 def find_write(shown: Shown) -> WriteProgress:
     """Return the write that a label is about: the latest one of its node, or the one that the view follows."""
     writes = shown.sample.state.writes
@@ -398,7 +404,9 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "write": lambda shown: shown.sample.was_written(shown.label.wordings[-1]) and not is_mistakable(shown),
     "write_by_node": names_writer,
     "client_file": names_own_write,
-    "client_ok": lambda shown: shown.node.is_powered and has_result(shown, succeeded=True),
+    "client_ok": lambda shown: (
+        shown.node.is_powered and has_result(shown, succeeded=True) and names_no_other_file(shown)
+    ),
     "client_failed": lambda shown: has_result(shown, succeeded=False),
     "write_failed": has_failed,
     "fuse_reply": lambda shown: has_result(shown, succeeded=True) or has_result(shown, succeeded=False),

@@ -502,3 +502,9 @@ def test_joins_are_shown_as_lost_until_knet_brings_a_link_up_after_a_pause() -> 
 def test_a_client_has_not_waited_yet_at_the_instant_of_its_call() -> None:
     session = start_write()
     assert get_scene(session).nodes[1].client.state.wordings[0] == "calls pmxcfs"
+
+
+def test_a_successful_write_names_its_file_if_the_cards_show_another_one() -> None:
+    writes = do.WriteFile(at=at(3), node=1), do.WriteFile(at=at(3.5), node=4, path="notes.txt")
+    row = next(line for line in draw(simulate(4, *writes, nodes=5)).splitlines() if "client" in line)
+    assert row.split()[:3] == ["client", "✓", "100.conf"]

@@ -332,7 +332,10 @@ class HostLabels:
             age = format_seconds(self._now_ns - write.finished_ns)
             return LayerLabels(create_label("client_ok", Tone.DIM, f"was OK {age} ago", "was OK"), file)
         took = format_duration(write.finished_ns - write.started_ns)
-        return LayerLabels(create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK", solid=is_new), file)
+        wordings = [f"✓ OK after {took}", "✓ OK"]
+        if watched and not watched.matches(write.path):  # A bare OK would seem to be about the file below it.
+            wordings, file = [f"✓ {name}: OK after {took}", f"✓ {name}", "✓ other file", "✓ other"], NO_LABEL
+        return LayerLabels(create_label("client_ok", Tone.SUCCESS, *wordings, solid=is_new), file)
 
     def label_fuse(self) -> Label:
         """Return the label for the FUSE line, which connects the client and the HA lock to pmxcfs.
