@@ -16,7 +16,7 @@ from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import generate_proxmox_conf
+from totemviz.sim.scenario import HaSpec, generate_proxmox_conf
 from totemviz.state.cluster import ClusterState
 from totemviz.state.watchdog import read_watchdog
 from totemviz.state.write_checklist import Mark
@@ -508,3 +508,9 @@ def test_a_successful_write_names_its_file_if_the_cards_show_another_one() -> No
     writes = do.WriteFile(at=at(3), node=1), do.WriteFile(at=at(3.5), node=4, path="notes.txt")
     row = next(line for line in draw(simulate(4, *writes, nodes=5)).splitlines() if "client" in line)
     assert row.split()[:3] == ["client", "✓", "100.conf"]
+
+
+def test_one_sentence_covers_the_unmanaged_guests_of_several_nodes() -> None:
+    restarts = (do.StartNode(at=at(5), node=node) for node in (1, 2, 3))
+    session = simulate(10, *cut_power(1, 2, 3), *restarts, ha=HaSpec((1, 2, 3), managed=False))
+    assert "HA isn't managing the guests, so start them manually." in read_narration(session)

@@ -165,12 +165,11 @@ def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 
 
 def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int) -> Iterator[Statement]:
-    groups: dict[tuple[RecoveryObstacle, int], list[str]] = {}
+    groups: dict[tuple[RecoveryObstacle, object], list[str]] = {}
     # A missing master affects the whole cluster, so it comes first.
     for name, wait in sorted(waits.items(), key=lambda item: item[1].obstacle is not RecoveryObstacle.NO_MASTER):
         if wait.obstacle is not RecoveryObstacle.UNKNOWN:
-            key = wait.obstacle, 0 if wait.obstacle in _SHARED_OBSTACLES else wait.node
-            groups.setdefault(key, []).append(name)
+            groups.setdefault((wait.obstacle, _get_circumstances(state, wait)), []).append(name)
     for (obstacle, _), names in groups.items():
         nodeids, due_ns = sorted({waits[name].node for name in names}), [waits[name].due_ns for name in names]
         within_ns = -((now_ns - max(due_ns)) // OUTLOOK_STEP_NS) * OUTLOOK_STEP_NS if min(due_ns) >= 0 else -1
@@ -180,6 +179,14 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         )
         are_all = len(names) == len(waits)
         yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid)
+
+
+def _get_circumstances(state: ClusterState, wait: GuestWait) -> object:
+    """Return what guests with the same obstacle must also have in common, so that one sentence covers them."""
+    if wait.obstacle is RecoveryObstacle.UNMANAGED:
+        node = state.nodes[wait.node]
+        return node.is_powered_off, node.is_returning, node.quorate
+    return None if wait.obstacle in _SHARED_OBSTACLES else wait.node
 
 
 def _list_unexpected_lock_ages(state: ClusterState, names: list[str], now_ns: int) -> tuple[int, ...]:
