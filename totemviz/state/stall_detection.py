@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.node import NodeSnapshot, ProcessWait
 from totemviz.state.token import TokenPosition
@@ -73,6 +75,19 @@ def is_token_on_slow_link(state: ClusterData, position: TokenPosition | None, no
         packet.kind == "orf_token" and now_ns - packet.since_ns > STALL_NS
         for packet in state.packets_in_flight.values()
     )
+
+
+def is_lap_slow_but_in_time(state: ClusterData, node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether slow links are all that delays a simulated node's token, and a lap fits in its token timeout."""
+    members = [state.nodes[nodeid] for nodeid in node.members] if state.is_simulated else []
+    if any(peer.state != "OPERATIONAL" or find_process_stall(peer, "corosync", now_ns) for peer in members):
+        return False
+    hops = pairwise((*node.members, *node.members[:1])) if members else ()
+    links = [state.links[hop] for hop in hops if hop in state.links]
+    if state.token.status == "lost" or any(link.cut or link.loss_percent for link in links):
+        return False
+    delay_ns, hold_ns = sum(link.max_delay_ns for link in links), state.get_timeout_ms(node.info.nodeid, "hold") * MS
+    return delay_ns > STALL_NS and now_ns < node.token_armed_ns + delay_ns + hold_ns + STALL_NS < node.token_deadline_ns
 
 
 def measure_silence_ns(state: ClusterData, node: NodeSnapshot, now_ns: int) -> int:

@@ -122,3 +122,10 @@ def test_quorum_loss_has_no_countdown_with_a_qdevice() -> None:
         assert "B will lose quorum unless the network recovers." in read_narration(session)
         session.advance(3 * SECOND)
     assert "C will lose quorum within 8 s" in read_narration(simulate(3.5, ISOLATE_C))
+
+
+@pytest.mark.parametrize(("delay_ms", "can_time_out"), [(300, False), (600, True)])
+def test_slow_links_have_a_countdown_only_if_the_token_can_time_out(delay_ms: int, can_time_out: bool) -> None:
+    delay = do.SetLinkDelay(at=at(3), nodes=(3,), delay=at(delay_ms / 1000))
+    headlines = [read_narration(simulate(time_s, delay)) for time_s in (4.5, 5, 5.5)]
+    assert any("If the token timeout expires" in headline for headline in headlines) == can_time_out

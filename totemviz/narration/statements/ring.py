@@ -17,6 +17,7 @@ from totemviz.state.rings import group_rings
 from totemviz.state.stall_detection import (
     STALL_NS,
     find_process_stall,
+    is_lap_slow_but_in_time,
     is_token_on_slow_link,
     measure_silence_ns,
     measure_token_wait_ns,
@@ -258,10 +259,12 @@ class TokenTimeoutPending(Statement, frozen=True):
 
 
 def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """If the token is overdue, yield a statement that gives the time until the first node's token timeout expires."""
+    """If the token is overdue and might time out, yield a statement that gives the time until the first timeout."""
     waiting = [node for node in state.nodes.values() if measure_token_wait_ns(state, node, now_ns)]
     first = min(waiting, key=lambda node: node.token_deadline_ns, default=None)
     if first is None or first.token_deadline_ns <= now_ns or "token_timeout" in state.missing_rules:
+        return
+    if is_lap_slow_but_in_time(state, first, now_ns):
         return
     if not state.is_simulated or any(ring.stalled_ns for ring in group_rings(state, now_ns)):
         is_on_slow_link = is_token_on_slow_link(state, state.token, now_ns)
