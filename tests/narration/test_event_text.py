@@ -12,7 +12,7 @@ from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_duration
 from totemviz.narration.headline import render_headline
-from totemviz.pmxcfs.effects import PmxcfsExited
+from totemviz.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
@@ -225,3 +225,12 @@ def test_headline_describes_the_node_that_entered_a_phase(state, expected):
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
     assert render_headline(cursor.state).startswith(expected)
+
+
+def test_simulated_pmxcfs_fails_because_of_a_failed_write() -> None:
+    story = Story()
+    story.boot()
+    story.add(2, DfsmModeChanged("dcdb", "ERROR"))
+    cursor = Cursor(story.timeline)
+    cursor.move_to(len(story.timeline) - 1)
+    assert describe_event(story.timeline[len(story.timeline) - 1], cursor.state).endswith("failed write to config.db")
