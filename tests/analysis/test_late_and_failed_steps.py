@@ -214,3 +214,10 @@ def test_a_split_after_the_end_of_a_pause_is_due_to_the_link_that_is_still_down(
         "knet marks a link down > cluster splits",
         "token timeout > cluster splits",
     } <= {*list_arrows(history)}
+
+
+def test_a_node_that_starts_behind_cut_links_has_no_quorum_without_delay():
+    faults = do.CutPower(at=seconds(3), node=3), do.CutLinks(at=seconds(4), nodes=(3,))
+    history = simulate(13, *faults, do.StartNode(at=seconds(11), node=3))
+    assert history.data.facts.state.nodes[3].is_starting(history.end_ns)
+    assert get_label(history, 3, Component.QUORUM).startswith("no quorum")

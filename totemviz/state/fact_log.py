@@ -30,7 +30,7 @@ from totemviz.state.membership_changes import MembershipChange, MembershipChange
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RING_STATES, find_removed_stalled_nodes
 from totemviz.state.stall_detection import STALL_NS
-from totemviz.state.votes import find_unreachable_peers
+from totemviz.state.votes import find_unreachable_peers, is_cut_off_from_quorum
 from totemviz.state.watchdog import PASSING_CAUSES, find_next_watchdog_change_ns, read_watchdog
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -334,7 +334,8 @@ class FactLog:
         status, old_status = change.fact.status, self.get_fact(*change.key).status
         node = self.state.nodes.get(change.key.owner) if isinstance(change.key.owner, int) else None
         if status is Status.NO_QUORUM and node is not None and node.is_starting(change.time_ns):
-            return 0 if old_status is Status.QUORATE else node.startup_end_ns
+            is_lasting = old_status is Status.QUORATE or is_cut_off_from_quorum(self.state, node.info.nodeid)
+            return 0 if is_lasting else node.startup_end_ns
         if status is Status.KNET_LINK_DOWN and self.state.is_from_logs and self._is_reconnecting(change):
             return change.time_ns + RECONNECT_NS
         if status is Status.UNKNOWN and old_status is Status.QUORATE and node is not None and node.ring_members:

@@ -62,6 +62,11 @@ def count_missing_votes(state: ClusterState, nodeid: int) -> int:
     return needed - count_reachable_votes(state, nodeid) - count_votes(state, returning) - qdevice_votes
 
 
+def is_cut_off_from_quorum(state: ClusterState, nodeid: int) -> bool:
+    """Return whether cut links keep a simulated node without quorum from getting the votes that it needs."""
+    return bool(state.is_simulated and find_unreachable_peers(state, nodeid)) and count_missing_votes(state, nodeid) > 0
+
+
 def can_keep_quorum(state: ClusterState, nodeid: int, excluded: Collection[int] = ()) -> bool:
     """Return whether a quorate node can reach enough votes without the nodes whose IDs are in `excluded`.
 
