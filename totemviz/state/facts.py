@@ -219,7 +219,10 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
     The network is missing, because it depends on the other nodes too.
     """
     if node.is_powered_off:
-        return dict.fromkeys(NODE_COMPONENTS[1:], read_power_off(state, node))
+        facts = dict.fromkeys(NODE_COMPONENTS[1:], read_power_off(state, node))
+        if state.is_simulated and node.is_disk_hung(now_ns):  # The disk still keeps the node from booting.
+            facts[Component.DISK] = _read_disk(state, node, now_ns)
+        return facts
     corosync = read_corosync(state, node, now_ns)
     has_booted = node.booted_ns >= 0 and not node.state_text
     is_online = state.is_simulated or corosync.status is Status.RUNNING or has_booted

@@ -255,3 +255,8 @@ def test_a_longest_wait_below_a_second_is_not_rounded():
     peak_ns = history.data.token_waits.get_peak(START, history.end_ns)
     assert peak_ns < seconds(1)
     assert f"longest wait {round(peak_ns / 1e6)} ms" in draw(history)
+
+
+def test_the_lane_of_a_hung_disk_keeps_its_fault_while_the_node_is_off():
+    faults = do.InjectDiskFault(at=seconds(3), node=3, fault="stuck"), do.CutPower(at=START, node=3)
+    assert get_lane(simulate(6, *faults), 3, Component.DISK).current.is_problem
