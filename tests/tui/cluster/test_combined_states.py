@@ -514,3 +514,7 @@ def test_one_sentence_covers_the_unmanaged_guests_of_several_nodes() -> None:
     restarts = (do.StartNode(at=at(5), node=node) for node in (1, 2, 3))
     session = simulate(10, *cut_power(1, 2, 3), *restarts, ha=HaSpec((1, 2, 3), managed=False))
     assert "HA isn't managing the guests, so start them manually." in read_narration(session)
+
+
+def test_the_table_of_a_large_cluster_marks_the_ha_master() -> None:
+    assert "A pve1  HA master" in draw(simulate(12, nodes=9, ha=True))

@@ -72,6 +72,8 @@ def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
         return state
     if activity.kind == "token_timeout":
         return activity._replace(wordings=(f"timeout {activity.wordings[-1]}", state.wordings[-1]))
+    if node.status.kind == "ha_master" and state.kind in ("", "has_token", "holds_token"):
+        state = node.status  # The ring beside the row already shows the token.
     return next((label for label in (node.status, activity) if label.tone is Tone.PROBLEM), state)
 
 
