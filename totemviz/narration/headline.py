@@ -276,7 +276,6 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     if warnings or any(each.quorate_partitions is not None for each in partitions):
         inquorate = [statement for statement in inquorate if isinstance(statement, quorum.NodesToStart)]
     offline = [] if is_fence_reported else [*_omit_reported_causes(nodes.report_offline_nodes(state, now_ns), warnings)]
-    failures = [*guests.report_ha_failures(state, now_ns)]
     qdevice = [*quorum.report_unreachable_qdevice(state, now_ns)]
     broken = [*watchdog.report_broken_watchdogs(state)]
     clocks = [*watchdog.report_clocks_set_back(state, now_ns)]
@@ -298,11 +297,10 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *nodes.report_shutdowns(state, now_ns),
         *(() if warnings else _report_pmxcfs_outages(state, now_ns)),
         *quorum.report_lost_writes(state, now_ns),
-        *(() if down and offline else failures),
+        *_report_ha_failures(state, now_ns, offline),
         *(() if down else recovered),
         *nodes.report_blocked_node_outside_ring(state, now_ns),
         *offline,
-        *(failures if down and offline else ()),
         *at_risk,
         *down,
         *(recovered if down else ()),
@@ -317,6 +315,12 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]
+
+
+def _report_ha_failures(state: ClusterState, now_ns: int, offline: list[Statement]) -> list[Statement]:
+    """Return what HA has recently failed to do, if anything, after the `offline` nodes that might be the reason."""
+    failures = [*guests.report_ha_failures(state, now_ns)]
+    return [*offline, *failures] if failures else []
 
 
 def _put_outages_before_advice(
