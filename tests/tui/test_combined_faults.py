@@ -396,7 +396,7 @@ def test_a_write_that_waits_for_the_vote_count_is_traced_to_it(write_s: float, r
 
 def test_a_minority_is_not_said_to_continue_without_the_reason() -> None:
     faults = "power_loss node=2 at=5s", "power_loss node=3 at=5s", "expected_votes node=1 votes=1 at=15s"
-    assert "There is quorum only because the expected votes are set to 1." in read_headline(simulate(20, *faults))
+    assert "The cluster has quorum only because expected_votes is 1." in read_headline(simulate(20, *faults))
     assert "expected votes" not in read_headline(simulate(20, faults[0]))
 
 

@@ -37,7 +37,7 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
     Otherwise, the current event is routine, and the result is whichever came last: a step of an incident, or the result
     of an intervention. A problem that remains takes precedence over a repair, a rejoin, or an intervention without a
     result. The restart of a guest takes precedence over a repair or a rejoin for as long as the headline reports it.
-    Like the headline, the result soon returns to a pending reset, and from a successful write to any lasting problem.
+    After a short time, a pending reset takes precedence again, and any lasting problem outranks a successful write.
     If nothing at all has happened, the result is the current event again.
 
     Args:
@@ -81,7 +81,7 @@ def _follows(history: History, event: ev.Event, cause_id: int) -> bool:
 
 
 def _find_outcome(history: History, current: ev.Event, latest: ev.Event, earlier: list[IncidentStep]) -> int:
-    """Return the ID of what has come of `latest`, an intervention or one of the `earlier` steps, by `current`."""
+    """Return the event ID of the outcome of `latest` (an intervention or an `earlier` step) as of `current`."""
     timeline, graph = history.timeline, history.graph
 
     def is_due_to_action(result: ev.Event) -> bool:

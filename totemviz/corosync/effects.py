@@ -117,7 +117,7 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed", omit_default
         votes: The votes that this partition has.
         quorum: The number of votes that are needed for quorum.
         members: The node IDs of the members.
-        is_undated: Whether a log line without a timestamp states the change, so only its time can be inferred.
+        is_undated: Whether the change is logged without a timestamp, so its time is inferred.
     """
 
     quorate: bool

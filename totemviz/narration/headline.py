@@ -318,7 +318,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
 
 
 def _report_ha_failures(state: ClusterState, now_ns: int, offline: list[Statement]) -> list[Statement]:
-    """Return what HA has recently failed to do, if anything, after the `offline` nodes that might be the reason."""
+    """Return the `offline` statements followed by recent HA failures, or an empty list if there are no failures."""
     failures = [*guests.report_ha_failures(state, now_ns)]
     return [*offline, *failures] if failures else []
 

@@ -61,7 +61,7 @@ class ProcessWait(msgspec.Struct, frozen=True, gc=False):
     caller: str = ""
 
     def find_blocker(self, process: str) -> str:
-        """Return the other process on the thread that `process` waits for, or "" if the wait is its own."""
+        """Return the process that blocks `process` on a shared thread, or "" if `process` made the request."""
         return "" if self.caller == process else self.caller
 
 

@@ -476,7 +476,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     r"The cluster is split, and (\d+) partitions have quorum": lambda sample, count: (
         count_quorate_rings(sample) >= int(count)
     ),
-    r"There is quorum only because the expected votes are set to (\d+)": is_quorate_minority,
+    r"The cluster has quorum only because expected_votes is (\d+)": is_quorate_minority,
     "/etc/pve is read-only on @": are_all_read_only_nodes,
     "/etc/pve is read-only on all nodes": lambda sample: all(map(is_read_only, sample.actual.values())),
     "@ (?:has|have) no quorum, so /etc/pve is read-only there": each(is_read_only),

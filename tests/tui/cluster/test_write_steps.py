@@ -191,7 +191,7 @@ def test_write_that_a_node_applies_after_its_state_transfer_is_not_lost() -> Non
         assert not any(change.is_lost_on(10) for change in session.cursor.state.writes[1].changes)
 
 
-def test_a_multicast_makes_room_for_a_link_label_in_a_low_view() -> None:
+def test_a_multicast_makes_room_for_a_link_label_in_a_short_view() -> None:
     session = simulate(4, do.DropMessage(at=at(4), target=2), do.WriteFile(at=at(4), node=1))
     seek(session, MessagesMulticast, lambda body: body.count)
     assert re.search(r"✕ \d+ lost━+ \d+: create ▸", draw(session, 80, 18))

@@ -85,7 +85,7 @@ class MembershipRules(NetworkRules):
         return -1 if any(self._find_failures(peer, event) for peer in peers) else min(found, default=-1)
 
     def _find_stalled_link(self, pair: tuple[int, ...], before: Event) -> int:
-        """Return the ID of the event since which a (node, peer) knet link is down because of a stall, or -1."""
+        """Return the ID of the event in which a stall took down a (node, peer) link that is still down, or -1."""
         down, up = (self._find_previous(ev.HostLinkChanged, (*pair, change), before) for change in ("down", "up"))
         cause = self.timeline[down].cause if down > up else -1
         is_stall = cause >= 0 and isinstance(self.timeline[cause].body, ev.ProcessBlocked | ev.ProcessResumed)

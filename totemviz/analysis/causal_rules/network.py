@@ -139,7 +139,7 @@ class NetworkRules(CausalIndex):
         return Cause(event.cause, "no node answered") if event.inferred and body.reason == RETRANSMIT_TIMEOUT else None
 
     def _find_lost_copy(self, release: Event, token_seq: int) -> int:
-        """Return the ID of the latest loss of a token if it was the one that a node now sends again, or -1."""
+        """Return the ID of the latest token drop if the node is now resending that token, or -1."""
         lost = self._find_previous(ev.DatagramDropped, "token", release)
         if lost <= self._find_previous(totem.MembershipInstalled, release.node, release):
             return -1

@@ -68,7 +68,7 @@ _EFFECTS_OF_OUTAGES = frozenset(
 """The step kinds attributed to a flapping NIC or failed switch, even if they occur when the links come back up."""
 
 _INDIRECT_LINK_FAULTS = frozenset({"delay", "loss", "pause", "corosync_blocked"})
-"""The kinds after which it is worth a step that knet marks a link down. A cut link is obviously down."""
+"""The fault kinds after which a knet link-down event gets its own step. A cut link is obviously down."""
 
 _SYMPTOMS_OF_LOSS = frozenset(
     {"packets_lost", "link_down", "token_lost", "token_resent", "messages_resent", "token_timeout"}

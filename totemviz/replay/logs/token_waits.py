@@ -34,7 +34,7 @@ def mark_continued_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) 
 
 
 def find_unexplained_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[DraftEvent]:
-    """Yield a `NodeSilent` event for each such wait, which names the members that log nothing during it.
+    """For each unexplained token wait, yield a `NodeSilent` event that names the members that logged nothing.
 
     Args:
         drafts: The events of all nodes in time order.

@@ -50,7 +50,7 @@ def draw_link_labels(canvas: Canvas, scene: ClusterScene, layout: CardLayout) ->
 
 
 def _place_link_labels(scene: ClusterScene, layout: CardLayout) -> dict[int, Region]:
-    """Return where each link label goes, by node ID. A low view has no stems, so the labels are on the cable."""
+    """Return where each link label goes, by node ID. A short view has no stems, so labels go on the cable."""
     plan, regions = layout.plan, {}
     y = plan.rows.get(LayoutRow.STEMS, plan.rows[LayoutRow.NETWORK])
     for nodeid, node in scene.nodes.items():
