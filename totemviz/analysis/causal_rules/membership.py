@@ -299,25 +299,23 @@ class MembershipRules(NetworkRules):
         if not body.quorate and (voted := self._find_vote(event, body)) >= 0 and not self.timeline[voted].body.votes:
             yield voted
         if not body.quorate and self._is_simulated:
-            departures = self._find_earlier_departures(event, self._votes.keys() - body.members)
-            if body.votes + sum(self._votes[node] for node in departures) >= body.quorum:
-                yield from sorted(departures.values())
+            missing = self._votes.keys() - body.members
+            decisive = {node for node in missing if body.votes + self._votes[node] >= body.quorum}
+            yield from sorted(self._find_earlier_departures(event, decisive))
 
-    def _find_earlier_departures(self, event: Event, nodes: set[int]) -> dict[int, int]:
-        """Return the ID of the last departure of each node that left before the latest membership, by node ID.
+    def _find_earlier_departures(self, event: Event, nodes: set[int]) -> Iterator[int]:
+        """Yield the ID of the last departure of each node that left before the latest membership.
 
         Every member reports a departure. The first report is used, because it has the Timeline's card.
         """
         started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
-        departures = {}
-        for node in nodes:
+        for node in sorted(nodes):
             left = self._find_previous(totem.MembershipInstalled, (event.node, "left", node), event)
             if started < left < installed:
                 keys = ((member, self.timeline[left].body.ring_id) for member in self.timeline[left].body.members)
                 reports = (self._find_previous(totem.MembershipInstalled, key, event) for key in keys)
-                departures[node] = min(report for report in reports if report >= 0)
-        return departures
+                yield min(report for report in reports if report >= 0)
 
     def _why_device_voted(self, event: Event, body: ev.QdeviceVoted) -> Cause | None:
         """Attribute a lost connection to the cut that made it time out, even if the link has been restored since."""
