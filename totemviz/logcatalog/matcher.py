@@ -208,11 +208,11 @@ _CRM_EXPLANATIONS = (
 
 
 def _adapt_to_process(process: str, template: LogTemplate, text: str) -> LogTemplate:
-    """Return the template, with the CRM's explanation if the CRM and LRM share the message."""
+    """Return the template, with the CRM's source and explanation if the CRM and LRM share the message."""
     if process == "pve-ha-crm":
         for prefix, explanation in _CRM_EXPLANATIONS:
             if text.startswith(prefix):
-                return LogTemplate(template, template.source, explanation)
+                return LogTemplate(template, template.source.replace("LRM.pm", "CRM.pm"), explanation)
     return template
 
 
