@@ -246,7 +246,8 @@ class NetworkLabels:
         elif all((nodeid, source) in self._cuts for source in sources):
             wordings = [f"✕ no link to {peers}", "✕ isolated" if is_isolated else f"✕ to {peers}", "✕ cut"]
         else:
-            wordings = [f"✕ one-way cut from {peers}", f"✕ cut {peers} → {format_node(state, nodeid)}", "✕ one-way"]
+            direction = f"{peers} → {format_node(state, nodeid)}"
+            wordings = [f"✕ one-way cut {direction}", f"✕ cut {direction}", "✕ one-way"]
         return create_label("link_cut", Tone.PROBLEM, *wordings, value=tuple(sources))
 
     def label_redundant_links(self, configured: Sequence[int]) -> tuple[Label, ...]:
