@@ -403,3 +403,19 @@ def test_a_minority_is_not_said_to_continue_without_the_reason() -> None:
 def test_an_offline_node_comes_before_the_migration_that_failed_because_of_it() -> None:
     session = simulate(40, "migrate_guest node=1 vmid=110 target=2 at=10s", "power_loss node=2 at=14s")
     assert re.match("B is offline.* HA tried to migrate VM 110", read_headline(session))
+
+
+def test_a_loss_of_quorum_is_not_traced_to_a_node_that_is_only_one_of_several_missing_votes() -> None:
+    faults = "stop_services node=5 at=5s", "stop_services node=4 at=10s", "partition nodes=1 at=20s"
+    arrows = list_arrows(index_world(simulate(30, *faults, nodes=5).world))
+    assert not any(arrow.endswith("left cleanly > A no quorum") for arrow in arrows)
+
+
+def test_the_write_table_says_why_a_delivered_message_has_no_marks() -> None:
+    session = simulate(15, "disk_fault node=2 fault=full at=10s", "write node=1 at=12s")
+    assert "B – pmxcfs gets no changes" in draw(session, 120, 25)
+
+
+def test_the_guarantee_does_not_seem_to_cover_a_write_that_failed() -> None:
+    session = simulate(25, "write node=3 at=10s", "power_loss node=3 at=10.0003s")
+    assert "✓ you lost no confirmed write" in draw(session)

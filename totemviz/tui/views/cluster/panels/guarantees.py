@@ -24,6 +24,8 @@ _BROKEN_WORDINGS = {
     Guarantee.ONE_OWNER: ("a VM was started twice", "started twice"),
 }
 _PENDING_WORDINGS = _WORDINGS | {Guarantee.ONE_OWNER: ("failover pending", "VMs")}
+_WORDINGS_AFTER_FAILURE = _WORDINGS | {Guarantee.NOTHING_LOST: ("you lost no confirmed write", "writes")}
+"""After a write has failed, "none of your writes" would seem to include it."""
 _MARKS = {
     Status.HOLDING: ("✓", Tone.SUCCESS, Tone.FAINT),
     Status.PENDING: ("◌", Tone.HEAD, Tone.TEXT),
@@ -50,6 +52,8 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     broken = [guarantee for guarantee, status in statuses.items() if status is Status.BROKEN]
     intact = [guarantee for guarantee in statuses if guarantee not in broken]
     wordings = {Status.BROKEN: _BROKEN_WORDINGS, Status.PENDING: _PENDING_WORDINGS}
+    if any(write.failed for write in scene.state.writes.values()):
+        wordings[Status.HOLDING] = _WORDINGS_AFTER_FAILURE
     # The guarantees that aren't broken are the first to be shortened, and then the first to be dropped.
     for shortened, shown in ((), statuses), (intact, statuses), (statuses, statuses), (statuses, broken or statuses):
         texts = {each: wordings.get(statuses[each], _WORDINGS)[each][each in shortened] for each in shown}

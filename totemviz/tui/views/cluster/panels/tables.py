@@ -115,14 +115,14 @@ def _draw_checklist_line(canvas: Canvas, checklist: WriteChecklist, x: int, y: i
     if checklist.is_lost:
         canvas.put(x, y, "✕ lost on this node", Tone.PROBLEM, bold=True)
         return
-    if checklist.is_blank:
-        canvas.put(x, y, OBSTACLE_WORDINGS[checklist.obstacle][0], Tone.DIM)
-        return
     messages = checklist.messages
     is_copied = any(marks.applied is Mark.COPIED for marks in messages)
     if is_copied or sum(len(_format_seq(marks.seq)) + 3 for marks in messages) >= pitch - 2:
         # Show only the latest message that was sent.
         messages = tuple(marks for marks in messages if marks.seq >= 0)[-1:] or messages[:1]
+    if checklist.is_blank or (checklist.obstacle and checklist._replace(messages=messages).is_blank):
+        canvas.put(x, y, OBSTACLE_WORDINGS[checklist.obstacle][0], Tone.DIM)
+        return
     for position, stage in enumerate(CHECKLIST_COLUMNS):
         column = x + position * pitch
         for marks in messages:
