@@ -143,6 +143,7 @@ def test_most_specific_template_wins():
 def test_explanation_differs_between_lrm_and_crm(text, of_the_lrm, of_the_crm):
     lrm, crm = (match_line(program, text).template for program in ("pve-ha-lrm", "pve-ha-crm"))
     assert of_the_lrm in lrm.text and of_the_crm in crm.text
+    assert not crm.source.startswith("LRM.pm")
     assert lrm == crm, "rules ask for one template"
 
 
