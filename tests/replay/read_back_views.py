@@ -166,8 +166,6 @@ def _list_lane_claims(change: FactChange, ids: dict[int, int]) -> Iterator[Claim
             yield from (Claim(ids[node], _name_members(members, ids)) for node in members)
     elif component is Component.GUEST or fact.status in (Status.UNKNOWN, Status.UNUSED):
         return  # `read_back_causes` checks the guests.
-    elif fact.status is Status.NO_COROSYNC:
-        return  # The corosync lane makes the same claim.
     elif fact.status is Status.OFFLINE:
         yield Claim(ids[owner], OFF, 0)
     elif fact.status is Status.FENCED:

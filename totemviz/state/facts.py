@@ -351,7 +351,8 @@ def _read_running_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int)
 
 def _read_quorum(state: ClusterState, node: NodeSnapshot) -> Fact:
     if node.quorate is None and node.state == "DOWN":
-        has_ended = node.corosync_started_ns > node.booted_ns  # Otherwise, corosync is about to start.
+        # After a boot, corosync is about to start. In a recording, it might have restarted unnoticed.
+        has_ended = state.is_simulated and node.corosync_started_ns > node.booted_ns
         return Fact(Status.NO_COROSYNC) if has_ended else _UNUSED
     if node.quorate is None or (node.state == "SILENT" and node.state_text != "cut off"):
         return UNKNOWN_FACT
