@@ -272,7 +272,7 @@ def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tu
         change.key.owner
         for change in quorum_changes
         if change.old_fact.status in (Status.QUORATE, Status.NO_QUORUM, Status.QUORUM_OUTDATED)
-        and change.fact.status in (Status.UNUSED, *OFFLINE_STATUSES)
+        and change.fact.status in (Status.NO_COROSYNC, *OFFLINE_STATUSES)
     }
     nodes = sorted(session.cursor.state.nodes.items())
     return tuple(node.info.name for nodeid, node in nodes if node.corosync_alive and nodeid in stopped)

@@ -51,7 +51,7 @@ _PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",))
 _PARTLY_COUNTING = LaneState(LaneSeverity.WARNING, ("counting down on some nodes", "some counting down", "some"))
 """The state of a shared row while the watchdog counts down on only some of its nodes."""
 
-_IDLE_STATES = (LANE_TEMPLATES[Status.UNUSED], LANE_TEMPLATES[Status.CONNECTING])
+_IDLE_STATES = tuple(LANE_TEMPLATES[status] for status in (Status.UNUSED, Status.NO_COROSYNC, Status.CONNECTING))
 
 
 class _Stretch(NamedTuple):
