@@ -137,3 +137,11 @@ def test_card_shows_a_blocked_pmxcfs_from_its_onset() -> None:
     timeline = open_files(*find_recording("hung-disk").list_input_paths()).timeline
     onset = next(event for event in timeline if isinstance(event.body, ev.ProcessBlocked))
     assert "sends nothing" in draw_cluster(timeline, onset.time_ns / SECOND + 0.001)
+
+
+@needs_lab_recordings
+def test_card_says_that_the_join_of_a_node_is_missing_from_the_capture() -> None:
+    timeline = load_recording([TRACES / "n-one-way-loss" / "pve3.pcap.gz"]).timeline
+    screen = draw_cluster(timeline, 16)
+    assert (screen.count("state unknown"), screen.count("no join message captured")) == (1, 1)
+    assert "no join" not in draw_cluster(timeline, 2)

@@ -111,6 +111,14 @@ def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
     return state.nodes.keys() - {peer.info.nodeid for peer in (*absent, *failed) if peer.ring_id != node.ring_id}
 
 
+def is_unheard_in_gather(state: ClusterState, node: NodeSnapshot, ring: RingGroup) -> bool:
+    """Return whether a capture from other nodes shows a node's peers in gather, but no join message from the node."""
+    if state.is_simulated or state.is_from_logs or node.state != "OPERATIONAL" or node.token_armed_ns >= 0:
+        return False
+    peers = (state.nodes[nodeid] for nodeid in ring.nodeids)
+    return any(peer.state == "GATHER" and peer.state_since_ns > node.state_since_ns for peer in peers)
+
+
 def has_removed(peer: NodeSnapshot, nodeid: int) -> bool:
     """Return whether `peer` is operational in a membership that lacks the node with the ID `nodeid`."""
     return peer.state == "OPERATIONAL" and nodeid not in peer.members

@@ -15,7 +15,7 @@ from totemviz.narration.formatting import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus
+from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, is_unheard_in_gather
 from totemviz.state.stall_detection import STALL_NS, find_process_stall, measure_silence_ns, measure_token_wait_ns
 from totemviz.state.token import TokenVisit
 from totemviz.trace.events import UNKNOWN
@@ -117,6 +117,9 @@ class CorosyncLabels:
 
     def _label_forming(self) -> tuple[Label, Label] | None:
         node, tone = self._node, Tone.MEMBERSHIP
+        if is_unheard_in_gather(self._state, node, self._ring):
+            status = create_label("join_unheard", Tone.DIM, "state unknown", "unknown", "?")
+            return status, create_label("join_unheard", tone, "no join message captured", "no join captured", "no join")
         if node.state not in FORMING_STATES:
             return None
         is_new = node.state_since_ns == self._now_ns and self._state.last_event is not None
