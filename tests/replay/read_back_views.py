@@ -75,6 +75,7 @@ _LANES = {
     (Component.COROSYNC, Status.SILENT): f"{SILENT}, {STOPPED}",
     (Component.PMXCFS, Status.RUNNING): "is off: False",
     (Component.QUORUM, Status.QUORATE): "quorate: True",
+    (Component.QUORUM, Status.QUORUM_PENDING): "quorate: True",  # The clients still have the previous status.
     (Component.QUORUM, Status.NO_QUORUM): NO_QUORUM,
     (Component.HOST, Status.SILENT): NOT_WRITABLE,
     (Component.WATCHDOG, Status.COUNTING_DOWN): NOT_UPDATED,

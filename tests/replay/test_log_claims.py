@@ -264,7 +264,7 @@ def test_headline_keeps_reporting_disk_errors_if_the_members_are_unknown() -> No
     assert render_headline(state, state.time_ns + SECOND) == "pve1 has reported I/O errors on a disk."
 
 
-def test_quorum_of_a_smaller_membership_is_unknown_until_its_synchronization_ends() -> None:
+def test_quorum_of_a_smaller_membership_is_pending_until_its_synchronization_ends() -> None:
     key = FactKey(1, Component.QUORUM)
     alone = (
         *QUORATE_PAIR,

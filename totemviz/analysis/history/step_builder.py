@@ -153,7 +153,8 @@ class StepBuilder:
         event, old, new = change.event, change.old_fact.status, change.fact.status
         if change.key.component is Component.QUORUM:  # It can be unknown between the lines of two logs.
             old = self._known_quorum.get(change.key, old)
-            self._known_quorum[change.key] = old if new in (Status.UNKNOWN, Status.QUORUM_OUTDATED) else new
+            is_open = new in (Status.UNKNOWN, Status.QUORUM_OUTDATED, Status.QUORUM_PENDING)
+            self._known_quorum[change.key] = old if is_open else new
         elif change.key.component is Component.NETWORK and old is not new:
             self._add_link_change(change)
         if event is None or old is new:
