@@ -272,7 +272,7 @@ def test_quorum_of_a_smaller_membership_is_pending_until_its_synchronization_end
         "00:20 pve1 corosync[5]: [TOTEM ] A new membership (1.d) was formed. Members left: 2",
     )
     loss = ISOLATION[-1].replace("00:00", "00:25")
-    pending = [(0, Status.QUORATE), (20, Status.UNKNOWN)]
+    pending = [(0, Status.QUORATE), (20, Status.QUORUM_PENDING)]
     assert list_statuses(key, *alone, loss, f"00:25 {SYNCED}") == [*pending, (25, Status.NO_QUORUM)]
     assert list_statuses(key, *alone, f"00:25 {SYNCED}") == [*pending, (25, Status.QUORATE)]
     assert list_statuses(key, *alone, f"00:20 {SYNCED}") == [(0, Status.QUORATE)]
@@ -395,3 +395,19 @@ def test_loss_of_quorum_is_certain_even_if_its_line_has_no_timestamp() -> None:
     lines = (*(line.removeprefix("00:00 ") for line in ISOLATION), f"Jan 05 10:00:00 {SYNCED}")
     timeline = build_log_timeline(derive_timeline_events(diagnose_text("\n".join(lines))))
     assert "pve1 has no quorum" in render_headline(fold(timeline))
+
+
+def test_network_is_unknown_after_a_restart_while_a_peer_is_down_and_was_never_reached() -> None:
+    lines = (
+        *QUORATE_PAIR,
+        "00:05 pve3 corosync[5]: [MAIN  ] Corosync Cluster Engine exiting normally",
+        "01:00 pve1 corosync[6]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+        "01:00 pve1 corosync[6]: [KNET  ] host: host: 3 has no active links",
+        "01:00 pve1 corosync[6]: [TOTEM ] A new membership (1.e) was formed. Members joined: 1",
+        "01:02 pve1 corosync[6]: [KNET  ] rx: host: 2 link: 0 is up",
+        "01:03 pve1 corosync[6]: [TOTEM ] A new membership (1.12) was formed. Members joined: 2",
+    )
+    key = FactKey(1, Component.NETWORK)
+    assert not list_statuses(key, *lines)
+    link_up = "01:30 pve1 corosync[6]: [KNET  ] rx: host: 3 link: 0 is up"
+    assert list_statuses(key, *lines, link_up, f"02:00 {SYNCED}")

@@ -278,7 +278,8 @@ class _Network:
             return fact
         running = {peer for peer, other in state.nodes.items() if other is not node and other.state != "DOWN"}
         reported = {peer for witness, peer, _ in state.host_links if witness == nodeid}
-        is_shown = not state.is_from_logs or running <= {*reported, *fact.nodes, *node.members}
+        # A peer that is down counts too, because the network to it might have failed before it did.
+        is_shown = not state.is_from_logs or state.nodes.keys() <= {nodeid, *reported, *fact.nodes, *node.members}
         is_shown &= not self._has_late_pongs(nodeid)
         if down := self._unanswered[nodeid] | (state.nodes.keys() - running - {nodeid}):
             fact = Fact(Status.OTHER_LINKS_UP, tuple(sorted({*fact.nodes, *down})))
