@@ -267,7 +267,7 @@ def test_guest_is_not_down_before_its_node_is_fenced(tmp_path: Path) -> None:
     expiry = next(each for each in timeline if isinstance(each.body, ev.WatchdogExpired))
     session = Session(timeline)
     session.cursor.move_to(expiry.id)
-    assert render_headline(session.cursor.state).count(" in about ") == 1
+    assert len(re.findall(r" (?:in about|within) \d+", render_headline(session.cursor.state))) == 1
 
 
 def test_only_survivor_has_no_links_that_are_up(tmp_path: Path) -> None:
