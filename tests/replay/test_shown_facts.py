@@ -543,8 +543,8 @@ def test_log_without_a_host_name_or_timeout_gets_plain_labels(tmp_path: Path) ->
 @pytest.mark.parametrize(
     ("name", "cards"),
     [
-        ("lost-write", {"is missing on peers": "05:34:17", "is undone": "05:34:29"}),
-        ("lost-write-returns", {"is missing on peers": "05:23:54"}),
+        ("lost-write", {"missing on peers": "05:34:17", "is undone": "05:34:29"}),
+        ("lost-write-returns", {"missing on peers": "05:23:54"}),
     ],
 )
 def test_cards_of_an_unreplicated_write_have_the_times_of_what_they_say(name: str, cards: dict[str, str]) -> None:
