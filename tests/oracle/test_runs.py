@@ -261,7 +261,7 @@ MUTATIONS = {
         lambda patch: patch.setattr(state_forecasts, "RESET_AFTER_EXPIRY_S", 5),
         make_run(30, (5, "Isolate", 3)),
         ha_sentences.check_time_to_act,
-        "the watchdog clients on node 3 expire in",
+        "the watchdog clients on pve3 have",
     ),
     "a lane ends in an old label": (
         end_lanes_in_the_previous_label,
