@@ -19,7 +19,7 @@ _CONDITIONS = {
         "its shutdown disarms the watchdog {when}",
         "their shutdowns disarm the watchdogs {when}",
     ),
-    Condition.SHUTDOWN_COMPLETES: ("its shutdown completes first", "their shutdowns complete first"),
+    Condition.SHUTDOWN_COMPLETES: ("its shutdown ends first", "their shutdowns end first"),
     Condition.NODE_IS_REPAIRED: ("its disk and services are fixed {when}", "the disks and services are fixed {when}"),
     Condition.PAUSE_ENDS: ("the pause ends {when}", "the pauses end {when}"),
     Condition.QUORUM_RETURNS: ("{node} regains quorum {when}", "they regain quorum {when}"),
