@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests import invariants
@@ -72,8 +72,11 @@ class Run:
 
     def check_against_the_simulation(self) -> None:
         real = self.read_real_files()
-        are_equal = all(tree == other for tree in real.values() for other in real.values())
-        assert (self.verdicts[FILES].status is Status.HOLDING) == are_equal
+        # A node that lacks a write is behind, even if that write changed only the version of a file.
+        entries = [list(host.pmxcfs.memdb.walk()) for host in self.world.hosts.values() if host.pmxcfs is not None]
+        assert (self.verdicts[FILES].status is Status.HOLDING) == all(tree == entries[0] for tree in entries)
+        if self.verdicts[FILES].status is Status.BROKEN:
+            assert any(tree != other for tree in real.values() for other in real.values())
         violations = invariants.check(self.world.timeline, numbers=[TotalOrder.number])
         assert (self.verdicts[ORDER].status is Status.BROKEN) == bool(violations)
         for nodeid, tree in real.items():
@@ -194,6 +197,14 @@ DELAYS = st.one_of(
 @pytest.mark.slow
 @settings(max_examples=15, deadline=None)
 @given(st.lists(DELAYS, min_size=2, max_size=6))
+@example(
+    [
+        do.InjectDiskFault(at=at(3), node=1, fault="stuck"),
+        edit(3, 1, 2000),
+        edit(3, 1, 2000),
+        do.PauseProcess(at=at(3), node=1, process="pmxcfs", duration=at(2)),
+    ]
+)
 def test_delays_and_lost_packets_break_nothing(actions):
     run = Run(12, *sorted(actions, key=lambda action: action.at))
     assert not run.ever_broken
