@@ -54,7 +54,7 @@ def test_a_split_is_a_fault_only_if_no_node_has_quorum():
 
 
 def test_short_labels_do_not_suggest_another_state():
-    assert describe(Fact(Status.SPLIT, (2,), memberships=((1,), (2,)))).labels == ("split: A │ B", "split")
+    assert describe(Fact(Status.SPLIT, (2,), memberships=((1,), (2,)))).labels == ("split: A / B", "split")
     assert not {*describe(Fact(Status.LINKS_CUT, (2,))).labels} & {*describe(Fact(Status.ISOLATED)).labels}
 
 
