@@ -411,3 +411,9 @@ def test_network_is_unknown_after_a_restart_while_a_peer_is_down_and_was_never_r
     assert not list_statuses(key, *lines)
     link_up = "01:30 pve1 corosync[6]: [KNET  ] rx: host: 3 link: 0 is up"
     assert list_statuses(key, *lines, link_up, f"02:00 {SYNCED}")
+
+
+def test_summary_gives_a_period_for_resets_that_are_seconds_apart() -> None:
+    reset = "kernel: softdog: Initiating system reboot"
+    report = " ".join(render(diagnose(f"00:38 pve1 {reset}", f"00:41 pve2 {reset}", f"00:43 pve3 {reset}")).split())
+    assert "between 10:00:38 and 10:00:43, pve1, pve2 and pve3 were fenced" in report.lower()

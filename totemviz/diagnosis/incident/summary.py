@@ -364,12 +364,13 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
         first, last = min(group, key=lambda finding: finding.began_ns), _find_last_onset(diagnosis.history, group)
         merged, when = merge_findings(diagnosis, group), ""
         states_own_time = uses_variable(get_finding_templates(merged).summary, "since") and "since" in merged.values
-        is_spread = first.time_ns != NO_TIME and not can_share_time(first, last)
+        is_spread = first.time_ns != NO_TIME and last.began_ns - first.began_ns > SECOND
         if not states_own_time and (is_spread or stated is None or not can_share_time(stated, first)):
             when, stated = _format_time(first, dates), None if is_spread else first
             if is_spread:
                 since, until = _format_time(first, dates, "").rstrip(", "), _format_time(last, dates, "")
-                when = f"{'' if first.kind in _LASTING_KINDS else 'at different times '}between {since} and {until}"
+                is_one_period = first.kind in _LASTING_KINDS or can_share_time(first, last)
+                when = f"{'' if is_one_period else 'at different times '}between {since} and {until}"
             elif _might_predate_packets(diagnosis.history, first):
                 when = f"by {_format_time(first, dates, '')}"
         if merged.kind == "link_down" and "until" in merged.values:  # Its summary ends with a later time.
