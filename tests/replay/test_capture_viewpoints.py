@@ -197,3 +197,11 @@ def test_ring_with_unknown_members_lacks_the_node_that_they_declared_failed() ->
     ):
         state.apply(event)
     assert [ring.nodeids for ring in find_rings(state, now_ns)] == [(1, 2)]
+
+
+def test_quorum_is_pending_while_a_captured_node_waits_for_the_qdevice() -> None:
+    options = ClusterOptions(nodes=2, qdevice=True, fault=("partition nodes=2 at=20s",), seed=1)
+    run = capture_run(options, 30)
+    inputs = run.open(Viewpoint((2,), 15, run.end_s, has_logs=True))
+    assert inputs is not None
+    assert list_statuses(inputs, 2, Component.QUORUM)[-2:] == ["quorum_pending", "no_quorum"]

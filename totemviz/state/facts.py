@@ -355,7 +355,7 @@ def _read_quorum(state: ClusterState, node: NodeSnapshot) -> Fact:
         # After a boot, corosync is about to start. In a recording, it might have restarted unnoticed.
         has_ended = state.is_simulated and node.corosync_started_ns > node.booted_ns
         return Fact(Status.NO_COROSYNC) if has_ended else _UNUSED
-    is_syncing = state.is_from_logs and node.ring_members and node.synced_ring_id not in (None, node.ring_id)
+    is_syncing = not state.is_simulated and node.ring_members and node.synced_ring_id not in (None, node.ring_id)
     if node.quorate is None and node.reported_quorate and is_syncing and not node.is_inferred:
         return Fact(Status.QUORUM_PENDING)
     if node.quorate is None or (node.state == "SILENT" and node.state_text != "cut off"):
