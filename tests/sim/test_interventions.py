@@ -270,3 +270,8 @@ def test_a_repeated_write_is_skipped_while_its_node_is_off():
     session.intervene(do.CutPower(node=1))
     session.advance(SECOND)
     assert [event.body.write for event in session.timeline if isinstance(event.body, ev.WriteStarted)] == [1]
+
+
+def test_a_packet_that_is_selected_by_its_kind_is_not_promised_to_exist() -> None:
+    assert do.DropPacket(kind="orf_token").packet_text == "the token (if it is in flight)"
+    assert do.DropPacket(kind="orf_token", sent_event=7).packet_text == "the token"

@@ -270,7 +270,8 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
     def packet_text(self) -> str:
         """A phrase that describes the selected packet and its destination to the user."""
         label = PACKET_LABELS[self.kind] if self.kind else f"the packet of event {self.sent_event}"
-        return f"{label} to node {self.target}" if self.target else label
+        label = f"{label} to node {self.target}" if self.target else label
+        return label if self.sent_event else f"{label} (if it is in flight)"
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.kind not in PACKET_LABELS and (self.kind or not self.sent_event):
