@@ -482,7 +482,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA needs /etc/pve on <nodes>, but pmxcfs there can't process changes": lambda claim: (
         cannot_write(claim.node) or claim.node.is_syncing or has_blocked_daemon(claim.node)
     ),
-    "corosync on <nodes> has just started, and pmxcfs hasn't connected yet": lambda claim: (
+    "corosync on <nodes> has just started, and pmxcfs isn't ready yet": lambda claim: (
         claim.node.host.pmxcfs is not None
         and cannot_write(claim.node)
         and claim.sample.now_ns - find_last_corosync_start(claim).time_ns <= 10 * SECOND
