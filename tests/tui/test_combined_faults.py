@@ -115,7 +115,7 @@ def test_forecast_card_has_the_same_range_as_the_headline() -> None:
 
 def test_forecast_card_and_headline_leave_the_same_time_to_act() -> None:
     session = simulate(45, "partition nodes=3")
-    condition = re.search(r"in (\d+) s (unless C regains quorum within (\d+) s)", read_headline(session))
+    condition = re.search(r"in (\d+) s (unless C renews its HA lock within (\d+) s)", read_headline(session))
     assert condition is not None
     assert int(condition[1]) - int(condition[3]) == 12
     assert condition[2] in read_timeline(session)
@@ -202,7 +202,7 @@ def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:
 
 def test_headline_warns_that_quorum_can_return_too_late() -> None:
     session = simulate(59, "fail_switch duration=52s at=8s", nodes=5)
-    assert "unless they regain quorum within 5 to 7 s." in read_headline(session)
+    assert "unless they renew their HA locks within 5 to 7 s." in read_headline(session)
     session.advance(4 * SECOND)
     assert all(node.quorate for node in session.cursor.state.nodes.values())
     session.advance(15 * SECOND)
@@ -304,7 +304,7 @@ def test_the_last_second_before_an_expiry_leaves_no_time_to_act() -> None:
     session = simulate(60, "partition nodes=3 at=10s")
     (forecast,) = forecast_fencing(session.cursor.state, 60 * SECOND)
     session.advance(forecast.due_ns - 11_500 * MS - 60 * SECOND)
-    assert "will fence C in 11 s unless C regains quorum immediately." in read_headline(session)
+    assert "will fence C in 11 s unless C renews its HA lock immediately." in read_headline(session)
     session.advance(SECOND)
     assert [event.node for event, _ in find_events(session.world.timeline, ev.WatchdogExpired)] == [3]
 

@@ -12,6 +12,8 @@ from totemviz.units import SECOND
 _EXPIRY_MARGIN_NS = SECOND
 """watchdog-mux counts whole seconds, so an update isn't certain to be accepted in the last second before the expiry."""
 
+_IN_TIME = "in time"
+
 _CONDITIONS = {
     Condition.DISK_RESPONDS: ("the disk responds {when}", "the disks respond {when}"),
     Condition.DISK_CATCHES_UP: ("the disk catches up {when}", "the disks catch up {when}"),
@@ -24,7 +26,7 @@ _CONDITIONS = {
     Condition.PAUSE_ENDS: ("the pause ends {when}", "the pauses end {when}"),
     Condition.QUORUM_RETURNS: ("{node} regains quorum {when}", "they regain quorum {when}"),
     Condition.COROSYNC_STARTS: ("corosync starts {when}",),
-    Condition.SERVICES_START: ("corosync and pmxcfs start {when}",),
+    Condition.SERVICES_START: ("its services start {when}", "their services start {when}"),
     Condition.PMXCFS_RESTARTS: ("pmxcfs is restarted {when}",),
     Condition.MEMBERSHIP_FORMS: ("the membership change ends {when}",),
     Condition.LOCK_IS_RENEWED: ("{node} renews its HA lock {when}", "they renew their HA locks {when}"),
@@ -38,6 +40,12 @@ _CONDITIONS = {
     Condition.MEMBERSHIP_CHANGES: ("the membership changes",),
 }
 """The clause for one node and, if it differs, the clause for several nodes."""
+
+_DAEMON_REPAIRS = (
+    *(Condition.NODE_IS_REPAIRED, Condition.PAUSE_ENDS),
+    *(Condition.COROSYNC_STARTS, Condition.SERVICES_START, Condition.PMXCFS_RESTARTS),
+)
+"""The conditions after which a node needs several more seconds before HA can update the watchdog."""
 
 _COMMON_CONDITIONS = {
     Outcome.FENCED: Condition.LOCK_IS_RENEWED,
@@ -54,33 +62,44 @@ def format_condition(state: ClusterState, condition: Condition, nodeids: Sequenc
     """
     clause = _CONDITIONS[condition][-1 if len(nodeids) > 1 else 0]
     return "unless " + clause.format(
-        node=format_nodes(state, nodeids) if nodeids else "the node", when=when or "in time"
+        node=format_nodes(state, nodeids) if nodeids else "the node", when=when or _IN_TIME
     )
 
 
-def format_unless(state: ClusterState, forecasts: Sequence[Forecast], now_ns: int | None = None) -> str:
+def format_unless(
+    state: ClusterState, forecasts: Sequence[Forecast], now_ns: int | None = None, *, is_brief: bool = False
+) -> str:
     """Return one `unless` clause for forecasts that have the same outcome, or "" if none of them can be prevented.
 
-    With the current virtual time `now_ns`, the clause also says how much time is left before a watchdog expires.
+    With the current virtual time `now_ns`, the clause also says how much time is left before a watchdog expires. If
+    `is_brief`, that clause doesn't name the daemons that must be repaired.
     """
     conditions = [*dict.fromkeys(forecast.unless for forecast in forecasts if forecast.unless is not None)]
     if not conditions:
         return ""
     condition = conditions[0] if len(conditions) == 1 else _COMMON_CONDITIONS[forecasts[0].outcome]
     nodeids = [forecast.node for forecast in forecasts]
-    when = "in time" if now_ns is None else _format_time_to_act(forecasts, now_ns)
+    when = _IN_TIME if now_ns is None else _format_time_to_act(forecasts, now_ns)
+    recovery = f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
     if any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts) and not conditions[1:]:
-        return f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
-    is_late = all(forecast.is_repair_late for forecast in forecasts)
-    return format_condition(state, condition, nodeids, "early" if is_late else when)
+        return recovery
+    if all(forecast.is_repair_late for forecast in forecasts):
+        when = "early"
+    elif when != _IN_TIME and condition in (Condition.QUORUM_RETURNS, Condition.MEMBERSHIP_FORMS):
+        condition = Condition.LOCK_IS_RENEWED  # The deadline is for the renewal, which the LRM tries only every 5 s.
+    elif when != _IN_TIME and condition in _DAEMON_REPAIRS:
+        if is_brief:
+            return recovery
+        when = f"and HA resumes {when}"
+    return format_condition(state, condition, nodeids, when)
 
 
 def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
     """Return a phrase such as `within 30 s` if the condition must occur before the deadline, or else `in time`."""
     lead_ns = min(forecast.lead_ns for forecast in forecasts)
     if not lead_ns:
-        return "in time"
+        return _IN_TIME
     lead_ns += _EXPIRY_MARGIN_NS
     if max(forecast.latest_ns for forecast in forecasts) - lead_ns - now_ns < SECOND:
         return "immediately"

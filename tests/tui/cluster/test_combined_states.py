@@ -433,8 +433,8 @@ def test_lock_renewals_are_shown_after_watchdog_mux_has_exited() -> None:
 @pytest.mark.parametrize(
     ("faults", "expected"),
     [
-        ([do.KillProcess(at=at(6), node=3)], "unless corosync and pmxcfs start within 45 s."),
-        ([do.KillProcess(at=at(6), node=3, process="corosync")], "unless corosync starts within 45 s."),
+        ([do.KillProcess(at=at(6), node=3)], "unless its services start and HA resumes within 45 s."),
+        ([do.KillProcess(at=at(6), node=3, process="corosync")], "unless corosync starts and HA resumes within 45 s."),
         ([do.CutPower(at=at(6), node=1)], "take over as master"),
         (
             [do.PauseProcess(at=at(6), node=1, process="pve-ha-crm", duration=at(30)), do.CutPower(at=at(7), node=3)],

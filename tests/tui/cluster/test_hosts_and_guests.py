@@ -114,7 +114,7 @@ def test_lock_is_called_lost_only_after_the_lrm_has_reported_it() -> None:
 def test_node_that_is_still_joining_does_not_seem_to_block_the_writes_of_the_others() -> None:
     session = simulate(20, do.CutPower(at=at(6), node=2), do.StartNode(at=at(15), node=2), ha=True)
     assert session.world.hosts[1].pmxcfs.dcdb.mode.name == "SYNCED"
-    assert "corosync on B has just started, and pmxcfs hasn't connected yet" in read_narration(session)
+    assert "corosync on B has just started, and pmxcfs isn't ready yet" in read_narration(session)
 
 
 @pytest.mark.parametrize(
@@ -176,7 +176,7 @@ def test_lrm_that_has_exited_is_not_active() -> None:
 def test_paused_crm_on_standby_is_not_blamed_for_a_countdown() -> None:
     pause = do.PauseProcess(at=at(6), node=3, process="pve-ha-crm", duration=at(60))
     session = simulate(25, pause, do.CutLinks(at=at(6), nodes=(3,)), ha=True)
-    assert "unless C regains quorum within 39 s." in read_narration(session)
+    assert "unless C renews its HA lock within 39 s." in read_narration(session)
 
 
 def test_narrow_card_names_the_guest_that_runs_twice_and_counts_the_others() -> None:
@@ -205,14 +205,14 @@ def test_a_failed_pmxcfs_is_said_to_need_a_restart() -> None:
     session = simulate(
         40, do.InjectDiskFault(at=at(6), node=2, fault="io_error"), do.RepairDisk(at=at(20), node=2), ha=True
     )
-    assert "unless pmxcfs is restarted within 24 s." in read_narration(session)
+    assert "unless pmxcfs is restarted and HA resumes within 24 s." in read_narration(session)
 
 
 @pytest.mark.parametrize("process", ["pmxcfs", "corosync"])
 def test_a_restart_is_not_offered_as_the_remedy_while_the_disk_has_errors(process: str) -> None:
     fault = do.InjectDiskFault(at=at(6), node=2, fault="io_error")
     session = simulate(25, fault, do.KillProcess(at=at(6), node=2, process=process), ha=True)
-    assert "unless its disk and services are fixed within 39 s." in read_narration(session)
+    assert "unless its disk and services are fixed and HA resumes within 39 s." in read_narration(session)
 
 
 def test_full_disk_is_named_once_and_the_card_agrees_with_the_lane() -> None:

@@ -147,7 +147,8 @@ class History(IncrementalIndex):
             return None
         expired = [each for each in forecasts if each.unless is Condition.SHUTDOWN_COMPLETES]
         forecasts = [forecast for forecast in forecasts if forecast.unless is None] or expired or forecasts
-        nodes, unless = [forecast.node for forecast in forecasts], format_unless(state, forecasts, now_ns)
+        nodes = [forecast.node for forecast in forecasts]
+        unless = format_unless(state, forecasts, now_ns, is_brief=True)
         step_type = STEP_TYPES["watchdog_due_unless"] if unless else None
         due_ns, spread_ns = forecasts[0].due_ns, max(each.latest_ns for each in forecasts) - forecasts[0].due_ns
         return IncidentStep(
