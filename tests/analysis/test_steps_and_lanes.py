@@ -58,6 +58,11 @@ def test_short_labels_do_not_suggest_another_state():
     assert not {*describe(Fact(Status.LINKS_CUT, (2,))).labels} & {*describe(Fact(Status.ISOLATED)).labels}
 
 
+def test_every_label_of_a_one_way_cut_keeps_its_direction():
+    labels = describe(Fact(Status.LINKS_CUT, (1,), "from")).labels
+    assert labels == ("packets from A are lost", "no link from A", "one-way cut")
+
+
 def test_only_the_host_lane_counts_an_offline_node_as_a_problem():
     assert describe(Fact(Status.FENCED)).is_problem
     assert not describe(Fact(Status.FENCED), Component.DISK).is_problem
