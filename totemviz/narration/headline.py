@@ -292,6 +292,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(replace(each, is_brief=True, master=None) for each in clocks if is_fence_delayed),
         *partitions,
         *ring.report_stalled_sync(state, now_ns),
+        *quorum.report_awaited_qdevice_vote(state, now_ns),
         *_put_outages_before_advice(inquorate, offline, qdevice),
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state, now_ns),

@@ -304,6 +304,9 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ),
     writes.WriteBlocked: lambda statement, truth: truth.host(statement.node).processes.threads["pmxcfs"].blocked,
     writes.WritePending: verify_write_pending,
+    quorum.QdeviceVoteAwaited: lambda statement, truth: all(
+        truth.host(node).daemon.votequorum._syncing for node in statement.nodes
+    ),
     quorum.QdeviceKeepsQuorum: lambda statement, truth: all(
         len(truth[node].members) < truth.host(node).daemon.votequorum.quorum for node in statement.nodes
     ),

@@ -300,6 +300,23 @@ class QdeviceVoteMissing(Statement, frozen=True):
     nodes: tuple[int, ...]
 
 
+class QdeviceVoteAwaited(Statement, frozen=True):
+    """A statement that some nodes still have their old quorum, but their new membership waits for the QDevice."""
+
+    nodes: tuple[int, ...]
+
+
+def report_awaited_qdevice_vote(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement if the QDevice delays the synchronization of simulated nodes (`votequorum_sync_process`)."""
+    if not (state.is_simulated and state.has_pmxcfs) or state.qdevice is None:
+        return
+    vote = read_qdevice(state, now_ns)
+    asking = [state.nodes[nodeid] for nodeid in vote.nodes if vote.status is Status.AWAITING_VOTE]
+    syncing = [node for node in asking if node.state == "OPERATIONAL" and node.quorum_ring_id != node.ring_id]
+    if waiting := tuple(node.info.nodeid for node in syncing if node.quorate):
+        yield QdeviceVoteAwaited(waiting)
+
+
 class QdeviceKeepsQuorum(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` have quorum only because of the QDevice's vote.
 
