@@ -553,3 +553,10 @@ def test_cards_of_an_unreplicated_write_have_the_times_of_what_they_say(name: st
     steps = (step for step in history.steps if step.kind == "finding:write_lost")
     epoch_ns = history.data.start.epoch_ns
     assert {history.describe(step)[1]: format_time_of_day(epoch_ns + step.time_ns)[:8] for step in steps} == cards
+
+
+def test_order_log_says_why_a_node_lacks_a_message_of_an_earlier_membership() -> None:
+    session = find_recording("lost-write").open_session()
+    session.cursor.move_to(len(session.timeline) - 1)
+    canvas = draw_scene(build_scene(RenderContext(session, session.timeline[-1].time_ns)), 120, 40, flat=True)
+    assert any(re.search("on pve1 +not a member .* node status", canvas.get_text(y)) for y in range(canvas.height))

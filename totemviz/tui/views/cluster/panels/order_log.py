@@ -6,7 +6,7 @@ The log has room for only a few columns, so it picks those that explain the most
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from rich.cells import cell_len
@@ -120,7 +120,21 @@ class _BlockPainter:
             # The members install a membership one after the other, so a member's line can be empty too.
             if all(nodeid not in members and {*cells[nodeid]} == {Absence.NOT_A_MEMBER} for nodeid in line.nodeids):
                 canvas.put(columns[0].x + 1, y, "not a member", Tone.FAINT)
+        for y, line in enumerate(lines, region.y + 1):
+            if line.are_alike:
+                self._label_earlier_absence(columns, cells[line.nodeids[0]], line.nodeids, y)
         self._draw_notes(columns, self._draw_aru(columns, len(lines)))
+
+    def _label_earlier_absence(
+        self, columns: list[_Column], cells: tuple[Item | Absence, ...], nodeids: Sequence[int], y: int
+    ) -> None:
+        """Say why a line that continues later is empty below the messages of an earlier membership."""
+        for column, cell in zip(columns, cells, strict=True) if cells and not isinstance(cells[-1], Absence) else ():
+            members = column.item.membership.members if column.item.membership else ()
+            is_outsider = cell is Absence.NOT_A_MEMBER and members and {*members}.isdisjoint(nodeids)
+            if is_outsider and isinstance(column.item, Message):
+                self._canvas.put(column.x + 1, y, choose_label(["not a member"], column.width - 1), Tone.FAINT)
+                return
 
     # Choosing the columns
 
