@@ -417,3 +417,18 @@ def test_summary_gives_a_period_for_resets_that_are_seconds_apart() -> None:
     reset = "kernel: softdog: Initiating system reboot"
     report = " ".join(render(diagnose(f"00:38 pve1 {reset}", f"00:41 pve2 {reset}", f"00:43 pve3 {reset}")).split())
     assert "between 10:00:38 and 10:00:43, pve1, pve2 and pve3 were fenced" in report.lower()
+
+
+def test_lock_is_not_shown_as_held_after_its_renewal_has_failed() -> None:
+    timeline = replay(
+        "00:00 pve1 pve-ha-lrm[8]: status change wait_for_agent_lock => active",
+        "00:20 pve1 pve-ha-lrm[8]: lost lock 'ha_agent_pve1_lock - cfs lock update failed - Permission denied",
+        "00:25 pve1 pve-ha-lrm[8]: status change active => lost_agent_lock",
+    )
+    assert "held" in draw_cluster(timeline, 19)
+    assert "renewal failed" in draw_cluster(timeline, 22)
+
+
+def test_kernel_line_of_a_peer_does_not_confirm_a_removal() -> None:
+    cards = draw_lanes(replay("00:00 pve2 kernel: igc nic0: NIC Link is Down", *ISOLATION))
+    assert "loses its peers" in cards

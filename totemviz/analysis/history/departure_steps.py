@@ -133,11 +133,12 @@ class DepartureSteps:
             step.set_detail(event, f"by {removers}" if removers else "")
 
     def _is_only_witness(self, body: totem.MembershipInstalled) -> bool:
-        """Return whether a recording has no log or capture from any of the nodes that left a membership.
+        """Return whether a recording has no corosync log or capture from any node that left a membership.
 
         Such a recording doesn't show whether or when those nodes removed the remaining members.
         """
-        recorded = self._data.logged_nodes if self._data.source is TimelineSource.LOG else self._capturing_nodes
+        is_log = self._data.source is TimelineSource.LOG
+        recorded = self._data.corosync_logged_nodes if is_log else self._capturing_nodes
         return self._data.source is not TimelineSource.SIMULATION and recorded.isdisjoint(body.left)
 
     # Confirmations

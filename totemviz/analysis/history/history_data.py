@@ -15,6 +15,7 @@ from totemviz.analysis.history.state_lanes import UNKNOWN_STATE, Lane, LaneState
 from totemviz.analysis.history.time_series import CountSeries, LevelSeries, LongestWaitSeries, PeakSeries
 from totemviz.state.fact_log import FactLog
 from totemviz.state.facts import Component, FactKey
+from totemviz.totem.effects import Log
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import detect_recording_source
 from totemviz.units import MS
@@ -50,6 +51,7 @@ class HistoryData:
         queue_depth: The number of messages that wait for the token, on all nodes together.
         log_event_ids: The event IDs of the log lines of a recording.
         logged_nodes: The IDs of the nodes that wrote these lines.
+        corosync_logged_nodes: The IDs of the nodes whose corosync wrote lines about its links or its membership.
     """
 
     def __init__(self, graph: CausalGraph) -> None:
@@ -80,6 +82,7 @@ class HistoryData:
         """Whether a capture has a gap, a restart, or a membership change, so `token_waits` might lack some waits."""
         self.log_event_ids: list[int] = []
         self.logged_nodes: set[int] = set()
+        self.corosync_logged_nodes: set[int] = set()
         self.timeout_changes = [(0, self.start.timeouts_ms, False)]
         """For each change, its time, the timeouts, and whether another running node has a longer token timeout."""
 
@@ -88,10 +91,12 @@ class HistoryData:
         """Whether the times of the events mean anything, as in `ClusterData.has_times`."""
         return self.facts.state.has_times
 
-    def add_log_line(self, event: ev.Event, _body: object) -> None:
+    def add_log_line(self, event: ev.Event, body: Log) -> None:
         """Record a log line of a recording."""
         self.log_event_ids.append(event.id)
         self.logged_nodes.add(event.node)
+        if body.subsystem in ("TOTEM", "QUORUM", "KNET"):
+            self.corosync_logged_nodes.add(event.node)
 
     def get_timeout_ns(self, key: str, time_ns: int) -> int:
         """Return the corosync timeout that was in effect at the virtual time `time_ns`, or 0 if it is unknown.

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from totemviz.corosync.effects import ConfigReloaded, DaemonExited, QuorumChanged, SyncCompleted
+from totemviz.ha.daemon_base import LOCK_RETRY_TIMEOUT_S
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
@@ -293,6 +294,8 @@ class _LineReader:
         elif entry.template in catalog.GUEST_RECOVERED:
             if self._guest_states.get(entry.values[0]) != "recovery":  # An excerpt can omit the state change.
                 yield ev.HaStateChanged("service", entry.values[0], "fence", "recovery"), False
+        elif self._is_failed_renewal(entry):
+            yield ev.HaLockChanged("lost"), False
         elif (body := _read_ha_line(entry)) is not None:
             if isinstance(body, ev.HaStateChanged) and body.subject == "service":
                 self._guest_states[body.name] = body.new
@@ -432,6 +435,14 @@ class _LineReader:
         if entry.template not in catalog.WATCHDOG_ABOUT_TO_EXPIRE or entry.time_ns == NO_TIME:
             return False
         return self._hosts[entry.node].select(*catalog.WATCHDOG_EXPIRED).has_any_within(entry.time_ns, 0, 1)
+
+    def _is_failed_renewal(self, entry: LogEntry) -> bool:
+        """Return whether a line begins the LRM's attempts to renew its lock, and the log shows that it gave up."""
+        if entry.template not in catalog.NO_HA_WRITE or not entry.values[0].startswith("ha_agent_"):
+            return False
+        changes = self._hosts[entry.node].select(*catalog.HA_STATUS)
+        following = changes.find_within(entry.time_ns, 0, LOCK_RETRY_TIMEOUT_S + 2)
+        return any(change.values[1] == "lost_agent_lock" for change in following)
 
     def _find_node_ids(self, nodes: Iterable[str]) -> tuple[int, ...]:
         return tuple(sorted({*map(self._events.find_node_id, nodes)} - {ev.UNKNOWN}))
