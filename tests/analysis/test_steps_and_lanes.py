@@ -63,6 +63,10 @@ def test_every_label_of_a_one_way_cut_keeps_its_direction():
     assert labels == ("packets from A are lost", "no link from A", "one-way cut")
 
 
+def test_the_network_is_not_blamed_for_a_node_that_all_peers_have_lost():
+    assert describe(Fact(Status.KNET_LINK_DOWN)).labels[1] == "unreachable"
+
+
 def test_only_the_host_lane_counts_an_offline_node_as_a_problem():
     assert describe(Fact(Status.FENCED)).is_problem
     assert not describe(Fact(Status.FENCED), Component.DISK).is_problem
