@@ -90,6 +90,12 @@ def is_timeout(sample: Sample, words: re.Match[str], column: range) -> bool:
     return is_shortest == (len(timeouts_ns) > 1) and any(abs(ns - read_duration_ns(words)) < MS for ns in allowed_ns)
 
 
+def is_longest_timeout(sample: Sample, words: re.Match[str], column: range) -> bool:
+    """Return whether a timeout is the longest of several at the end of a column."""
+    timeouts_ns = list_token_timeouts_ns(sample, column.stop - 1)
+    return len(timeouts_ns) > 1 and abs(timeouts_ns[-1] - read_duration_ns(words)) < MS
+
+
 def is_upper_bound(sample: Sample, period: range, wait_ns: float) -> bool:
     """Return whether no node has waited longer in a period. One whose corosync stops doesn't wait for the token."""
     stops = sample.list_events(DaemonExited, ev.ProcessKilled, ev.ProcessBlocked)
@@ -129,13 +135,14 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     "a token circulates, but no node has quorum|no quorum": lambda sample, _, period: (
         has_token(sample, period) and lacks_quorum(sample, period)
     ),
+    f"longest (?:token )?timeout {_DURATION}": is_longest_timeout,
     f"(?:shortest(?: token timeout| timeout|)|token timeout|timeout|limit) {_DURATION}": is_timeout,
     "no token while a membership forms|membership forms|forming": is_forming,
     f"(?:longest wait )?{_DURATION}(?: on ([A-P]))?": is_longest_wait,
 }
 """For each note in the token plot, a function that says whether it is true of the period that it is written over."""
 
-_TRUE_OF_EACH_COLUMN = is_timeout, is_forming
+_TRUE_OF_EACH_COLUMN = is_timeout, is_longest_timeout, is_forming
 
 
 @sometimes(0.02)

@@ -243,6 +243,23 @@ def test_the_shortest_token_timeout_is_labeled_as_such_while_its_node_runs():
     assert history.data.get_timeout_ns("token", seconds(25)) == seconds(6.125)
 
 
+def test_the_idle_waits_of_a_partition_are_judged_by_its_own_token_timeout():
+    edit = do.EditConf(at=seconds(10), node=1, key="totem.token", value="10000")
+    history = simulate(45, do.CutLinks(at=seconds(2), nodes=(3,)), edit)
+    text = draw(history, 200)
+    assert "longest token timeout 10.125 s" in text
+    assert "shortest token timeout 3.125 s" in text
+    assert history.data.token_waits.get_peak(seconds(15), seconds(45)) < 1.2 * history.data.get_hold_ns(seconds(15))
+
+
+@pytest.mark.parametrize(("outdated", "is_held_longer"), [(1, False), (3, True)])
+def test_only_the_timeout_of_the_representative_makes_longer_waits_normal(outdated, is_held_longer):
+    edit = do.EditConf(at=seconds(3), node=2, key="totem.token", value="10000")
+    data = simulate(6, do.KillProcess(at=seconds(2), node=outdated, process="pmxcfs"), edit).data
+    assert data.do_token_timeouts_differ(seconds(6))
+    assert (data.get_hold_ns(seconds(6)) > seconds(1)) == is_held_longer
+
+
 def test_a_node_that_boots_with_an_old_configuration_neither_lowers_the_timeout_nor_regains_quorum():
     edit = do.EditConf(at=seconds(12), node=1, key="totem.token", value="6000")
     history = simulate(35, do.CutPower(at=seconds(3), node=3), edit, do.StartNode(at=seconds(15), node=3))

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection
 from enum import StrEnum
 from itertools import groupby
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.history.incident_steps import StepChain
@@ -30,6 +30,21 @@ class TimelineSource(StrEnum):
     SIMULATION = "simulation"
     CAPTURE = "capture"
     LOG = "log"
+
+
+class TimeoutChange(NamedTuple):
+    """The corosync timeouts from the virtual time `time_ns` on. In a simulation, they can differ between the nodes.
+
+    Attributes:
+        shortest_ms: The timeouts of the running node whose token timeout expires first.
+        longest_token_ms: The longest token timeout, or 0 if no running node has a longer one than in `shortest_ms`.
+        idle_ms: The timeouts of the representative that holds an idle token longest, or None if they are the same.
+    """
+
+    time_ns: int
+    shortest_ms: dict[str, int]
+    longest_token_ms: int = 0
+    idle_ms: dict[str, int] | None = None
 
 
 class HistoryData:
@@ -83,8 +98,7 @@ class HistoryData:
         self.log_event_ids: list[int] = []
         self.logged_nodes: set[int] = set()
         self.corosync_logged_nodes: set[int] = set()
-        self.timeout_changes = [(0, self.start.timeouts_ms, False)]
-        """For each change, its time, the timeouts, and whether another running node has a longer token timeout."""
+        self.timeout_changes = [TimeoutChange(0, self.start.timeouts_ms)]
 
     @property
     def has_times(self) -> bool:
@@ -103,7 +117,17 @@ class HistoryData:
 
         `key` is the name of the timeout in corosync.conf, such as `token` or `consensus`.
         """
-        return max(0, self._find_timeout_change(time_ns)[1].get(key, 0)) * MS
+        return max(0, self._find_timeout_change(time_ns).shortest_ms.get(key, 0)) * MS
+
+    def get_hold_ns(self, time_ns: int) -> int:
+        """Return the longest time for which any ring held an idle token at the virtual time `time_ns`, or 0."""
+        change = self._find_timeout_change(time_ns)
+        return max(0, (change.idle_ms or change.shortest_ms).get("hold", 0)) * MS
+
+    def get_longest_token_timeout_ns(self, time_ns: int) -> int:
+        """Return the longest of several token timeouts if it determined the idle waits of a ring, or else 0."""
+        change = self._find_timeout_change(time_ns)
+        return change.longest_token_ms * MS if (change.idle_ms or {}).get("token") == change.longest_token_ms else 0
 
     def are_timeouts_assumed(self, time_ns: int) -> bool:
         """Return whether `get_timeout_ns` gives only the defaults for the virtual time `time_ns` of a recording."""
@@ -111,10 +135,10 @@ class HistoryData:
 
     def do_token_timeouts_differ(self, time_ns: int) -> bool:
         """Return whether the running nodes had different token timeouts. `get_timeout_ns` then returns the shortest."""
-        return self._find_timeout_change(time_ns)[2]
+        return self._find_timeout_change(time_ns).longest_token_ms > 0
 
-    def _find_timeout_change(self, time_ns: int) -> tuple[int, dict[str, int], bool]:
-        return next(change for change in reversed(self.timeout_changes) if change[0] <= max(0, time_ns))
+    def _find_timeout_change(self, time_ns: int) -> TimeoutChange:
+        return next(change for change in reversed(self.timeout_changes) if change.time_ns <= max(0, time_ns))
 
     def get_state(self, owner: int | str, component: Component) -> LaneState:
         """Return the latest state of a component, or `UNKNOWN_STATE` if none was recorded.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import islice
 from operator import itemgetter
 
-from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
+from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource, TimeoutChange
 from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS, IncidentStep
 from totemviz.analysis.history.repeated_multicasts import RepeatedMulticasts
 from totemviz.corosync.effects import DaemonExited
@@ -257,6 +257,8 @@ class PlotBuilder:
         if event.node in self._newcomers and body.members[1:]:
             self._newcomers.remove(event.node)
             self._update_timeouts(event.time_ns)
+        elif self._data.timeout_changes[-1].longest_token_ms:  # Another node might hold the idle token now.
+            self._update_timeouts(event.time_ns)
         waits = self._data.token_waits
         if self._data.source is TimelineSource.LOG:
             waits.stop(event.node, event.time_ns)
@@ -293,20 +295,23 @@ class PlotBuilder:
         if self._data.facts.state.is_simulated:
             self._update_timeouts(event.time_ns)
         else:
-            self._data.timeout_changes.append((event.time_ns, body.timeouts_ms, False))
+            self._data.timeout_changes.append(TimeoutChange(event.time_ns, body.timeouts_ms))
 
     def _update_timeouts(self, time_ns: int) -> None:
-        """In a simulation, record the timeouts of the running node whose token timeout expires first."""
+        """In a simulation, record the timeouts of the running nodes."""
         state, changes = self._data.facts.state, self._data.timeout_changes
         if not state.is_simulated or state.run is None or not state.run.timeouts_ms:
             return
         alive = [nodeid for nodeid, node in state.nodes.items() if node.corosync_alive]
         established = [nodeid for nodeid in alive if nodeid not in self._newcomers]
-        running = [state.nodes[nodeid].own_timeouts_ms or state.run.timeouts_ms for nodeid in established or alive]
-        shortest = min(running, key=itemgetter("token"), default=changes[-1][1])
-        do_differ = any(timeouts_ms["token"] != shortest["token"] for timeouts_ms in running)
-        if (shortest, do_differ) != changes[-1][1:]:
-            changes.append((time_ns, shortest, do_differ))
+        running = {each: state.nodes[each].own_timeouts_ms or state.run.timeouts_ms for each in established or alive}
+        shortest = min(running.values(), key=itemgetter("token"), default=changes[-1].shortest_ms)
+        longer = {nodeid: own for nodeid, own in running.items() if own["token"] > shortest["token"]}
+        longest_ms = max((own["token"] for own in longer.values()), default=0)
+        held = (own for nodeid, own in longer.items() if (ring := state.nodes[nodeid].ring_id) and ring.rep == nodeid)
+        change = TimeoutChange(time_ns, shortest, longest_ms, max(held, key=itemgetter("hold"), default=None))
+        if change[1:] != changes[-1][1:]:
+            changes.append(change)
 
     def _on_process_ended(self, event: ev.Event, body: ev.ProcessKilled | DaemonExited) -> None:
         if isinstance(body, DaemonExited) or body.process == Component.COROSYNC:

@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 from itertools import groupby, pairwise, takewhile
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep
@@ -24,6 +24,7 @@ LONG_QUEUE = 50
 """From these values on, a plot is part of the story."""
 
 _EIGHTHS = " ▁▂▃▄▅▆▇█"
+_Key = TypeVar("_Key")
 
 
 class Plot(NamedTuple):
@@ -170,12 +171,19 @@ def _has_problem(lane: Lane, start_ns: int, end_ns: int) -> bool:
     return lane.get_state(start_ns).is_problem or lane.states[lane.find_worst_index(start_ns, end_ns)].is_problem
 
 
+def _group_columns(keys: Sequence[_Key]) -> list[tuple[_Key, range]]:
+    """Return each stretch of columns that have the same key, together with that key."""
+    groups = groupby(range(len(keys)), keys.__getitem__)
+    return [(key, range(first := next(same), max(same, default=first) + 1)) for key, same in groups]
+
+
 class TokenPlot:
     """A bar chart of the longest time that any running node has waited for the token, with the timeout as a line.
 
     The scale depends only on the timeout, so it doesn't change when a timeout occurs. If the timeout changes, each
-    period gets its own line. A plot with only one row looks like a lane instead, with a thin line while the token
-    circulates normally. Call `draw`, then draw anything that goes on top of the plot, and call `draw_labels` last.
+    period gets its own line. If a ring has longer idle waits because of a longer timeout, that gets a second line.
+    A plot with only one row looks like a lane instead, with a thin line while the token circulates normally. Call
+    `draw`, then draw anything that goes on top of the plot, and call `draw_labels` last.
 
     Args:
         surface: The drawing area of the run, which supplies the data.
@@ -193,10 +201,11 @@ class TokenPlot:
         """The token timeout in each column, or 0 if it is unknown."""
         self._is_shortest = [data.do_token_timeouts_differ(end_ns) for end_ns in ends_ns]
         """Whether the token timeout in each column is only the shortest of several."""
+        self._longest_ns = [data.get_longest_token_timeout_ns(end_ns) for end_ns in ends_ns]
         self._is_assumed = [data.are_timeouts_assumed(end_ns) for end_ns in ends_ns]
         self._scale_ns = data.get_timeout_ns("token", surface.cursor_ns) or max([SECOND, *self._waits_ns])
         level = max(int(height * 0.45 - 0.5), 1 if height > 1 else 0)
-        self._row_ns = max(self._scale_ns / (level + 0.5), max(self._timeouts_ns) / (height - 0.5))
+        self._row_ns = max(self._scale_ns / (level + 0.5), max(self._timeouts_ns + self._longest_ns) / (height - 0.5))
         self._verdicts = self._judge_waits()
         self._tone = Tone.DIM if all(verdict is _Wait.NORMAL for verdict in self._verdicts) else Tone.PROBLEM
 
@@ -218,15 +227,20 @@ class TokenPlot:
     def _to_y(self, wait_ns: float) -> int:
         return max(self._top, self._top + self._height - 1 - int(wait_ns / self._row_ns))
 
+    def _to_label_y(self, timeout_ns: int) -> int:
+        return min(self._to_y(timeout_ns), self._top + self._height - 2)  # Bars fill the bottom row.
+
     def _list_timeout_periods(self) -> list[tuple[int, range]]:
         """Return each token timeout in nanoseconds, or 0 if it is unknown, with the columns in which it applies."""
-        keys = [*zip(self._timeouts_ns, self._is_shortest, self._is_assumed, strict=True)]
-        groups = groupby(range(len(keys)), keys.__getitem__)
-        return [(key[0], range(first := next(same), max(same, default=first) + 1)) for key, same in groups]
+        keys = zip(self._timeouts_ns, self._is_shortest, self._is_assumed, strict=True)
+        pairs = zip(self._longest_ns, self._timeouts_ns, strict=True)
+        upper = (longest if self._to_y(longest) < self._to_label_y(shortest) else 0 for longest, shortest in pairs)
+        periods = [(key[0], columns) for key, columns in _group_columns([*keys])]
+        return periods + [(timeout_ns, columns) for timeout_ns, columns in _group_columns([*upper]) if timeout_ns]
 
     def _get_normal_wait_ns(self, time_ns: int) -> float:
         """Return the longest wait that an idle ring causes at the virtual time `time_ns`, with a margin."""
-        return self._surface.data.get_timeout_ns("hold", time_ns) * 1.2 or self._scale_ns / 4
+        return self._surface.data.get_hold_ns(time_ns) * 1.2 or self._scale_ns / 4
 
     def draw(self) -> None:
         """Draw the bars, the line of the timeout, and the name of the plot."""
@@ -261,10 +275,9 @@ class TokenPlot:
     def _label_forming_periods(self) -> None:
         """If a bar exceeds the timeout but no timeout occurred, label it with the reason that there is no token."""
         surface, y = self._surface, self._top + self._height - 1
-        for verdict, same in groupby(range(len(self._verdicts)), self._verdicts.__getitem__):
+        for verdict, columns in _group_columns(self._verdicts):
             if verdict is not _Wait.FORMING:
                 continue
-            columns = list(same)
             room = find_longest_true_streak(surface.canvas.get_cell(surface.left + x, y)[0] == "█" for x in columns)
             text = choose_label(("no token while a membership forms", "membership forms", "forming"), len(room))
             start = columns[0] + room.start + (len(room) - len(text)) // 2
@@ -274,7 +287,9 @@ class TokenPlot:
         surface = self._surface
         limit = f"{timeout_ns / SECOND:g} s"
         labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}")
-        if self._is_shortest[columns.start]:
+        if timeout_ns > self._timeouts_ns[columns.start]:
+            labels = (f"longest token timeout {limit}", f"longest timeout {limit}")
+        elif self._is_shortest[columns.start]:
             labels = (f"shortest token timeout {limit}", f"shortest timeout {limit}", f"shortest {limit}")
         if self._is_assumed[columns.start]:
             labels = (f"token timeout unknown, {limit} assumed", f"assumed timeout {limit}", "timeout ?")
@@ -282,7 +297,7 @@ class TokenPlot:
             reason = "without corosync.conf" if self._is_assumed[columns.start] else "after the reload"
             labels = (f"the token timeout is unknown {reason}", "timeout unknown", "timeout ?")
         allowed = [column in columns for column in range(surface.axis.width)]
-        y = min(self._to_y(timeout_ns or self._scale_ns), self._top + self._height - 2)  # Bars fill the bottom row.
+        y = self._to_label_y(timeout_ns or self._scale_ns)
         _annotate(surface, y, allowed, labels, self._tone if timeout_ns else Tone.DIM)
 
     def _judge_waits(self) -> list[_Wait]:
