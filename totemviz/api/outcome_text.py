@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from typing import TYPE_CHECKING
 
+from totemviz.analysis.history.incident_steps import FULLY_COUNTED_KINDS
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_sentence
 from totemviz.units import SECOND
@@ -208,7 +209,7 @@ def format_outcome(outcome: Outcome) -> Iterator[str]:
 
 def _describe_step(step: ChainStep) -> str:
     if step.count > 1:
-        return f"{step.text} ({step.count} times)"
+        return f"{step.text} ({'' if step.kind in FULLY_COUNTED_KINDS else 'at least '}{step.count} times)"
     if step.spread_s >= 1:  # The time of the step applies only to the first node.
         return f"{step.text} (the last one at {step.time_s + step.spread_s:.1f} s)"
     return step.text

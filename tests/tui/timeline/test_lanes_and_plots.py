@@ -37,10 +37,17 @@ def get_lane(history: History, node: int, component: Component) -> Lane:
 
 
 def test_a_wait_above_the_timeout_without_a_timeout_is_explained():
-    history = simulate(
-        26, do.SetPacketLoss(at=seconds(3), source=2, target=3, percent=100), cluster=ClusterSpec(nodes=4)
-    )
+    merge = do.CutLinks(at=seconds(1), nodes=(3,)), do.RestoreLinks(at=seconds(10))
+    history = simulate(20, *merge, do.CutPower(at=seconds(10.5), node=2))
+    assert not history.data.token_losses.get_count(seconds(10), seconds(20))
     assert re.search("token wait .*█no token while a membership forms█", draw(history, 200))
+
+
+def test_a_steady_cycle_of_token_timeouts_has_one_card_and_every_timeout_in_the_plot():
+    history = simulate(50, do.CutLinkOneWay(at=seconds(3), source=2, target=3))
+    assert [step.kind for step in history.steps].count("token_timeout") == 1
+    for start_s in range(5, 45, 10):
+        assert history.data.token_timeouts.get_count(seconds(start_s), seconds(start_s + 10))
 
 
 @cache

@@ -61,7 +61,7 @@ class HistoryData:
         lanes: The same changes in words, for each component.
         chain: The steps of all incidents.
         token_waits: The time since the last token on the nodes whose corosync is running, in nanoseconds.
-        token_timeouts: The expiries of the token timeout that have a step.
+        token_timeouts: The expiries of the token timeout, except for the routine ones while nodes start.
         token_losses: The times at which a node gave up on a token, including the routine ones while nodes start.
         queue_depth: The number of messages that wait for the token, on all nodes together.
         log_event_ids: The event IDs of the log lines of a recording.

@@ -35,6 +35,8 @@ class PlotBuilder:
         self._submitted: dict[int, int] = {}
         self._queued: dict[int, int] = {}
         self._timed_out_ns: dict[int, int] = {}
+        self._cycle_ns = 0
+        """The time of the latest timeout that has no step, because it only continues a series of timeouts."""
         self._nodes_in_split: dict[IncidentStep, set[int]] = {}
         """The nodes affected by each timeout step or lost-token step in a split cluster."""
         self._stalled: set[int] = set()
@@ -195,9 +197,13 @@ class PlotBuilder:
         if body.state != "GATHER" or body.reason not in TOKEN_LOSS_REASONS:
             return
         data.token_losses.add(event.time_ns)
-        if body.reason != GatherReason.TOKEN_LOST_OPERATIONAL and not self._is_timeout_while_forming(event):
+        is_forming = body.reason != GatherReason.TOKEN_LOST_OPERATIONAL
+        if is_forming and not self._is_timeout_while_forming(event):
             return
         data.token_timeouts.add(event.time_ns)
+        if is_forming and self._has_led_to_removal(event.time_ns):
+            self._cycle_ns = event.time_ns
+            return
         since_ns = event.time_ns - data.get_timeout_ns("token", event.time_ns)
         pause_ns = self._long_pauses_ns.get(event.node)
         late_since_ns = pause_ns[0] if pause_ns is not None and pause_ns[1] > since_ns else None
@@ -235,20 +241,23 @@ class PlotBuilder:
                 cause.detail = f"for {data.format_nodes(self._nodes_in_split[cause])}"
 
     def _is_timeout_while_forming(self, event: ev.Event) -> bool:
-        """Return whether a simulated token has timed out during a membership change, in a way that deserves a step.
-
-        The first timeout of an incident deserves one, and so does a repeated timeout before any node was removed.
-        """
+        """Return whether a simulated token has timed out during a membership change, other than during a startup."""
         data = self._data
-        if not data.is_simulation:
-            return False
-        recent = data.chain.find_recent(["token_timeout"], event.time_ns - RECURRENCE_WINDOW_NS)
         # A join message can produce the same `reason`.
-        is_timer = isinstance(data.graph.timeline[event.cause].body, ev.TimerExpired)
-        if not recent:  # A timeout is normal while nodes start.
-            has_settled = not any(node.is_starting(event.time_ns) for node in data.facts.state.nodes.values())
-            return is_timer and has_settled
-        return is_timer and not data.chain.find_recent(["removed"], recent[0].time_ns)
+        if not data.is_simulation or not isinstance(data.graph.timeline[event.cause].body, ev.TimerExpired):
+            return False
+        is_starting = any(node.is_starting(event.time_ns) for node in data.facts.state.nodes.values())
+        return not is_starting or self._find_timeout_series(event.time_ns) is not None
+
+    def _find_timeout_series(self, time_ns: int) -> IncidentStep | None:
+        """Return the step of the latest token timeout, unless the timeouts have paused for a long time since then."""
+        step = self._data.chain.get_latest("token_timeout")
+        return step if step and time_ns - max(step.last_ns, self._cycle_ns) <= RECURRENCE_WINDOW_NS else None
+
+    def _has_led_to_removal(self, time_ns: int) -> bool:
+        """Return whether a node was removed during the current series of timeouts, so more of them are no news."""
+        step = self._find_timeout_series(time_ns)
+        return step is not None and bool(self._data.chain.find_recent(["removed"], step.time_ns))
 
     def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         self._captured_requests, self._repeats = (), RepeatedMulticasts()  # Each membership has new sequence numbers.

@@ -11,7 +11,7 @@ from statistics import fmean
 from rich.cells import cell_len
 
 from totemviz.analysis.history.history_data import TimelineSource
-from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
+from totemviz.analysis.history.incident_steps import FULLY_COUNTED_KINDS, IncidentStep, StepRole
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
@@ -29,9 +29,6 @@ _TOKEN_THREATS = frozenset(
     {"pmxcfs_blocked", "corosync_blocked", "packets_lost", "token_resent", "token_late", "failed_over"}
 )
 """The steps after which it is worth saying that the token hasn't timed out."""
-
-_FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
-"""The kinds of steps that count every repetition in a simulation. Other kinds skip rapid repetitions."""
 
 _UNCOUNTED_KINDS = frozenset({"reformed", "watchdog_warned"})
 """The verb of the first kind already says that it is repeated, and one countdown has a warning for each HA daemon."""
@@ -315,7 +312,7 @@ def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:
     if surface.scene.is_behind or not (repeats := _count_repeats(surface, step)):
         return ""
     is_one_guest = step.kind == "guest_start_failed" and len(step.guests) == len(step.nodes) == 1
-    if surface.data.is_simulation and (step.kind in _FULLY_COUNTED_KINDS or is_one_guest):
+    if surface.data.is_simulation and (step.kind in FULLY_COUNTED_KINDS or is_one_guest):
         return f" ×{repeats + 1}"
     repeats = min(repeats, _count_repeats_before_effects(surface, step))
     if step.kind in _UNCOUNTED_KINDS or not repeats:
@@ -341,7 +338,7 @@ def _count_repeats(surface: RunCanvas, step: IncidentStep) -> int:
     if not surface.data.is_simulation:
         return 0 if step.kind == "messages_resent" else len(step.repeats_ns)
     count = bisect_right(step.repeats_ns, surface.cursor_ns if step.time_ns <= surface.cursor_ns else step.last_ns)
-    is_per_node = len(step.nodes) > 1 and step.kind not in _FULLY_COUNTED_KINDS
+    is_per_node = len(step.nodes) > 1 and step.kind not in FULLY_COUNTED_KINDS
     return min(count, *map(step.count_repeats, step.nodes)) if is_per_node else count
 
 
