@@ -16,6 +16,7 @@ import totemviz
 from tests.commands import run_totemviz
 from totemviz.api import repeated_runs
 from totemviz.session.serialize import load_scenario_from_share_string, restore_session
+from totemviz.state.facts import Status
 from totemviz.units import SECOND
 
 CASES = Path(__file__).with_name("cases")
@@ -123,6 +124,21 @@ def test_figures_agree_with_the_events() -> None:
     assert outcome.downtime_s == {"vm:110": 0, "vm:120": 0, "vm:130": pytest.approx(restarted.time_s - fenced.time_s)}
     assert (outcome.guests_down, outcome.watchdog_margin_s, outcome.pending_resets_s) == ((), 0, {})
     assert run.advance("3min").chain() == outcome.chain, "the run was finished too early"
+
+
+@pytest.mark.slow
+def test_downtime_of_a_stopped_guest_lasts_only_while_its_start_is_requested() -> None:
+    commands = {5: "stopped", 35: "started", 45: "stopped"}
+    faults = [f"ha_manager node=1 command='set vm:120 --state {state}' at={at}s" for at, state in commands.items()]
+    run = totemviz.simulate(faults=[*faults, "pause node=2 process=pve-ha-lrm duration=30s at=31s"])
+    outcome, changes = run.advance("53s").outcome(), run._session.history.data.facts.changes
+    *_, stopped, down, retracted = (change for change in changes if change.key.owner == "vm:120")
+    assert [change.fact.status for change in (stopped, down, retracted)] == [
+        Status.STOPPED,
+        Status.DOWN,
+        Status.STOPPED,
+    ]
+    assert outcome.downtime_s["vm:120"] == (retracted.time_ns - down.time_ns) / SECOND
 
 
 @pytest.mark.slow

@@ -581,6 +581,13 @@ def test_views_match_overlapping_outages(later: str) -> None:
 
 
 @pytest.mark.slow
+def test_views_match_the_start_of_a_guest_that_was_stopped_on_purpose() -> None:
+    command = "action=ha_manager node=1 command='set vm:120 --state {}'"
+    run = make_run(45, (1, "Run any", 1, command.format("stopped")), (25, "Run any", 1, command.format("started")))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
 def test_views_match_a_command_that_is_discarded_during_a_migration() -> None:
     migrate = "action=migrate_guest node=1 vmid=110 target="
     run = make_run(35, (5, "Run any", 1, f"{migrate}2"), (15, "Run any", 1, f"{migrate}3"))

@@ -100,7 +100,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         pending_resets_s: The time left until a reset, for each node whose watchdog is counting down at the end.
         watchdog_margin_s: The least time that any watchdog had left before it would have expired, or None if none was
             armed. It is about 50 s in a healthy cluster, and 0 if a watchdog expired.
-        downtime_s: The total time that each guest wasn't running, up to the end of the run.
+        downtime_s: The total time that each guest wasn't running, up to the end of the run. The time from a requested
+            stop until HA requests the next start doesn't count.
         guests_down: The guests that aren't running at the end.
         guests_stopped: The guests in `guests_down` that HA keeps stopped on request.
         writes: How long writes to /etc/pve took, or None if there were none.
@@ -202,7 +203,7 @@ def build_outcome(session: Simulation) -> Outcome:
     voters = select(lambda node: node.qdevice_vote == "granted" and is_connected_to_qdevice(state, node.info.nodeid))
     hanging = select(lambda node: find_process_stall(node, "corosync", now_ns))
     removed = list_affected("removed")
-    down = tuple(name for name, guest in sorted(state.guests.items()) if guest.down_since_ns >= 0)
+    down = {name: guest for name, guest in sorted(state.guests.items()) if guest.is_interrupted}
     return Outcome(
         duration_s=now_ns / SECOND,
         letters={name: node.info.letter or name for name, node in nodes.items()},
@@ -233,8 +234,10 @@ def build_outcome(session: Simulation) -> Outcome:
         },
         watchdog_margin_s=_measure_watchdog_margin_s(measured, now_ns),
         downtime_s={name: guest.get_downtime_ns(now_ns) / SECOND for name, guest in sorted(state.guests.items())},
-        guests_down=down,
-        guests_stopped=tuple(name for name in down if state.guests[name].state in STOPPED_STATES),
+        guests_down=tuple(down),
+        guests_stopped=tuple(
+            name for name, guest in down.items() if guest.state in STOPPED_STATES or guest.down_since_ns < 0
+        ),
         writes=_measure_writes(measured, start_ns, now_ns),
         longest_token_wait_s=history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns) / SECOND,
         token_timeout_s=history.data.get_timeout_ns("token", now_ns) / SECOND,

@@ -110,7 +110,7 @@ def summarize_outcome(outcome: Outcome) -> str:
         clauses.append(f"{watchdogs} {pluralize(pending, 'was', 'were')} still counting down when the run ended")
     elif outcome.has_ha and not fenced:
         clauses.append("no other node was fenced" if offline else "no node was fenced")
-    if any(outcome.downtime_s.values()):
+    if any(outcome.downtime_s.values()) or outcome.guests_stopped:
         clauses.append(_describe_downtime(outcome))
     elif outcome.writes is not None and (trouble := _describe_write_trouble(outcome.writes)):
         clauses.append(trouble)

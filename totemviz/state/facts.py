@@ -389,4 +389,4 @@ def read_guest_fact(state: ClusterState, guest: GuestSnapshot) -> Fact:
     if not guest.stop_reason:
         return UNKNOWN_FACT
     has_failed = guest.stop_reason in ("host", "crashed") and not (state.is_simulated and guest.state in STOPPED_STATES)
-    return Fact(Status.DOWN if has_failed else Status.STOPPED)
+    return Fact(Status.DOWN if has_failed or guest.is_start_requested else Status.STOPPED)

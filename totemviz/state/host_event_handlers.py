@@ -420,7 +420,7 @@ def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted)
     if body.twice:
         _update_guest(state, body.guest, ran_twice_on=tuple(sorted({*guest.ran_twice_on, *guest.runs_on, event.node})))
     _update_guest(state, body.guest, is_being_recovered=False, problem="", is_start_inferred=event.inferred)
-    _update_guest(state, body.guest, failed_start_node=0, has_moved=False)
+    _update_guest(state, body.guest, failed_start_node=0, has_moved=False, is_start_requested=False)
     _end_outage(state, guest, event.time_ns)
 
 
@@ -437,13 +437,17 @@ def _end_outage(state: ClusterData, guest: GuestSnapshot, now_ns: int) -> None:
 
 
 def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped) -> None:
-    """Record that a guest no longer runs on the event's node. If it runs nowhere else, its downtime begins."""
+    """Record that a guest no longer runs on the event's node.
+
+    If it runs nowhere else, its downtime begins, unless HA has requested the stop of a simulated guest.
+    """
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
     remaining_nodes = tuple(nodeid for nodeid in guest.runs_on if nodeid != event.node)
-    since_ns = guest.down_since_ns if state.is_simulated and guest.down_since_ns >= 0 else event.time_ns
+    is_unchanged = state.is_simulated and (guest.down_since_ns >= 0 or guest.state in STOPPED_STATES)
+    since_ns = guest.down_since_ns if is_unchanged else event.time_ns
     if state.is_simulated and guest.recovered_ns == event.time_ns and not remaining_nodes:
         # A watchdog resets a frozen host at the instant at which the pause ends, so that outage continues.
-        since_ns -= guest.last_downtime_ns
+        since_ns = event.time_ns - guest.last_downtime_ns
         total_ns = guest.total_downtime_ns - guest.last_downtime_ns
         _update_guest(state, body.guest, total_downtime_ns=total_ns, recovered_ns=-1)
     _update_guest(
@@ -482,7 +486,9 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
         new = guest.state if stays_stopped else body.new
         is_being_recovered = new == "recovery" or (guest.is_being_recovered and new == "started")
         _update_guest(state, body.name, state=new, is_being_recovered=is_being_recovered)
-        if not state.is_simulated:
+        if state.is_simulated:
+            _apply_guest_request(state, state.guests[body.name], event.time_ns)
+        else:
             outdated_facts.apply_guest_request(state, body)
         if new in MIGRATING_STATES and state.is_simulated:
             _update_guest(
@@ -501,6 +507,15 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
             node.first_master_ns = event.time_ns
     elif body.subject == "node" and {body.old, body.new} & {*_MEMBER_STATES}:
         _record_node_state(state, event, body)
+
+
+def _apply_guest_request(state: ClusterData, guest: GuestSnapshot, now_ns: int) -> None:
+    """Begin the downtime of a guest that was stopped on purpose if HA requests its start, or end it if HA retracts."""
+    if guest.state == "started" and guest.is_interrupted and guest.down_since_ns < 0:
+        _update_guest(state, guest.name, is_start_requested=True, down_since_ns=now_ns)
+    elif guest.state in STOPPED_STATES and guest.is_start_requested:
+        total_ns = guest.get_downtime_ns(now_ns)
+        _update_guest(state, guest.name, is_start_requested=False, down_since_ns=-1, total_downtime_ns=total_ns)
 
 
 def _record_node_state(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:

@@ -596,7 +596,8 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         runs_on: The nodes that run the guest. With more than one, several instances write to the same disk.
         previous_node: The ID of the node on which the guest last stopped, or 0.
         state: The guest's state according to the HA master.
-        down_since_ns: When the guest stopped or was frozen with its host, or -1 if it is running or never ran.
+        down_since_ns: When the guest stopped or was frozen with its host, or -1 if it is running or never ran. For a
+            simulated guest that was stopped on purpose, it is -1 until HA requests the next start.
         total_downtime_ns: The total duration of all completed outages.
         last_downtime_ns: The duration of the last completed outage.
         recovered_ns: When the last outage ended, or -1 if there was none.
@@ -605,6 +606,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         stop_reason: The `reason` of the guest's last `GuestStopped` event, or "".
         is_being_recovered: Whether HA has fenced the guest's node, and the guest hasn't started elsewhere yet.
         is_start_inferred: Whether a log shows only that HA assigned the guest to its node, and not the start.
+        is_start_requested: Whether HA is waiting for the start of a simulated guest that was stopped on purpose.
         has_moved: Whether a log shows that HA has moved the guest to another node since it last started.
         problem: Why a log says that the guest can't run, in a few words, or "". It can contain `{node}`.
         problem_node: The ID of the node on which that problem occurred.
@@ -629,6 +631,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     stop_reason: str = ""
     is_being_recovered: bool = False
     is_start_inferred: bool = False
+    is_start_requested: bool = False
     has_moved: bool = False
     problem: str = ""
     problem_node: int = 0
@@ -639,8 +642,13 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     migration_failed_ns: int = -1
 
     def get_downtime_ns(self, now_ns: int) -> int:
-        """Return the total time that the guest hasn't been running up to `now_ns`, including an ongoing outage."""
+        """Return the total time that the guest has been down up to `now_ns`, including an ongoing outage."""
         return self.total_downtime_ns + (now_ns - self.down_since_ns if self.down_since_ns >= 0 else 0)
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether the guest has run before, and is now down or stopped on purpose."""
+        return self.down_since_ns >= 0 or bool(self.stop_reason and not self.runs_on)
 
     @property
     def is_migration_pending(self) -> bool:

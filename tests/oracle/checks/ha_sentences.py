@@ -5,8 +5,10 @@ The names and numbers are read back from the text. A sentence that matches nothi
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Iterator
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from tests.oracle.actual import Actual
@@ -93,14 +95,23 @@ class Claim(NamedTuple):
         return any(node.is_ha_master for node in self.quorate)
 
 
+def find_start_of_downtime(claim: Claim, stop: ev.Event) -> ev.Event | None:
+    """Return the guest's stop or, if HA asked for that, the request that still calls for its next start, if any."""
+    changes = claim.list_guest_events(ev.HaStateChanged)
+    requests = [event for event in changes if event.body.new in ("started", "request_stop", "stopped")]
+    if all(event.body.new == "started" for event in [each for each in requests if each.id < stop.id][-1:]):
+        return stop
+    end = next((event.id for event in claim.list_guest_events(ev.GuestStarted) if event.id > stop.id), math.inf)
+    starts = (second for first, second in pairwise(requests) if first.body.new != second.body.new == "started")
+    return max((event for event in starts if stop.id < event.id < end), key=lambda event: event.id, default=None)
+
+
 def has_been_down(claim: Claim) -> bool:
     """Return whether a guest has been down for the stated time. A freeze just before its stop counts too."""
     stop = claim.list_guest_events(ev.GuestStopped)[-1]
     freezes = [event for event in claim.sample.list_events(ev.ProcessBlocked) if event.body.is_frozen]
-    starts_ns = [stop.time_ns, *(event.time_ns for event in freezes if event.node == stop.node)]
-    return not claim.hosts and any(
-        (claim.sample.now_ns - start_ns) // SECOND == claim.seconds for start_ns in starts_ns
-    )
+    starts = filter(None, [find_start_of_downtime(claim, stop), *(each for each in freezes if each.node == stop.node)])
+    return not claim.hosts and any((claim.sample.now_ns - start.time_ns) // SECOND == claim.seconds for start in starts)
 
 
 def has_recovered(claim: Claim) -> bool:
@@ -110,7 +121,8 @@ def has_recovered(claim: Claim) -> bool:
     # A process that still waits for the disk after a freeze reports that instead of resuming.
     signs = (each for each in sample.list_events(ev.ProcessResumed, ev.ProcessBlocked) if getattr(each.body, "disk", 1))
     thaws = [event for event in signs if any(event.node == each.node for each in freezes)]
-    starts, ends = freezes + claim.list_guest_events(ev.GuestStopped), thaws + claim.list_guest_events(ev.GuestStarted)
+    stops = filter(None, (find_start_of_downtime(claim, stop) for stop in claim.list_guest_events(ev.GuestStopped)))
+    starts, ends = [*freezes, *stops], thaws + claim.list_guest_events(ev.GuestStarted)
     outages_s = {(end.time_ns - start.time_ns) // SECOND for start in starts for end in ends}
     return claim.hosts == (claim.node.nodeid,) and claim.seconds in outages_s
 
