@@ -51,6 +51,15 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
             "--no-ha --fault 'stall_disk node=3 duration=5s' --fault 'write node=3 count=600 interval=1ms'",
             "No node lost quorum, and a write to /etc/pve took ",
         ),
+        (
+            "--nodes 7 --fault 'fail_switch duration=50s at=20s' --for 85s",
+            "pve4 and pve5 were fenced, all 7 nodes lost quorum for 45 s",
+        ),
+        (
+            "--nodes 6 --fault 'stall_disk node=1 duration=45s at=10s' --for 40s "
+            "--fault 'restart_service node=4 process=pmxcfs at=20s'",
+            "No node lost quorum, /etc/pve is unusable on pve1, the watchdogs of all 6 nodes were still counting down",
+        ),
         ("--fault break_watchdog --fault 'partition nodes=3'", "The guarantee “one owner per VM” was broken, "),
         (
             "--no-ha --fault 'power_loss node=1' --fault 'power_loss node=2' --fault 'power_loss node=3' "

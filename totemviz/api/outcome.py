@@ -15,12 +15,13 @@ from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.state.fact_log import NEVER_NS, FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
+from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import check_guarantees
 from totemviz.state.node import STOPPED_STATES, NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, has_removed
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import count_votes, is_connected_to_qdevice
-from totemviz.state.watchdog import WatchdogState, read_watchdog
+from totemviz.state.watchdog import WatchdogState
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -185,7 +186,7 @@ def build_outcome(session: Simulation) -> Outcome:
     quorum_changes = [change for change in quorum_changes if change.time_ns > started_ns]
     now_ns, nodes = world.now_ns, {node.info.name: node for _, node in sorted(state.nodes.items())}
     start_ns = min((applied.intervention.at for applied in world.applied), default=0) or READY_TIME
-    watchdogs = {name: read_watchdog(node, now_ns) for name, node in nodes.items()}
+    resets_ns = {forecast.node: forecast.due_ns for forecast in forecast_fencing(state, now_ns)}
     outages_ns = {
         name: _measure_quorum_loss_ns(quorum_changes, node.info.nodeid, now_ns) for name, node in nodes.items()
     }
@@ -228,9 +229,8 @@ def build_outcome(session: Simulation) -> Outcome:
         qdevice_votes_for=None if state.qdevice is None else tuple(name for name in voters if name in current),
         needs_qdevice=any(quorate_votes < node.quorum for name, node in quorate.items() if name in voters),
         pending_resets_s={
-            name: watchdog.get_left_ns(now_ns) / SECOND
-            for name, watchdog in watchdogs.items()
-            if watchdog.is_counting_down
+            state.nodes[nodeid].info.name: max(0, reset_ns - now_ns) / SECOND
+            for nodeid, reset_ns in sorted(resets_ns.items())
         },
         watchdog_margin_s=_measure_watchdog_margin_s(measured, now_ns),
         downtime_s={name: guest.get_downtime_ns(now_ns) / SECOND for name, guest in sorted(state.guests.items())},

@@ -141,8 +141,8 @@ def _describe_quorum(outcome: Outcome) -> list[str]:
             f"{name_nodes(inquorate, outcome)} {pluralize(inquorate, 'has', 'have')} no quorum",
         ]
     clauses = []
-    if spared := {name: time_s for name, time_s in lost.items() if name not in outcome.fenced}:
-        clauses.append(f"{name_nodes(spared, outcome)} lost quorum for {format_time_range(spared.values())}")
+    if not set(lost) <= set(outcome.fenced):
+        clauses.append(f"{name_nodes(lost, outcome)} lost quorum for {format_time_range(lost.values())}")
     departed = {*outcome.removed, *outcome.left}.difference(lost, outcome.fenced, outcome.offline)
     clauses += _describe_departures(departed, outcome)
     # If all nodes stop at the same time, none is left to remove the others.

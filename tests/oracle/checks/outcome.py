@@ -10,6 +10,8 @@ from tests.oracle.checks.state import compare
 from tests.oracle.sample import Sample, sometimes
 from totemviz.api.outcome import Outcome, build_outcome
 from totemviz.api.outcome_text import count_quorate_partitions
+from totemviz.state.forecasts import Outcome as ForecastOutcome
+from totemviz.state.forecasts import list_forecasts
 from totemviz.totem.states import OPERATIONAL
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -27,6 +29,8 @@ def check_outcome(sample: Sample) -> Iterator[str]:
 
 def _compare_nodes(sample: Sample, outcome: Outcome) -> Iterator[str]:
     fenced = {event.node for event in sample.list_events(ev.NodeFenced)}
+    forecasts = list_forecasts(sample.state, sample.now_ns)  # `check_forecasts_come_true` verifies these.
+    warned = {forecast.node for forecast in forecasts if forecast.outcome is ForecastOutcome.FENCED}
     # For each field, whether a node must be in it, and whether it may be in it. None means the same as the first.
     rules: dict[str, tuple[Callable[[Actual], bool], Callable[[Actual], bool] | None]] = {
         "fenced": (lambda node: node.nodeid in fenced, None),
@@ -52,10 +56,7 @@ def _compare_nodes(sample: Sample, outcome: Outcome) -> Iterator[str]:
             lambda node: node.ring is not None and False in node.quorum_verdicts,
         ),
         "kept_quorum": (lambda _: False, lambda node: True in node.quorum_verdicts and node.nodeid not in fenced),
-        "pending_resets_s": (
-            lambda node: node.must_warn_of_reset,
-            lambda node: bool(node.watchdog_states & {"counting", "expired"}),
-        ),
+        "pending_resets_s": (lambda node: node.must_warn_of_reset or node.nodeid in warned, None),
     }
     for field, (must, may) in rules.items():
         for nodeid, actual in sample.actual.items():
