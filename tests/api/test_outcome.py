@@ -60,6 +60,10 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
             "--fault 'restart_service node=4 process=pmxcfs at=20s'",
             "No node lost quorum, /etc/pve is unusable on pve1, the watchdogs of all 6 nodes were still counting down",
         ),
+        (
+            "--fault 'shutdown node=1 reboot=true policy=migrate at=20s' --for 60s",
+            "pve1 went offline, pve2 and pve3 kept quorum, and no watchdog reset a node.",
+        ),
         ("--fault break_watchdog --fault 'partition nodes=3'", "The guarantee “one owner per VM” was broken, "),
         (
             "--no-ha --fault 'power_loss node=1' --fault 'power_loss node=2' --fault 'power_loss node=3' "
@@ -148,6 +152,12 @@ def test_downtime_of_a_stopped_guest_lasts_only_while_its_start_is_requested() -
         Status.STOPPED,
     ]
     assert outcome.downtime_s["vm:120"] == (retracted.time_ns - down.time_ns) / SECOND
+
+
+@pytest.mark.slow
+def test_outcome_says_since_when_no_write_has_succeeded() -> None:
+    text = str(totemviz.simulate(nodes=2, faults=["power_loss node=2 at=15s"]).advance("58s").outcome())
+    assert "From 15.0 s on, none of HA's writes to /etc/pve succeeded." in text
 
 
 @pytest.mark.slow

@@ -53,6 +53,7 @@ class WriteTimes(msgspec.Struct, frozen=True):
 
     Attributes:
         by_ha: Whether these are HA's own writes.
+        since_s: The time from which HA's own writes are measured.
         succeeded: The number of writes that succeeded.
         failed: The number of requested writes that failed.
         hanging: The number of writes that have been waiting for more than a second, and haven't returned yet.
@@ -62,6 +63,7 @@ class WriteTimes(msgspec.Struct, frozen=True):
     """
 
     by_ha: bool
+    since_s: float
     succeeded: int
     failed: int
     hanging: int
@@ -341,6 +343,7 @@ def _measure_writes(events: list[ev.Event], start_ns: int, now_ns: int) -> Write
     earlier_s = _list_durations_s(write for number, write in finished.items() if started[number] < start_ns)
     return WriteTimes(
         by_ha=not requested,
+        since_s=start_ns / SECOND,
         succeeded=len(durations_s),
         failed=len(ended) - len(durations_s) if requested else 0,  # HA's attempts to take a lock fail routinely.
         hanging=sum(number not in finished and now_ns - started[number] > SECOND for number in numbers),

@@ -108,8 +108,8 @@ def summarize_outcome(outcome: Outcome) -> str:
     if pending:
         watchdogs = f"the {pluralize(pending, 'watchdog', 'watchdogs')} of {name_nodes(pending, outcome)}"
         clauses.append(f"{watchdogs} {pluralize(pending, 'was', 'were')} still counting down when the run ended")
-    elif outcome.has_ha and not fenced:
-        clauses.append("no other node was fenced" if offline else "no node was fenced")
+    elif outcome.has_ha and not fenced:  # HA also calls it fencing when it takes the lock of an offline node.
+        clauses.append("no watchdog reset a node" if offline else "no node was fenced")
     if any(outcome.downtime_s.values()) or outcome.guests_stopped:
         clauses.append(_describe_downtime(outcome))
     elif outcome.writes is not None and (trouble := _describe_write_trouble(outcome.writes)):
@@ -292,7 +292,9 @@ def _describe_writes(writes: WriteTimes) -> str:
         sentences.append(f"{format_count(writes.failed, 'write')} failed.")
     if writes.hanging:
         sentences.append(f"{format_count(writes.hanging, 'write')} hadn't returned when the run ended.")
-    return " ".join(sentences) or "No write to /etc/pve succeeded."
+    if not sentences and writes.by_ha:
+        return f"From {writes.since_s:.1f} s on, none of HA's writes to /etc/pve succeeded."
+    return " ".join(sentences) or "No requested write had returned when the run ended."
 
 
 def _describe_token(outcome: Outcome) -> str:
