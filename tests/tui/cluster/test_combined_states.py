@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -517,4 +518,6 @@ def test_one_sentence_covers_the_unmanaged_guests_of_several_nodes() -> None:
 
 
 def test_the_table_of_a_large_cluster_marks_the_ha_master() -> None:
-    assert "A pve1  HA master" in draw(simulate(12, nodes=9, ha=True))
+    lines = draw(simulate(12, nodes=9, ha=True)).splitlines()
+    heading, row = next(pair for pair in pairwise(lines) if "A pve1  HA master" in pair[1])
+    assert heading[row.index("HA master") :].startswith("status")

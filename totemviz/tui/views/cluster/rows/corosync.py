@@ -65,6 +65,7 @@ def _draw_header(card: Card) -> None:
 
 
 def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
+    """Return the state of corosync or, because a compact row has no title, the status or role of the node."""
     state, activity, _ = node.corosync
     if state.kind == "has_token" and Layer.STAGES in scene.layers:
         return create_label("stage", Tone.TOKEN, STAGE_NAMES[node.stop - 1])
@@ -127,7 +128,7 @@ def _draw_stage_names(card: Card) -> None:
             card.canvas.explain(x, card.y, len(stop.name), stop.name if node.is_forming else f"{stop.name} stage")
 
 
-HEADER = CardRow(_measure_header, _draw_header, Column("corosync", 14, 0, _summarize))
+HEADER = CardRow(_measure_header, _draw_header, Column("status", 14, 0, _summarize, "corosync"))
 ACTIVITY = CardRow(_measure_header, _draw_activity)
 QUEUE = CardRow(_measure_queue, _draw_queue)
 STAGES = CardRow(_measure_stages, _draw_stage_names)
