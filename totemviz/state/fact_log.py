@@ -31,7 +31,7 @@ from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RING_STATES, find_removed_stalled_nodes
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.state.votes import find_unreachable_peers, is_cut_off_from_quorum
-from totemviz.state.watchdog import PASSING_CAUSES, find_next_watchdog_change_ns, read_watchdog
+from totemviz.state.watchdog import PASSING_CAUSES, find_missed_update_ns, find_next_watchdog_change_ns, read_watchdog
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
@@ -121,6 +121,7 @@ class FactChange(msgspec.Struct, frozen=True, gc=False):
         event: The event that began it, or None if only time has passed or the fact depends on several nodes.
         old_fact: The fact that it replaced.
         old_event: The event that had begun `old_fact`, or None.
+        overdue_ns: If an armed watchdog stops being reported as such, since when its update was overdue, or else None.
     """
 
     key: FactKey
@@ -129,6 +130,7 @@ class FactChange(msgspec.Struct, frozen=True, gc=False):
     event: ev.Event | None = None
     old_fact: Fact = UNKNOWN_FACT
     old_event: ev.Event | None = None
+    overdue_ns: int | None = None
 
 
 class FactLog:
@@ -367,9 +369,15 @@ class FactLog:
                 change = FactChange(change.key, change.fact, failed_ns, change.event)
         if (old := self._latest.get(change.key)) is not None:
             time_ns = max(change.time_ns, old.time_ns)
-            change = FactChange(change.key, change.fact, time_ns, change.event, old.fact, old.event)
+            overdue_ns = self._find_overdue_ns(old, time_ns) if old.fact.status is Status.ARMED else None
+            change = FactChange(change.key, change.fact, time_ns, change.event, old.fact, old.event, overdue_ns)
         self._latest[change.key] = change
         self.changes.append(change)
+
+    def _find_overdue_ns(self, armed: FactChange, end_ns: int) -> int | None:
+        """Return when an update was missed before `end_ns`. Until then, the delay might still have been harmless."""
+        missed_ns = find_missed_update_ns(self.state.nodes[int(armed.key.owner)], end_ns)
+        return None if missed_ns is None else max(missed_ns, armed.time_ns)
 
 
 def _find_wake_up_ns(node: NodeSnapshot, now_ns: int) -> int:

@@ -190,6 +190,17 @@ def explain_late_update(node: NodeSnapshot, now_ns: int) -> FenceCause | None:
     return watchdog.cause or watchdog.risk or (_find_fence_cause(node, now_ns) if watchdog.is_late(now_ns) else None)
 
 
+def find_missed_update_ns(node: NodeSnapshot, now_ns: int) -> int | None:
+    """Return since when an update of a simulated watchdog has been overdue at `now_ns`, or None if that isn't known.
+
+    If watchdog-mux is paused or the clock has jumped, the deadline doesn't show when the last update was.
+    """
+    watchdog, report = read_watchdog(node, now_ns), node.watchdog
+    if not watchdog.is_late(now_ns) or report is None or report.state != "armed" or node.has_clock_jumped(now_ns):
+        return None
+    return watchdog.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS
+
+
 def keep_countdown(node: NodeSnapshot, now_ns: int) -> None:
     """Make a countdown outlast its cause. Call this before applying an event at `now_ns` that can remove the cause.
 

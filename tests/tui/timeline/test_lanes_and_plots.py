@@ -19,6 +19,7 @@ from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, generate_proxmox_conf
 from totemviz.state.facts import Component, FactKey, Status
+from totemviz.state.watchdog import FULL_COUNTDOWN_NS, MISSED_UPDATE_NS
 from totemviz.tui.views.timeline.scene import EventExplanation, TimedTextLine
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
@@ -48,6 +49,20 @@ def test_a_steady_cycle_of_token_timeouts_has_one_card_and_every_timeout_in_the_
     assert [step.kind for step in history.steps].count("token_timeout") == 1
     for start_s in range(5, 45, 10):
         assert history.data.token_timeouts.get_count(seconds(start_s), seconds(start_s + 10))
+
+
+def test_a_countdown_is_drawn_from_the_first_missed_update():
+    history = simulate(30, do.CutLinkOneWay(at=seconds(10), source=2, target=3), ha=HA)
+    lane, report = get_lane(history, 2, Component.WATCHDOG), history.data.facts.state.nodes[2].watchdog
+    missed_ns = report.lrm_reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS
+    assert [lane.get_state(missed_ns + offset_ns).is_problem for offset_ns in (-1, 0)] == [False, True]
+    assert not any(state.is_problem for state in get_lane(history, 1, Component.WATCHDOG).states)
+
+
+def test_a_jump_of_the_clock_does_not_make_earlier_watchdog_updates_overdue():
+    history = simulate(21, do.SkewClock(at=seconds(20), node=2, offset=seconds(30)), ha=HA)
+    lane = get_lane(history, 2, Component.WATCHDOG)
+    assert [lane.get_state(seconds(time_s)).is_problem for time_s in (19.9, 20)] == [False, True]
 
 
 @cache

@@ -11,13 +11,14 @@ from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.causal_index import INDEXED_EVENTS
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep
-from totemviz.analysis.history.lane_wording import describe_change
+from totemviz.analysis.history.lane_wording import LANE_TEMPLATES, describe_change
 from totemviz.analysis.history.plot_builder import PlotBuilder
 from totemviz.analysis.history.step_builder import StepBuilder, split_description
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.forecast_text import format_unless
 from totemviz.narration.formatting import format_guest, join_with_and
 from totemviz.state.fact_log import SLOW_EVENTS
+from totemviz.state.facts import Status
 from totemviz.state.forecasts import Condition, forecast_fencing
 from totemviz.totem.effects import Log
 from totemviz.trace.events import UNNAMED_NODE, Event, NodeAdded
@@ -100,6 +101,8 @@ class History(IncrementalIndex):
             self._change_count += 1
             is_total_unknown = data.source is TimelineSource.LOG or not data.has_node_list
             state = describe_change(change, data.format_nodes, is_total_unknown=is_total_unknown)
+            if change.overdue_ns is not None:
+                data.lanes[change.key].append(change.overdue_ns, LANE_TEMPLATES[Status.UPDATE_OVERDUE])
             data.lanes[change.key].append(change.time_ns, state)
             self._steps.add_change(change)
             self._plots.add_change(change)
