@@ -112,6 +112,9 @@ def test_a_long_incident_keeps_its_root_cause():
     incident = history.find_incident(history.end_ns)
     assert len(incident) <= MAX_INCIDENT_STEPS + 2
     assert (incident[0].kind, incident[-1]) == ("nic_hung", history.steps[-1])
+    short = history.steps[: MAX_INCIDENT_STEPS + 1]
+    assert history.find_incident(short[0].time_ns) == short
+    assert incident[1:] == history.steps[-len(short) :]  # At the end, all of the room goes to earlier steps.
 
 
 def test_steps_match_by_kind_and_nodes_and_the_closest_in_time_come_first():

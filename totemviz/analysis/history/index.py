@@ -169,12 +169,11 @@ class History(IncrementalIndex):
         if not steps:
             return []
         first = last = max(0, bisect_right(steps, time_ns, key=lambda step: step.time_ns) - 1)
-        while first and last - first < MAX_INCIDENT_STEPS // 2 and _are_close(*steps[first - 1 : first + 1]):
-            first -= 1
-        while last + 1 < len(steps) and last - first < MAX_INCIDENT_STEPS:
-            if not _are_close(*steps[last : last + 2]):
-                break
-            last += 1
+        for limit in (MAX_INCIDENT_STEPS // 2, MAX_INCIDENT_STEPS):  # Earlier steps get the room that later ones leave.
+            while first and last - first < limit and _are_close(*steps[first - 1 : first + 1]):
+                first -= 1
+            while last + 1 < len(steps) and last - first < MAX_INCIDENT_STEPS and _are_close(*steps[last : last + 2]):
+                last += 1
         incident = steps[first : last + 1]
         is_cut = first and _are_close(*steps[first - 1 : first + 1])
         roots = {step.root for step in incident}.difference(incident) if is_cut else ()
