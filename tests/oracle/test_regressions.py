@@ -582,8 +582,10 @@ def test_views_match_overlapping_outages(later: str) -> None:
 
 @pytest.mark.slow
 def test_views_match_the_start_of_a_guest_that_was_stopped_on_purpose() -> None:
-    command = "action=ha_manager node=1 command='set vm:120 --state {}'"
-    run = make_run(45, (1, "Run any", 1, command.format("stopped")), (25, "Run any", 1, command.format("started")))
+    stop = 5, "Run ha-manager", 1, "set vm:120 --state stopped"
+    run = make_run(55, stop, (35, "Run ha-manager", 1, "set vm:120 --state started"))
+    *_, sample = take_samples(run)
+    assert sample.state.guests["vm:120"].last_downtime_ns > 0
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
 
 
