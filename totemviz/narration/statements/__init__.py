@@ -31,7 +31,7 @@ from totemviz.trace.events import Event
 _UNNAMED_NODE = re.compile(r"^(?:nodes? (?=\d)|this node)")
 _TEMPLATES = {
     name: (table["template"], *table.get("details", ()))
-    for file in ("statements", "token_statements", "write_statements")
+    for file in ("statements", "token_statements", "watchdog_statements", "write_statements")
     for name, table in load_templates(file).items()
 }
 
@@ -57,7 +57,7 @@ class Statement(msgspec.Struct, frozen=True, kw_only=True):
     """The base class for facts about the cluster that the narration can state in English.
 
     A subclass holds the data in its fields. Its text comes from the table that is named after the class in
-    `statements.toml`, `token_statements.toml`, or `write_statements.toml`.
+    `statements.toml`, `token_statements.toml`, `watchdog_statements.toml`, or `write_statements.toml`.
 
     Attributes:
         is_brief: Whether to leave out the details, because the next statement needs the space.
