@@ -77,9 +77,10 @@ def generate_lesson_draft(saved: Scenario, conf: CorosyncConf, title: str) -> st
     steps = []
     for action, event, end in zip(actions, user_events, ends, strict=False):
         replayable, waits = _make_replayable(action, timeline)
-        description = describe_intervention(
-            msgspec.structs.replace(event, body=Intervened("", replayable.text)), cursor.state
-        )
+        text = replayable.text
+        if isinstance(action, PacketIntervention):  # The lesson waits for the packet, so it is certainly in flight.
+            text = msgspec.structs.replace(replayable, sent_event=action.sent_event).text
+        description = describe_intervention(msgspec.structs.replace(event, body=Intervened("", text)), cursor.state)
         steps.append(_build_step(replayable, event, description, _find_outcome(timeline, event, end)))
         steps[-1]["solution"][:0] = waits
     for step, (first, second) in zip(steps[1:], pairwise(user_events), strict=False):
