@@ -181,3 +181,8 @@ def test_kernel_oops_is_reported_only_if_the_log_ends_soon_afterward(last_time, 
         f"2026-12-24T{last_time}+00:00 pve2 pmxcfs[1102]: [status] notice: received log\n"
     )
     assert ("kernel_panic" in {finding.kind for finding in diagnose_text(log).findings}) == is_reported
+
+
+def test_fencing_emails_about_two_nodes_are_both_reported():
+    diagnosis = diagnose_text("FENCE: Try to fence node 'oak'\nFENCE: Try to fence node 'elm'\n")
+    assert build_incident_report(diagnosis).headline.startswith("HA marked elm and oak as failed")

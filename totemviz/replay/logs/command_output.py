@@ -539,10 +539,9 @@ class CommandErrorOutput(CommandOutput):
 
     def feed(self, line: str) -> bool:
         error = match_command_error(line)
-        if error is None or self.error_name not in ("", error[0]):
+        if error is None or (self.error_name and error != (self.error_name, self.error_values)):
             return False
-        if not self.error_name:
-            self.error_name, self.error_values = error
+        self.error_name, self.error_values = error
         self.lines.setdefault("why", line)
         return True
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from itertools import chain
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.nics import get_network_prefix
@@ -25,7 +26,10 @@ _PREFERRED_OUTPUTS = {"quorum_lost": QuorumStatus, "disk_fault": DiskFreeOutput,
 
 
 def _detect_command_errors(kind: str, history: LogHistory) -> Iterator[Finding]:
-    """Detect error messages of one kind. Each is reported once, because a post might also quote it."""
+    """Detect error messages of one kind. Each is reported once, because a post might also quote it.
+
+    The value `subjects` lists the first variable part of all occurrences, such as the nodes of several emails.
+    """
     if any(isinstance(output, _PREFERRED_OUTPUTS.get(kind, ())) for output in history.outputs):
         return
     has_network_cause = any(True for _ in _detect_join_on_wrong_network(history))
@@ -34,9 +38,11 @@ def _detect_command_errors(kind: str, history: LogHistory) -> Iterator[Finding]:
         name, _, case = output.error_name.partition(".")
         if name == kind and output.error_name not in seen:
             seen.add(output.error_name)
-            yield make_finding(
-                [output.host], output.to_entries("why"), case, dict(zip("0123", output.error_values, strict=False))
-            )
+            values = dict(zip("0123", output.error_values, strict=False))
+            same = (each for each in history.get_outputs(CommandErrorOutput) if each.error_name == output.error_name)
+            by_subject = {each.error_values[:1]: each for each in same} | {output.error_values[:1]: output}
+            evidence = [entry for each in by_subject.values() for entry in each.to_entries("why")]
+            yield make_finding([output.host], evidence, case, values, subjects=[*filter(None, chain(*by_subject))])
 
 
 for _kind in dict.fromkeys(name.partition(".")[0] for name in COMMAND_ERROR_PATTERNS):
