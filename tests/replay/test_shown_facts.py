@@ -550,7 +550,8 @@ def test_log_without_a_host_name_or_timeout_gets_plain_labels(tmp_path: Path) ->
 def test_cards_of_an_unreplicated_write_have_the_times_of_what_they_say(name: str, cards: dict[str, str]) -> None:
     history = Session(open_files(find_recording(name).directory).timeline).history
     history.update()
-    steps = (step for step in history.steps if step.kind == "finding:write_lost")
+    steps = [step for step in history.steps if step.kind == "finding:write_lost"]
+    assert [cause.kind for cause in steps[0].causes] == ["node_silent"]  # The token timeout didn't lose the write.
     epoch_ns = history.data.start.epoch_ns
     assert {history.describe(step)[1]: format_time_of_day(epoch_ns + step.time_ns)[:8] for step in steps} == cards
 

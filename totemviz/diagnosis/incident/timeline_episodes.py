@@ -164,7 +164,8 @@ class EpisodeBuilder:
         if is_foreign and isinstance(draft.body, ev.NodeFenced):
             return False
         if isinstance(draft.body, _DETECTION_EVENTS):  # `draft` and `effect` might be symptoms of the same failure.
-            return not (is_timeout or is_silence or is_foreign or finding.type.is_fault)
+            is_earlier = finding.type.is_fault or finding.kind == "write_lost"  # The detection only reveals these.
+            return not (is_timeout or is_silence or is_foreign or is_earlier)
         if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has already left the ring.
             return effect.time_ns - draft.time_ns < self.change_ns
         if is_silence and isinstance(draft.body, ev.NicChanged):  # corosync detects a failure of its NIC quickly.
