@@ -40,7 +40,8 @@ _PLACEHOLDERS = {
 }
 
 _FENCE_DELAY = "gives <nodes> a minute to return"
-_AND_LOCKS = " and waits for (?:its HA lock|their HA locks) to expire"
+_MISSING_MINUTE = "waits until <nodes> <has> been missing for a minute"
+_AND_LOCKS = " and (?:waits for|until) (?:its HA lock|their HA locks) (?:to expire|expires?)"
 
 
 class Claim(NamedTuple):
@@ -514,8 +515,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     ),
     "HA is waiting for a node to take over as master|To start <guests>, HA needs a new master": is_master_missing,
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
-    f"HA {_FENCE_DELAY}": is_in_fence_delay,
-    f"HA {_FENCE_DELAY}{_AND_LOCKS}": lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh,
+    f"HA {_MISSING_MINUTE}": is_in_fence_delay,
+    f"HA {_MISSING_MINUTE}{_AND_LOCKS}": lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh,
     f"The new HA master {_FENCE_DELAY}": lambda claim: is_in_fence_delay(claim) and has_new_master(claim),
     f"The new HA master {_FENCE_DELAY}{_AND_LOCKS}": (
         lambda claim: is_in_fence_delay(claim) and has_new_master(claim) and claim.is_lock_fresh
