@@ -199,6 +199,8 @@ class FactLog:
         reader = _READERS_BY_EVENT.get(type(body)) if state.is_simulated else None
         if reader is not None and not self._keeps_forming(body):
             self._readers[reader] = self.due_ns = time_ns
+        if isinstance(body, ev.LinkChanged):  # The links decide whether a late watchdog update is reported.
+            self._wake_up_nodes(time_ns)
         if state.is_simulated and event.node in state.nodes:
             if is_node_affected:
                 self._read_node(state.nodes[event.node], time_ns, event)
@@ -256,6 +258,10 @@ class FactLog:
         self._readers |= dict.fromkeys(readers, now_ns)
         self.due_ns = min(self.due_ns, now_ns)
 
+    def _wake_up_nodes(self, now_ns: int) -> None:
+        self._wake_ups_ns |= dict.fromkeys(self._wake_ups_ns, now_ns)
+        self.due_ns = min(self.due_ns, now_ns)
+
     def _update_due_time(self) -> None:
         pending_ns = [due_ns for due_ns, _ in self._pending.values()]
         self.due_ns = min((NEVER_NS, *self._readers.values(), *self._wake_ups_ns.values(), *pending_ns))
@@ -291,8 +297,7 @@ class FactLog:
         is_counting = facts[Component.WATCHDOG].status is Status.COUNTING_DOWN
         if (is_counting and read_watchdog(node, now_ns).cause in PASSING_CAUSES) != (nodeid in self._delayed_nodes):
             self._delayed_nodes ^= {nodeid}
-            self._wake_ups_ns |= dict.fromkeys(self._wake_ups_ns, now_ns)
-            self.due_ns = min(self.due_ns, now_ns)
+            self._wake_up_nodes(now_ns)
         if facts == previous:
             return
         for component, fact in facts.items():

@@ -14,6 +14,7 @@ import msgspec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.node import STOPPED_STATES, GuestSnapshot, NodeSnapshot, ProcessWait
+from totemviz.state.votes import can_keep_reforming
 from totemviz.state.watchdog import PASSING_CAUSES, WatchdogState, explain_late_update, read_watchdog
 from totemviz.trace import events as ev
 
@@ -241,16 +242,16 @@ def read_node_facts(state: ClusterState, node: NodeSnapshot, now_ns: int) -> dic
 def read_watchdog_fact(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
     """Return the fact about the watchdog of a powered-on node at the virtual time `now_ns`.
 
-    Late updates are normal, so they are reported in only two cases: a fault on this node prevents the update, or a
-    watchdog is already counting down for a cause that might also affect this node. In the second case, a forecast can
-    name both nodes.
+    Late updates are normal, so they are reported in only two cases: a fault on this node or in the network can keep
+    preventing the update, or a watchdog is already counting down for a cause that might also affect this node. In the
+    second case, a forecast can name both nodes.
     """
     watchdog = read_watchdog(node, now_ns)
     if watchdog.risk:
         return Fact(Status.NOT_UPDATED, is_inferred=watchdog.is_inferred)
     if watchdog.state is WatchdogState.ARMED and watchdog.is_late(now_ns):
-        has_own_fault = explain_late_update(node, now_ns) not in PASSING_CAUSES
-        if has_own_fault or any(read_watchdog(peer, now_ns).cause in PASSING_CAUSES for peer in state.nodes.values()):
+        can_last = explain_late_update(node, now_ns) not in PASSING_CAUSES or can_keep_reforming(state)
+        if can_last or any(read_watchdog(peer, now_ns).cause in PASSING_CAUSES for peer in state.nodes.values()):
             return Fact(Status.UPDATE_OVERDUE)
     if watchdog.state is WatchdogState.ARMED and now_ns < node.clock_catches_up_ns:
         return Fact(Status.CLOCK_SET_BACK)

@@ -129,6 +129,15 @@ def has_degraded_link(state: ClusterState, nodeids: set[int]) -> bool:
     return any(link.loss_percent or link.max_delay_ns > STALL_NS for link in links)
 
 
+def can_keep_reforming(state: ClusterState) -> bool:
+    """Return whether simulated links can cause one membership change after another.
+
+    That is the case if links are degraded, or if the cuts don't split the nodes cleanly, as with a one-way cut.
+    """
+    has_cuts = any(link.cut and 0 not in pair for pair, link in state.links.items())
+    return (has_cuts and not list_network_partitions(state)) or has_degraded_link(state, set(state.nodes))
+
+
 def find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:
     """Return the IDs of the nodes, and 0 for the QNetd host, to which a link of the node is cut in any direction."""
     return {end for pair, link in state.links.items() if link.cut and nodeid in pair for end in pair} - {nodeid}
