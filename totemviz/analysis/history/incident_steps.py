@@ -17,7 +17,7 @@ from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 MAX_SEARCH_STEPS = 3000
 """The number of events that the search for a cause follows backward."""
@@ -37,6 +37,9 @@ SPREAD_WINDOW_NS = 6 * SECOND
 
 MAX_SPREAD_NS = 30 * SECOND
 """After this time, the same thing on another node is a new step, even if it has the same cause."""
+
+VISIBLE_SPREAD_NS = 100 * MS
+"""The precision of the times on cards. A step that takes this long to reach all of its nodes has no single time."""
 
 RECURRENCE_WINDOW_NS = 30 * SECOND
 """Within this time, lost tokens or retransmits that have no cause of their own belong to the same period of loss."""
@@ -194,6 +197,11 @@ class IncidentStep:
     def last_ns(self) -> int:
         """The virtual time of the last repetition of this step, or `time_ns` if it happened only once."""
         return self.repeats_ns[-1] if self.repeats_ns else self.time_ns
+
+    @property
+    def is_spread(self) -> bool:
+        """Whether `time_ns` applies only to the first of the step's nodes or guests."""
+        return self.spread_ns >= VISIBLE_SPREAD_NS
 
     @property
     def known_ns(self) -> int:

@@ -290,7 +290,7 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
         time = "no time"
     elif is_time_latest(surface, step):
         time = "by " + scene.format_step_time(step.time_ns + step.spread_ns - surface.run.origin_ns).removeprefix("at ")
-    elif step.spread_ns >= SECOND or (not surface.data.is_simulation and step.last_ns - step.time_ns >= SECOND):
+    elif step.is_spread or (not surface.data.is_simulation and step.last_ns - step.time_ns >= SECOND):
         # The time applies only to the first node or the first occurrence.
         time = f"from {'≈ ' if is_time_inferred(surface, step) else ''}{time.removeprefix('at ')}"
     elif is_time_inferred(surface, step):

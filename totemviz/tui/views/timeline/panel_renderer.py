@@ -300,10 +300,10 @@ class PanelRenderer:
         if is_undated(self.surface, step):
             return "at an unknown time"
         time = self.surface.scene.format_step_time(step.time_ns - self.surface.run.origin_ns).removeprefix("at ")
-        if is_time_latest(self.surface, step) and step.spread_ns < SECOND and not is_repeated:
+        if is_time_latest(self.surface, step) and not (step.is_spread or is_repeated):
             return f"by {time}"
         mark = "≈ " if is_time_inferred(self.surface, step) else ""
-        return f"{'from' if step.spread_ns >= SECOND or is_repeated else 'at'} {mark}{time}"
+        return f"{'from' if step.is_spread or is_repeated else 'at'} {mark}{time}"
 
     def _is_pending_fencing(self, step: IncidentStep) -> bool:
         """Return whether a step is a reset after the cursor, and its watchdog already has a problem at the cursor."""
