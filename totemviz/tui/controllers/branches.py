@@ -20,8 +20,8 @@ from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextD
 from totemviz.tui.workspace_state import Workspace
 
 HOST_MODEL_DESCRIPTIONS = {
-    HostModel.ARTICLE: "In this model, each node runs a single event loop, so a slow disk also stops the token.",
-    HostModel.MEASURED: "As on a real node, the processes are separate, so the token doesn't wait for a disk.",
+    HostModel.ARTICLE: "Every write calls fsync in the same event loop as corosync, so a slow disk stops the token.",
+    HostModel.MEASURED: "As on a real node, most writes need no fsync, and the token doesn't wait for a disk.",
 }
 HOST_MODEL_REMARK = (
     "In both models, a disk that keeps hanging gets an HA node fenced. On a real node, the cause is that pmxcfs "
