@@ -69,9 +69,9 @@ STORIES = {
         pvecm expected 1 run on C > C quorate
         cut links restored
         cut links restored > C rejoined
-        pvecm expected 1 run on C > A B adopt newer files
-        C rejoined > A B adopt newer files
-        A B adopt newer files > write on A lost on every node""",
+        pvecm expected 1 run on C > A B replace their files
+        C rejoined > A B replace their files
+        A B replace their files > write on A lost on every node""",
     6: """B services stop requested
         B services stop requested > B left cleanly
         edit of totem.token in corosync.conf on A

@@ -136,7 +136,7 @@ def test_only_the_node_with_the_latency_is_blamed_for_the_knet_links_that_go_dow
 def test_a_card_shows_that_the_majority_adopts_the_changes_of_a_node_with_forced_quorum():
     forced = do.SetExpectedVotes(at=seconds(14), node=3, votes=1), do.WriteFile(at=seconds(15), node=3)
     history = simulate(25, do.CutLinks(at=START, nodes=(3,)), *forced, do.RestoreLinks(at=seconds(17)))
-    assert history.describe(history.steps[-1]) == ("A B", "adopt newer files")
+    assert history.describe(history.steps[-1]) == ("A B", "replace their files")
 
 
 @pytest.mark.slow

@@ -39,7 +39,7 @@ def test_a_lost_write_has_a_card_at_the_time_at_which_the_last_node_drops_it():
 
 
 def test_the_explanation_of_a_lost_write_names_the_page_cache_unless_the_disk_skips_syncs():
-    note = "(the write was only in the page cache on B, and not yet on its disk)"
+    note = "(B was the last node that had the write, but only in its page cache, and not yet on its disk)"
     assert list_lines(cut_power_after_write(), 16)[-2] == note
     lies = (do.InjectDiskFault(at=START, node=node, fault="lies") for node in (1, 2))
     assert note not in list_lines(cut_power_after_write(*lies), 16)

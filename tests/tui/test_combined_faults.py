@@ -426,3 +426,21 @@ def test_headline_says_that_a_new_membership_waits_for_the_qdevice() -> None:
     assert read_headline(session).startswith("B can't change /etc/pve while it waits for the QDevice's vote.")
     session.advance(3 * SECOND)
     assert "while it waits" not in read_headline(session)
+
+
+def test_a_late_update_is_shown_while_a_one_way_cut_keeps_the_membership_changing() -> None:
+    assert draw(simulate(45, "partition_one_way source=3 target=1 at=20s"), 120, 26).count("update is overdue") == 2
+
+
+def test_a_write_that_a_split_brain_loses_is_traced_to_the_forced_quorum() -> None:
+    split = "partition nodes=1,2 at=5s", "expected_votes node=1 votes=2 at=15s"
+    writes = "write node=1 at=20s", "write node=4 at=21s count=40 interval=100ms"
+    arrows = list_arrows(index_world(simulate(36, *split, *writes, "heal at=28s", nodes=5).world))
+    assert "pvecm expected 2 run on A > write on A lost on every node" in arrows
+
+
+def test_a_card_has_no_single_time_if_its_nodes_are_most_of_a_second_apart() -> None:
+    history = index_world(simulate(75, "fail_switch duration=48s at=20s", nodes=7).world)
+    step = next(step for step in history.steps if step.kind == "lock_regained")
+    assert 900 * MS < step.spread_ns < SECOND
+    assert step.is_spread

@@ -24,7 +24,7 @@ from totemviz.narration.formatting import (
     format_node,
     format_nodes,
 )
-from totemviz.pmxcfs.effects import LockExpired
+from totemviz.pmxcfs.effects import ChangeCommitted, LockExpired
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -206,7 +206,10 @@ def _describe_missing_write(event: ev.Event, cursor: Cursor) -> Iterator[str]:
     before = cursor.fork(cursor.timeline, event.id - 1).state.files.stored.get(write.write)
     node = state.nodes[event.node] if before is not None and event.node in before.holders else None
     if node is not None and node.is_powered_off and node.disk_fault != "lies":
-        yield f"the write was only in the page cache on {format_node(state, event.node)}, and not yet on its disk"
+        name = format_node(state, event.node)
+        yield f"{name} was the last node that had the write, but only in its page cache, and not yet on its disk"
+    elif node is not None and isinstance(event.body, ChangeCommitted):
+        yield "the copies of /etc/pve had diverged, and pmxcfs keeps only one of them"
     yield f"at this point, no node has the write to {write.path}"
 
 

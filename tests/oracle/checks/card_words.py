@@ -384,7 +384,7 @@ REPORTS: dict[str, Reporter] = {
         ev.WriteFinished, lambda body, _: body.write > 0 > (body.result or 0) and body.result != -Errno.EEXIST
     ),
     "write on NODES fails: name in use": reported(ev.WriteFinished, lambda body, _: body.result == -Errno.EEXIST),
-    "NODES adopts? newer files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
+    "NODES (?:replaces its|replace their) files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
     "write on NODES lost on every node": list_lost_writes,
     "NODES (?:HA lock regained|had its HA lock)": reported(
         ev.LrmStateChanged, lambda body, _: (body.old, body.new) == ("lost_agent_lock", "active")
@@ -522,7 +522,7 @@ def read_period(card: StepCard, first: StepCard) -> tuple[int, int]:
     number = re.search(r"[\d.]+", card.time)[0]
     time_ns = round(float(number) * SECOND) + (first.step.time_ns if "+" in card.time else 0)
     rounding_ns = 51 * MS if "." in number else SECOND
-    spread_ns = card.step.spread_ns if card.time.startswith("from") else SECOND
+    spread_ns = card.step.spread_ns if card.time.startswith("from") else 100 * MS
     return time_ns - rounding_ns, time_ns + rounding_ns + spread_ns
 
 

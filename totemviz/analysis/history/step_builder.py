@@ -7,6 +7,7 @@ rule here. The rules for memberships are in `membership_steps` and `departure_st
 from __future__ import annotations
 
 import textwrap
+from itertools import islice
 
 import msgspec
 
@@ -49,6 +50,7 @@ from totemviz.state.facts import (
     Status,
     get_disk_fault_status,
 )
+from totemviz.state.files import StoredWrite
 from totemviz.state.link_impairments import measure_delay
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -516,7 +518,17 @@ class StepBuilder:
                 causes = own.causes if own.kind == "write_lost" else [own]
             elif lie and not isinstance(drop.body, pmxcfs.ChangeCommitted):
                 causes += filter(None, [chain.find_causing_action(lie)])
+            if isinstance(drop.body, pmxcfs.ChangeCommitted):
+                causes = [*causes, *self._find_forced_quorum(write)]
             chain.add("write_lost", drop, [write.node], causes=causes).confirmed_ns = write.lost_ns
+
+    def _find_forced_quorum(self, write: StoredWrite) -> list[IncidentStep]:
+        """Return a list with the `pvecm expected` that gave quorum to the membership of a write, or an empty list."""
+        if write.membership is None:
+            return []
+        gains = (step for step in self._chain.steps if step.kind == "quorum_regained" and write.node in step.nodes)
+        later = (step for step in gains if step.event_id > write.membership.event_id)
+        return [cause for step in islice(later, 1) for cause in step.causes if cause.kind == "expected_votes"]
 
 
 def split_description(text: str) -> tuple[str, str]:
