@@ -20,7 +20,9 @@ class RingHistory(NamedTuple):
 def read_ring_histories(file: Path) -> dict[str, RingHistory]:
     """Return a node's history by ring ID, for the rings that began after the node joined the CPG group."""
     rings: list[tuple[str, str, list[str]]] = []
-    for line in file.read_text().partition("joined\n")[2].splitlines():
+    # A node that is killed can leave an incomplete last line.
+    *lines, _ = file.read_text().partition("joined\n")[2].split("\n")
+    for line in lines:
         kind, identifier, rest = line.split(maxsplit=2)
         if kind == "ring":
             rings.append((identifier, rest, []))
@@ -28,6 +30,12 @@ def read_ring_histories(file: Path) -> dict[str, RingHistory]:
             rings[-1][2].append(f"{identifier} {rest}")
     rings.append(("", "", []))
     return {ring: RingHistory(members, messages, after[0]) for (ring, members, messages), after in pairwise(rings)}
+
+
+def test_incomplete_last_line_is_ignored(tmp_path: Path) -> None:
+    file = tmp_path / "node1-1.txt"
+    file.write_text("joined\nring 1.5 1,2\nmessage 1 first\nmessage 1 sec")
+    assert read_ring_histories(file) == {"1.5": RingHistory("1,2", ["1 first"], "")}
 
 
 def test_totemviz_node_agrees_with_real_nodes(tmp_path: Path) -> None:
