@@ -10,10 +10,12 @@ import msgspec
 from tests.sim.runs import run_cluster
 from totemviz.analysis.history import History
 from totemviz.analysis.history.step_graph import find_nearest_causes
+from totemviz.debugger.cursor import Cursor
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import load_scenario
 from totemviz.sim.world import World
+from totemviz.state.cluster import ClusterState
 from totemviz.units import SECOND
 
 DEMOS = sorted((Path(__file__).parents[2] / "lessons" / "demos").glob("*.toml"))
@@ -49,3 +51,10 @@ def list_arrows(history: History) -> list[str]:
         effect = " ".join(history.describe(step))
         arrows += [f"{' '.join(history.describe(cause))} > {effect}" for cause in causes] or [effect]
     return arrows
+
+
+def read_state(history: History, event_id: int) -> ClusterState:
+    """Return the state of the cluster after an event."""
+    cursor = Cursor(history.timeline)
+    cursor.move_to(event_id)
+    return cursor.state

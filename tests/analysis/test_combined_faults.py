@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.analysis.histories import list_arrows, simulate
+from tests.analysis.histories import list_arrows, read_state, simulate
 from tests.analysis.test_event_to_explain import HA, START, ask_why
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import show
@@ -218,7 +218,7 @@ def test_a_recovery_never_precedes_the_command_that_caused_it():
 def test_the_end_of_packet_loss_neither_hides_an_outage_nor_is_marked_on_an_offline_node():
     losses = (do.SetPacketLoss(at=seconds(time_s), percent=percent) for time_s, percent in ((5, 1), (25, 0)))
     history = simulate(45, *losses, do.CutPower(at=seconds(10), node=1), ha=HA)
-    explained = history.timeline[find_event_to_explain(history, len(history.timeline) - 1)]
+    explained = history.timeline[find_event_to_explain(history, read_state(history, len(history.timeline) - 1))]
     assert isinstance(explained.body, ev.GuestStopped)
     number = history.find_number(history.data.chain.get_latest("loss"))
     (row,) = (row for row in get_text(draw_timeline(show(history), 200, 50).canvas).split("\n") if " A " in row[:3])

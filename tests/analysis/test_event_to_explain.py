@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.analysis.histories import DEMOS, run_demo, simulate
+from tests.analysis.histories import DEMOS, read_state, run_demo, simulate
 from tests.sim.runs import find_events, seconds
 from totemviz.analysis.causal_chain import CausalChain, build_causal_chain, narrate_chain
 from totemviz.analysis.event_to_explain import find_event_to_explain
@@ -20,7 +20,7 @@ START = seconds(5)
 
 
 def ask_why(history: History, at_s: float) -> CausalChain:
-    event_id = find_event_to_explain(history, history.timeline.position_at(seconds(at_s)))
+    event_id = find_event_to_explain(history, read_state(history, history.timeline.position_at(seconds(at_s))))
     return build_causal_chain(history.graph, event_id)
 
 
@@ -62,9 +62,9 @@ def test_an_event_of_a_write_and_a_picked_event_are_explained_themselves():
     history = simulate(12, do.WriteFile(at=START, node=2))
     (call, _), *_ = find_events(history.timeline, ev.SystemCallMade, after_s=4)
     last_id = len(history.timeline) - 1
-    assert find_event_to_explain(history, call.id) == call.id
-    assert find_event_to_explain(history, last_id) < last_id
-    assert find_event_to_explain(history, last_id, last_id) == last_id
+    assert find_event_to_explain(history, read_state(history, call.id)) == call.id
+    assert find_event_to_explain(history, read_state(history, last_id)) < last_id
+    assert find_event_to_explain(history, read_state(history, last_id), last_id) == last_id
 
 
 def test_a_routine_event_is_not_explained_only_because_it_descends_from_an_old_action():
@@ -74,7 +74,7 @@ def test_a_routine_event_is_not_explained_only_because_it_descends_from_an_old_a
     timeline.append(history.end_ns, 1, action.id, ev.DiskWrittenBack(()))
     history = History(timeline)
     history.update()
-    assert find_event_to_explain(history, len(timeline) - 1) == action.id
+    assert find_event_to_explain(history, read_state(history, len(timeline) - 1)) == action.id
 
 
 def test_the_explanation_of_an_idle_ring_is_short_and_says_that_it_is_routine():
@@ -211,3 +211,19 @@ def test_a_pending_reset_is_not_blamed_on_an_earlier_problem_of_the_node():
     kill = do.KillProcess(at=seconds(20), node=2, process="watchdog-mux")
     history = simulate(25, pause, kill, do.WriteFile(at=seconds(22), node=1), ha=HA)
     assert ask_why(history, 25).first.body.action == "kill"
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        [do.CutLinks(at=START, nodes=(3,))],
+        [do.CutPower(at=START, node=3)],
+        [do.CutPower(at=START, node=3), do.CutPower(at=START, node=2)],
+        [do.PauseProcess(at=START, node=3, process="pmxcfs", duration=seconds(60))],
+    ],
+    ids=["partition", "offline", "no quorum", "pause"],
+)
+def test_the_problem_in_the_headline_is_explained_instead_of_an_old_unrelated_action(faults):
+    history = simulate(32, *faults, do.SkewClock(at=seconds(20), node=1, offset=seconds(2)))
+    assert ask_why(history, 22).first.time_ns == seconds(20)
+    assert ask_why(history, 32).first.time_ns == START

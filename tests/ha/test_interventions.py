@@ -88,7 +88,7 @@ def causal_chain_at(cursor):
     """Return the causal chain that the `y` key shows at the cursor."""
     history = History(cursor.timeline)
     history.update()
-    chain = build_causal_chain(history.graph, find_event_to_explain(history, cursor.position))
+    chain = build_causal_chain(history.graph, find_event_to_explain(history, cursor.state))
     return list(narrate_chain(chain, cursor))
 
 

@@ -8,8 +8,9 @@ from totemviz.analysis.causal_rules.ha import HA_DELAY_NS
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.corosync.effects import ConfigReloaded
-from totemviz.narration.statements.guests import SHOW_RECOVERY_NS
-from totemviz.narration.statements.quorum import SHOW_LOST_WRITE_NS
+from totemviz.narration.headline import NarrationTopics, select_statements
+from totemviz.narration.statements import Statement, guests, nodes, quorum
+from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status
 from totemviz.totem.effects import Log
@@ -30,22 +31,23 @@ MAX_SEARCH_STEPS = 500
 _UNFED_STATUSES = Status.NOT_UPDATED, Status.UPDATE_OVERDUE, Status.COUNTING_DOWN, Status.RESET_DUE, Status.EXPIRED
 
 
-def find_event_to_explain(history: History, current_id: int, picked_id: int = -1) -> int:
+def find_event_to_explain(history: History, state: ClusterState, picked_id: int = -1) -> int:
     """Return the ID of the event whose causes the Timeline view should explain.
 
     This is the current event if the user picked it, or if it directly follows from an intervention or an incident.
     Otherwise, the current event is routine, and the result is whichever came last: a step of an incident, or the result
     of an intervention. A problem that remains takes precedence over a repair, a rejoin, or an intervention without a
     result. The restart of a guest takes precedence over a repair or a rejoin for as long as the headline reports it.
-    After a short time, a pending reset takes precedence again, and any lasting problem outranks a successful write.
+    After a short time, a pending reset takes precedence again, any lasting problem outranks a successful write, and
+    the problem in the headline outranks anything that has another cause.
     If nothing at all has happened, the result is the current event again.
 
     Args:
         history: The history of the run, which must be up to date.
-        current_id: The ID of the event at the cursor.
+        state: The state of the cluster at the cursor.
         picked_id: The ID of an event that the user selected, or -1.
     """
-    timeline, graph = history.timeline, history.graph
+    timeline, graph, current_id = history.timeline, history.graph, state.event_id
     if current_id in (-1, picked_id) or current_id in history.data.chain.by_event:
         return current_id
     current = timeline[current_id]
@@ -73,7 +75,39 @@ def find_event_to_explain(history: History, current_id: int, picked_id: int = -1
     problems = _list_threats(history, current, earlier)
     if is_harmless_write and not problems:
         problems = _list_open_problems(history, current, earlier) or _list_departures(history, current, earlier)
-    return max(problems, default=topic.id)
+    return _prefer_headline(history, state, earlier, max(problems, default=topic.id))
+
+
+def _prefer_headline(history: History, state: ClusterState, steps: list[IncidentStep], topic_id: int) -> int:
+    """Return the ID of the event behind the headline's problem, or `topic_id` if that has the same root cause."""
+    statements = select_statements(state, topics=NarrationTopics(single_steps=False, writes=False))
+    subjects = _list_subjects(history, statements[0], history.timeline[state.event_id], steps) if statements else []
+    roots = {history.graph.trace_back(event_id)[-1][0].id: event_id for event_id in sorted(subjects)}
+    actions = [event_id for root, event_id in roots.items() if isinstance(history.timeline[root].body, ev.Intervened)]
+    return topic_id if history.graph.trace_back(topic_id)[-1][0].id in roots else max(actions, default=topic_id)
+
+
+def _list_subjects(history: History, statement: Statement, current: ev.Event, steps: list[IncidentStep]) -> list[int]:
+    """Return the IDs of the events that began the lasting problem that a statement reports, if it reports one."""
+
+    def list_beginnings(component: Component, owners: Iterable[int | str]) -> list[int]:
+        facts = _find_facts(history, current)
+        events = (facts[key].event for owner in owners if (key := FactKey(owner, component)) in facts)
+        return [event.id for event in events if event is not None and event.id <= current.id]
+
+    match statement:
+        case quorum.ClusterPartitioned() | nodes.BlockedNodeRemoved():
+            return _list_departures(history, current, steps)[-1:]
+        case quorum.NodesWithoutQuorum():
+            return list_beginnings(Component.QUORUM, statement.nodes)
+        case nodes.NodesOffline():
+            return list_beginnings(Component.COROSYNC, statement.nodes)
+        case nodes.NodeBlocked() | nodes.PmxcfsHung() | nodes.PmxcfsUnavailable():
+            return _list_obstacles(history, [statement.node], current)
+        case guests.GuestsDown():
+            return list_beginnings(Component.GUEST, statement.guests)
+        case _:
+            return []
 
 
 def _follows(history: History, event: ev.Event, cause_id: int) -> bool:
@@ -100,7 +134,7 @@ def _find_outcome(history: History, current: ev.Event, latest: ev.Event, earlier
         restarts = [
             one.event_id
             for one in earlier
-            if one.kind == "guest_restarted" and current.time_ns - one.time_ns < SHOW_RECOVERY_NS
+            if one.kind == "guest_restarted" and current.time_ns - one.time_ns < guests.SHOW_RECOVERY_NS
         ]
         if topics := _list_open_problems(history, current, earlier) or recurring or restarts:
             return max(topics)
@@ -157,7 +191,7 @@ def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | 
     known = (step for step in steps if step.known_ns <= now_ns)
     for step in sorted(known, key=lambda step: (step.known_ns, step.order), reverse=True):
         if step.kind == "write_lost":
-            return step if now_ns - step.known_ns < SHOW_LOST_WRITE_NS else None
+            return step if now_ns - step.known_ns < quorum.SHOW_LOST_WRITE_NS else None
         if step.type.role is StepRole.ACTION and not step.is_recovery:
             break
     return None

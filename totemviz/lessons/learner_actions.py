@@ -84,7 +84,7 @@ def perform_action(session: Session, action: LessonAction) -> None:
         run_job(session.undo_job())
     elif isinstance(action, WhatIfAction):
         session.history.update(session.now_ns)
-        event = find_event_to_explain(session.history, session.cursor.position)
+        event = find_event_to_explain(session.history, session.cursor.state)
         run_job(session.what_if_job(build_causal_chain(session.history.graph, event).first.id))
     else:
         session.intervene(action)

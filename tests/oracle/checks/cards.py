@@ -129,6 +129,6 @@ def check_arrows_of_shared_cards(sample: Sample) -> Iterator[str]:
 def check_explain_why(sample: Sample) -> Iterator[str]:
     """Check that once the user has done something, the explanation starts with an action."""
     history = sample.history
-    chain = build_causal_chain(history.graph, find_event_to_explain(history, sample.state.event_id))
+    chain = build_causal_chain(history.graph, find_event_to_explain(history, sample.state))
     if sample.world.applied and chain.root_kind != "done":
         yield f"“Explain why” explains {ev.get_event_kind(chain.last.body)} with the root {chain.root_kind}"

@@ -208,7 +208,7 @@ def can_lead_to(sample: Sample, cause: Event, effect: Event) -> bool:
 def check_lines(sample: Sample) -> Iterator[str]:
     """Check the explanation of each card, the one at the end of the run, and the reasons for entering GATHER."""
     history, timeline = sample.history, sample.world.timeline
-    event_ids = {step.event_id for step in history.steps} | {find_event_to_explain(history, sample.state.event_id)}
+    event_ids = {step.event_id for step in history.steps} | {find_event_to_explain(history, sample.state)}
     gathers = [event.id for event in sample.list_events(StateEntered) if event.body.state == "GATHER"]
     lines, arrows = {*gathers[:MAX_GATHERS]}, set()
     for chain in (build_causal_chain(history.graph, event_id) for event_id in sorted(event_ids)):

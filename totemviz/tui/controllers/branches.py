@@ -74,7 +74,7 @@ class BranchController:
         workspace, session = self.workspace, self.workspace.simulation
         workspace.pause()
         session.history.update(session.now_ns)
-        event = find_event_to_explain(session.history, workspace.state.event_id, workspace.picked_event_id)
+        event = find_event_to_explain(session.history, workspace.state, workspace.picked_event_id)
         chain = build_causal_chain(session.history.graph, event)
         if chain.root_kind != "done":
             workspace.show_notice("No fault or write caused this event, so there is no cause to remove.")

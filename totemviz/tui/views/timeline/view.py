@@ -137,7 +137,7 @@ class TimelineView(CanvasWidget, Navigable):
         is_same_run = self._scene is not None and self._scene.runs[0].history is history
         if known is not None and is_same_run and context.position in self._list_stops(known):
             return known
-        event_id = find_event_to_explain(history, context.position, context.picked_event_id)
+        event_id = find_event_to_explain(history, context.state, context.picked_event_id)
         if known is not None and is_same_run and max(line.event_id for line in known.lines) == event_id:
             return known
         chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
