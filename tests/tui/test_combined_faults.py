@@ -444,3 +444,10 @@ def test_a_card_has_no_single_time_if_its_nodes_are_most_of_a_second_apart() -> 
     step = next(step for step in history.steps if step.kind == "lock_regained")
     assert 900 * MS < step.spread_ns < SECOND
     assert step.is_spread
+
+
+def test_a_kill_that_outlasts_a_repaired_partition_is_another_cause_of_the_expiry() -> None:
+    faults = "partition nodes=2 at=5s", "kill node=2 process=corosync at=25s", "heal at=30s"
+    history = index_world(simulate(66, *faults).world)
+    causes = history.data.chain.get_latest("watchdog_expired").causes
+    assert [step.kind for step in causes] == ["watchdog_warned", "kill"]

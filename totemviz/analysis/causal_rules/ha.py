@@ -138,6 +138,16 @@ class HaRules(MembershipRules, WriteRules):
         earlier = self._find_earlier_obstacle(event.id, event.time_ns - silent_ns)
         return earlier or self._find_obstacle_to_writes(event, silent_ns)
 
+    def _also_watchdog_expired(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
+        """Find a kill of corosync or pmxcfs that has kept an LRM from regaining the lock that it had already lost."""
+        lost = self._find_previous(ev.LrmStateChanged, event.node, event)
+        if not self._is_simulated or lost < 0 or self.timeline[lost].body.new != "lost_agent_lock":
+            return
+        for key in ((daemon, event.node) for daemon in DAEMONS):
+            killed = self._find_latest(ev.ProcessKilled, [key], event, body.silent_s * SECOND)
+            if killed > max(lost, self._find_previous(ev.ProcessStarted, key, event)):
+                yield self.timeline[killed].cause
+
     def _find_earlier_obstacle(self, effect: int, updated_ns: int) -> Cause | None:
         """Find a blocked or failed pmxcfs that had stopped the watchdog's updates long before the event `effect`."""
         node = self.timeline[effect].node
