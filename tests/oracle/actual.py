@@ -182,6 +182,11 @@ class Actual(NamedTuple):
         return any(entry is None or entry.writer != self.nodeid for entry in entries)
 
     @property
+    def disarm_states(self) -> set[str]:
+        """How far HA is disarmed, according to the node's CRM and its copy of `ha/manager_status`."""
+        return {status.disarm.state for status in self.ha_statuses if status.disarm}
+
+    @property
     def holds_ha_lock(self) -> bool:
         """Whether the LRM's latest attempt to acquire or renew its lock succeeded."""
         lrm = self.host.ha._daemons.get("pve-ha-lrm")

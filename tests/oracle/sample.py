@@ -94,6 +94,13 @@ class Sample:
         events = [event for event in self.list_events(ev.NodeFenced, ev.NodeBooted) if event.node == nodeid]
         return bool(events) and isinstance(events[-1].body, ev.NodeFenced)
 
+    def is_ha_in_state(self, disarm_state: str) -> bool:
+        """Return whether HA is `disarming` or `disarmed`. If no pmxcfs runs, the last report of a master counts."""
+        if any(node.ha_statuses for node in self.actual.values()):
+            return any(disarm_state in node.disarm_states for node in self.actual.values())
+        changes = [event.body.new for event in self.list_events(ev.HaStateChanged) if event.body.subject == "stack"]
+        return changes[-1:] == [disarm_state]
+
     def is_shutting_down(self, nodeid: int) -> bool:
         """Return whether a node has had power ever since its shutdown began."""
         events = self.list_events(ev.Intervened, ev.NodeBooted)

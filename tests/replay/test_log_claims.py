@@ -432,3 +432,17 @@ def test_lock_is_not_shown_as_held_after_its_renewal_has_failed() -> None:
 def test_kernel_line_of_a_peer_does_not_confirm_a_removal() -> None:
     cards = draw_lanes(replay("00:00 pve2 kernel: igc nic0: NIC Link is Down", *ISOLATION))
     assert "loses its peers" in cards
+
+
+def test_logs_show_that_ha_is_disarmed_until_it_is_armed() -> None:
+    timeline = replay(
+        "00:00 pve1 pve-ha-lrm[8]: status change wait_for_agent_lock => active",
+        "00:10 pve1 pve-ha-crm[7]: got crm command: disarm-ha freeze",
+        "00:30 pve1 pve-ha-crm[7]: all LRMs disarmed, HA stack is now fully disarmed",
+        "00:30 pve1 pve-ha-crm[7]: HA stack fully disarmed, releasing CRM watchdog",
+        "02:00 pve1 pve-ha-crm[7]: got crm command: arm-ha",
+        "02:30 pve1 pve-ha-lrm[8]: status change wait_for_agent_lock => active",
+    )
+    assert "HA is disarmed" in draw_cluster(timeline, 60)
+    assert "disarmed" not in draw_cluster(timeline, 125)
+    assert "armed again" in draw_lanes(timeline)

@@ -451,3 +451,20 @@ def test_a_kill_that_outlasts_a_repaired_partition_is_another_cause_of_the_expir
     history = index_world(simulate(66, *faults).world)
     causes = history.data.chain.get_latest("watchdog_expired").causes
     assert [step.kind for step in causes] == ["watchdog_warned", "kill"]
+def run_crm_command(command: str, at_s: int) -> str:
+    return f'ha_manager node=1 command="crm-command {command}" at={at_s}s'
+
+
+@pytest.mark.parametrize("mode", ["freeze", "ignore"])
+def test_all_views_show_that_ha_is_disarmed_until_it_is_armed(mode: str) -> None:
+    faults = run_crm_command(f"disarm-ha {mode}", 5), "crash_guest node=2 at=45s", run_crm_command("arm-ha", 60)
+    session = simulate(55, *faults)
+    assert read_headline(session).startswith("HA is disarmed, so it doesn't fence nodes or recover guests. VM 120")
+    assert read_cluster(session).count("HA is disarmed") == 3
+    session.advance(45 * SECOND)
+    assert "disarmed" not in read_headline(session) + read_cluster(session)
+    arrows = list_arrows(index_world(session.world))
+    assert f"ha-manager disarm-ha {mode} > HA disarmed" in arrows
+    assert "ha-manager arm-ha > HA armed again" in arrows
+    for kind in ("guest_started", "lrm_state_changed"):
+        assert "crm-command arm-ha" in explain_last(session, kind).splitlines()[0]

@@ -145,10 +145,12 @@ def _get_intervention_keys(event: Event, body: ev.Intervened, _timeline: Timelin
     """Return the index keys of an intervention.
 
     One key is (action, VMID). The VMID is a string, which is empty if the intervention names no guest. The removal of
-    a guest's configuration file also has the guest's service ID as a key.
+    a guest's configuration file also has the guest's service ID as a key. `arm-ha` and `disarm-ha` are keys too.
     """
     vmid = re.search(r"\b\d{3,}\b", str(body.arguments.get("command") or body.arguments.get("vmid")))
     keys = "", body.action, (body.action, event.node), (body.action, vmid[0] if vmid else "")
+    if command := re.search(r"\b(?:dis)?arm-ha\b", str(body.arguments.get("command"))):
+        return *keys, command[0]
     return (*keys, guest) if (guest := find_removed_guest(body)) else keys
 
 
@@ -162,6 +164,8 @@ def _get_state_keys(event: Event, body: totem.StateEntered, _timeline: Timeline)
 
 
 def _get_ha_state_keys(_event: Event, body: ev.HaStateChanged, _timeline: Timeline) -> tuple[object, ...]:
+    if body.subject == "stack":
+        return "stack", ("stack", body.new)
     if (body.subject, body.old) == ("node", "fence"):
         return body.name, FENCED_NODE_KEY
     if body.subject == "node" and body.new in AVAILABILITY_STATES:

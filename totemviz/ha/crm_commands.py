@@ -77,6 +77,7 @@ def _disarm(manager: ManagerApi, mode: str) -> None:
         manager.host.report_ignored_command(f"disarm-ha {mode}", "not_needed")
         return
     log("info", f"got crm command: disarm-ha {mode}")
+    manager.host.report_state_change("stack", "", "armed", "disarming")
     for sid in sorted(manager.services) if mode == "ignore" else ():
         log("info", f"disarm: suspending HA tracking for service '{sid}'")
         manager.host.report_state_change("service", sid, manager.services[sid].state, "ignored")
@@ -90,6 +91,7 @@ def _arm(manager: ManagerApi, resources: dict[str, HaResource]) -> None:
         manager.host.report_ignored_command("arm-ha", "not_needed")
         return
     log("info", "got crm command: arm-ha")
+    manager.host.report_state_change("stack", "", disarm.state, "armed")
     for sid, service in sorted(manager.services.items()) if disarm.mode == "ignore" else ():
         if sid in resources and resources[sid].node != service.node:
             moved = f"'{service.node}' => '{resources[sid].node}' (changed while disarmed)"

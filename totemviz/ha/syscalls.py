@@ -34,18 +34,18 @@ class DaemonProcessApi(Protocol):
         """Write a message to syslog. A message with an empty level is dropped."""
 
     def report_state_change(
-        self, kind: Literal["daemon", "node", "service", "client", "lock"], name: str, old: str, new: str
+        self, kind: Literal["daemon", "node", "service", "stack", "client", "lock"], name: str, old: str, new: str
     ) -> None:
         """Tell the simulator that a state has changed, so that it can record an event in the timeline.
 
         Args:
-            kind: Whose state changed: this daemon, a node or service that the master tracks, a watchdog-mux client, or
-                a lock of this daemon.
-            name: The node name, service ID, client PID, or lock name. It is empty for the daemon itself.
+            kind: Whose state changed: this daemon, a node or service that the master tracks, the whole HA stack, a
+                watchdog-mux client, or a lock of this daemon.
+            name: The node name, service ID, client PID, or lock name. It is empty for the daemon and the stack.
             old: The previous state.
             new: The new state. A daemon's state is a key of its `STATES`, a node's is an `HaNodeState`, a service's is
                 a `ServiceState`, a client's is "heard", "silent", "expired", or "gone", and a lock's is "held",
-                "lost", or "released".
+                "lost", or "released". The stack's is "armed", "disarming", or "disarmed".
         """
 
     def report_ignored_command(self, command: str, reason: str) -> None:

@@ -267,8 +267,9 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     split_causes = bad_links if partitions and not any(link.cut for link in state.links.values()) else []
     if losses or repairs or split_causes:
         warnings = _shorten_forecasts(warnings)
+    disarmed = [*watchdog.report_disarmed_ha(state, now_ns)]
     if ring_problems:
-        return _order_ring_problems(state, now_ns, ring_problems, warnings, losses)
+        return [*_order_ring_problems(state, now_ns, ring_problems, warnings, losses), *disarmed]
     down, recovered = [*guests.report_guests_down(state, now_ns)], [*guests.report_recovered_guests(state, now_ns)]
     is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
     inquorate = [*quorum.report_nodes_without_quorum(state, now_ns)] or [*quorum.report_half_of_nodes(state, now_ns)]
@@ -288,6 +289,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *losses,
         *split_causes,
         *repairs,
+        *(each for each in disarmed if each.is_complete),
         *(each for each in broken if each.lack_locks),
         *(replace(each, is_brief=True, master=None) for each in clocks if is_fence_delayed),
         *partitions,
@@ -306,6 +308,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *down,
         *(recovered if down else ()),
         *watchdog.report_unarmed_watchdogs(state, now_ns),
+        *(each for each in disarmed if not each.is_complete),
         *guests.report_migrations(state),
         *(each for each in broken if not each.lack_locks),
         *(() if is_fence_delayed else clocks),

@@ -76,6 +76,8 @@ class ClusterData:
         """Whether the run has both scripted and user interventions."""
         self.sync_hang_ns: int | None = None
         """The virtual time of the latest membership in a log that never finishes synchronizing, if there is one."""
+        self.ha_stack = "armed"
+        """`disarming` or `disarmed` if HA is known to be in that state, and otherwise `armed`."""
         self.is_ha_overridden = False
         """Whether ha-manager was run or a service was restarted. Either can take effect much later, without notice."""
         self.qdevice: ev.QnetdConnectionsChanged | None = None

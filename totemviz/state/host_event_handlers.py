@@ -358,6 +358,8 @@ def on_lrm_state_changed(state: ClusterData, event: ev.Event, body: ev.LrmStateC
         node.ha_lock = _LOCK_BY_LRM_STATE.get(body.new, "")
         outdated_facts.apply_lrm_state(state, event, body)
     if body.new == "active":
+        if state.ha_stack == "disarmed":  # A log can omit the command that has armed HA again.
+            state.ha_stack = "armed"
         _infer_watchdog(state, event, "armed")
     elif body.new == "lost_agent_lock" and not state.is_simulated and node.watchdog and node.watchdog.reset_ns < 0:
         node.watchdog = None  # It is counting down, but the log doesn't show since when.
@@ -476,7 +478,7 @@ def on_guest_migration_failed(state: ClusterData, event: ev.Event, body: ev.Gues
 
 
 def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:
-    """Record the new HA state of a guest, of a node, or of the cluster resource manager (CRM) on the event's node.
+    """Record the new HA state of a guest, a node, the stack, or the cluster resource manager (CRM).
 
     A guest that was stopped on purpose keeps that state while HA fences, freezes, or ignores it.
     """
@@ -507,6 +509,16 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
             node.first_master_ns = event.time_ns
     elif body.subject == "node" and {body.old, body.new} & {*_MEMBER_STATES}:
         _record_node_state(state, event, body)
+    elif body.subject == "stack":
+        _record_stack_state(state, body)
+
+
+def _record_stack_state(state: ClusterData, body: ev.HaStateChanged) -> None:
+    """Record whether HA is disarmed. In a recording, that outdates each earlier sign of an armed watchdog."""
+    state.ha_stack = body.new
+    for node in state.nodes.values() if body.new == "disarmed" and not state.is_simulated else ():
+        if node.watchdog == ev.WatchdogChanged("armed"):
+            node.watchdog = None
 
 
 def _apply_guest_request(state: ClusterData, guest: GuestSnapshot, now_ns: int) -> None:

@@ -78,10 +78,10 @@ class NodeFenced(Observation, frozen=True, gc=False, tag="node_fenced"):
 
 
 class HaStateChanged(Observation, frozen=True, gc=False, tag="ha_state_changed"):
-    """The CRM on this node changed its own state or, as the master, that of a node or service.
+    """The CRM on this node changed its own state or, as the master, that of a node, a service, or all of HA.
 
-    `subject` is `crm`, `node`, or `service`. `name` is the node name or the service ID, such as `vm:100`. `old` and
-    `new` are the names of the two states.
+    `subject` is `crm`, `node`, `service`, or `stack`. `name` is the node name or the service ID, such as `vm:100`.
+    `old` and `new` are the names of the two states. The stack is `armed`, `disarming`, or `disarmed`.
     """
 
     subject: str = msgspec.field(name="what")

@@ -397,6 +397,8 @@ REPORTS: dict[str, Reporter] = {
     "NODES fenced": reported(ev.NodeFenced),
     "NODES HA lock (?:expires|has expired)": list_lock_expiries,
     "GUESTS config (?:moved|deleted|move requested|deletion requested)": list_config_removals,
+    "HA disarmed": reported(ev.HaStateChanged, lambda body, _: body.new == "disarmed"),
+    "HA armed again": reported(ev.HaStateChanged, lambda body, _: body.new == "armed"),
     "GUESTS in recovery": reported(ev.HaStateChanged, lambda body, _: body.new == "recovery"),
     "GUESTS kept stopped": reported(ev.HaStateChanged, lambda body, _: body.new == "request_stop"),
     "GUESTS HA error state": reported(ev.HaStateChanged, lambda body, _: body.new == "error"),

@@ -28,6 +28,7 @@ from totemviz.units import SECOND
 
 LRM, CRM, MUX = "pve-ha-lrm", "pve-ha-crm", "watchdog-mux"
 _SERVICES = "corosync", "pmxcfs", LRM
+_WATCHDOG_IN_USE = {"armed", "counting", "expired"}
 
 _NODES = r"(?P<nodes>[A-Z]\b(?:(?:, | and |–)[A-Z]\b)*)"
 _PLACEHOLDERS = {
@@ -439,6 +440,14 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The watchdogs? on <nodes> <is> broken": lambda claim: "broken" in claim.node.watchdog_states,
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))
+    ),
+    "HA is being disarmed, which isn't complete yet": lambda claim: claim.sample.is_ha_in_state("disarming"),
+    "HA is disarmed, but the watchdogs? on <nodes> <is> still armed": lambda claim: (
+        claim.sample.is_ha_in_state("disarmed") and claim.node.watchdog_states & _WATCHDOG_IN_USE
+    ),
+    "HA is disarmed, so it doesn't fence nodes or recover guests": lambda claim: (
+        claim.sample.is_ha_in_state("disarmed")
+        and not any(node.watchdog_states & _WATCHDOG_IN_USE for node in claim.sample.actual.values() if node.is_powered)
     ),
     # Guests that run
     "<guests> (?:runs|has instances) on <nodes> at the same time": lambda claim: (

@@ -34,6 +34,9 @@ _NODE_COMMAND = ("ha_manager", "")
 _HA_REQUEST_STATES = ("request_start", "request_start_balance", "request_stop", "migrate", "relocate")
 """The HA states of a guest in which the master waits for a node to carry out its request."""
 
+_SUSPENDED_STATES = ("freeze", "ignored")
+"""The HA states of the guests while HA is disarmed."""
+
 _HA_ROUTINE = (
     *(ev.WatchdogFed, ev.WriteStarted, ev.WriteFinished),
     *(ev.HaStateChanged, ev.LrmStateChanged, ev.GuestConfigPlaced),
@@ -63,6 +66,9 @@ class HaRules(MembershipRules, WriteRules):
 
     def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
         """Attribute a lost HA lock to a daemon that has exited and hasn't recovered yet, or to a ring fault."""
+        if (body.old, body.new) == ("wait_for_agent_lock", "active"):
+            armed = self._find_arming(event, self._find_previous(ev.LrmStateChanged, event.node, event))
+            return Cause(armed, "so") if armed >= 0 else None
         if body.new != "lost_agent_lock":
             return self._find_return_of_lock(event) if body.old == "lost_agent_lock" and body.new == "active" else None
         for daemon, exited in (("pmxcfs", pmxcfs.PmxcfsExited), ("corosync", corosync.DaemonExited)):
@@ -261,9 +267,31 @@ class HaRules(MembershipRules, WriteRules):
             return self._find_change_of_availability(event, body)
         if (body.subject, body.new) == ("crm", "master") and self._is_simulated:
             return Cause(self._find_end_of_master(event), "the manager lock can be taken")
-        if (body.subject, body.new) == ("service", "freeze"):
-            return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
-        return self._find_cause_of_guest_state(event, body) if body.subject == "service" else None
+        if body.subject == "stack":
+            return self._find_cause_of_stack_state(event, body)
+        if body.subject == "service":
+            return self._find_change_of_stack(event, body) or self._find_cause_of_guest_state(event, body)
+        return None
+
+    def _find_cause_of_stack_state(self, event: Event, body: ev.HaStateChanged) -> Cause:
+        if body.new == "disarmed":
+            return Cause(self._find_previous(ev.HaStateChanged, ("stack", "disarming"), event), "the LRMs are disarmed")
+        command = self._find_previous(ev.Intervened, "arm-ha" if body.new == "armed" else "disarm-ha", event)
+        return Cause(command, "the HA master reads the request")
+
+    def _find_change_of_stack(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
+        """Find the disarming that suspends a guest's HA state, or the arming that restores it."""
+        if (change := self._find_previous(ev.HaStateChanged, "stack", event)) < 0:
+            return None
+        if self.timeline[change].body.new != "armed":
+            return Cause(change, "so") if body.new in _SUSPENDED_STATES else None
+        is_first = change > self._find_previous(ev.HaStateChanged, body.name, event)
+        return Cause(change, "so") if is_first and body.old in _SUSPENDED_STATES else None
+
+    def _find_arming(self, event: Event, since_id: int) -> int:
+        """Return the ID of the event that armed HA again, if that happened after the event `since_id`, or else -1."""
+        armed = self._find_previous(ev.HaStateChanged, ("stack", "armed"), event)
+        return armed if armed > since_id else -1
 
     def _find_end_of_master(self, event: Event) -> int:
         """Return the ID of the event that made the previous HA master release its lock or stop renewing it, or -1."""
@@ -300,7 +328,7 @@ class HaRules(MembershipRules, WriteRules):
             yield self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
 
     def _also_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Iterator[int]:
-        """Find the reset that removed a simulated guest's node, and the quorum that the master needed to recover it."""
+        """Find the reset that removed a simulated guest's node, and the quorum or arming that its recovery needed."""
         if body.new != "recovery" or not self._is_simulated:
             return
         started = self._find_previous(ev.GuestStarted, body.name, event)
@@ -309,6 +337,8 @@ class HaRules(MembershipRules, WriteRules):
         reset = self._find_previous(ev.NodeFenced, self.timeline[started].node, event)
         if 0 <= started < reset < self._find_membership(event, lambda change: self.timeline[reset].node in change.left):
             yield reset  # The HA master recovers only the guests of a node that has left.
+        if (stop := self._find_previous(ev.GuestStopped, body.name, event)) > started:
+            yield self._find_arming(event, stop)
         if started >= 0 and lost > shared:
             verdicts = self._event_ids[corosync.QuorumChanged, event.node]
             yield from verdicts[bisect_right(verdicts, lost) :][:1]
@@ -332,6 +362,8 @@ class HaRules(MembershipRules, WriteRules):
         return Cause(latest, "the HA master no longer sees the node") if has_left else None
 
     def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
+        if body.new == "freeze":
+            return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
         if body.old == "fence":
             return Cause(self._find_previous(ev.HaStateChanged, FENCED_NODE_KEY, event), "so")
         if body.old == "recovery":

@@ -71,7 +71,10 @@ class HaSteps:
             step.guests = sorted(guest.name for guest in waiting if guest.home in (0, *step.nodes))
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
-        if (body.subject, body.new) == ("service", "recovery"):
+        if body.subject == "stack":
+            if body.new != "disarming":
+                self._chain.add(f"ha_{body.new}", event)
+        elif (body.subject, body.new) == ("service", "recovery"):
             self._chain.add("guest_recovered", event).add_guest(event, body.name)
         elif (body.old, body.new) == ("recovery", "request_stop") and self._data.is_simulation:
             self._chain.add("guest_kept_stopped", event).add_guest(event, body.name)

@@ -96,6 +96,16 @@ class WatchdogsNotArmed(Statement, frozen=True):
     nodes: tuple[int, ...]
 
 
+class HaDisarmed(Statement, frozen=True):
+    """A statement that HA is disarmed or, unless `is_complete`, is being disarmed.
+
+    `nodes` has the IDs of the nodes whose watchdogs are still armed, for example because they missed the command.
+    """
+
+    is_complete: bool
+    nodes: tuple[int, ...]
+
+
 class WatchdogsBroken(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` can't be fenced.
 
@@ -190,6 +200,14 @@ def report_unarmed_watchdogs(state: ClusterState, now_ns: int) -> Iterator[Watch
     idle = tuple(each for each in inquorate if read_watchdog(state.nodes[each], now_ns).state is WatchdogState.IDLE)
     if idle and not any(state.nodes[nodeid].is_starting(now_ns) for nodeid in idle):
         yield WatchdogsNotArmed(idle)
+
+
+def report_disarmed_ha(state: ClusterState, now_ns: int) -> Iterator[HaDisarmed]:
+    """Yield a statement if HA is disarmed, or is being disarmed."""
+    if state.ha_stack != "armed":
+        in_use = WatchdogState.ARMED, WatchdogState.COUNTING, WatchdogState.EXPIRED
+        armed = (nodeid for nodeid, node in state.nodes.items() if read_watchdog(node, now_ns).state in in_use)
+        yield HaDisarmed(state.ha_stack == "disarmed", tuple(armed))
 
 
 def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[ClocksSetBack]:

@@ -268,6 +268,7 @@ class _LineReader:
         self._links_down: defaultdict[str, set[tuple[int, int]]] = defaultdict(set)
         self._last_templates: dict[str, str] = {}
         self._guest_states: dict[str, str] = {}
+        self._stack_state = ""
 
     def read(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
         """Yield (body, whether it is inferred) for each event that a log entry states or implies."""
@@ -294,6 +295,10 @@ class _LineReader:
         elif entry.template in catalog.GUEST_RECOVERED:
             if self._guest_states.get(entry.values[0]) != "recovery":  # An excerpt can omit the state change.
                 yield ev.HaStateChanged("service", entry.values[0], "fence", "recovery"), False
+        elif stack_state := _read_stack_state(entry):
+            old, self._stack_state = self._stack_state, stack_state
+            if old != stack_state:  # Several lines say that HA is disarmed.
+                yield ev.HaStateChanged("stack", "", old, stack_state), False
         elif self._is_failed_renewal(entry):
             yield ev.HaLockChanged("lost"), False
         elif (body := _read_ha_line(entry)) is not None:
@@ -459,6 +464,13 @@ class _LineReader:
         """Return the members that weren't in the previous membership that the same node logged."""
         members = self._find_node_ids(ring.members or ())
         return tuple(node for node in members if node not in self._members.get(ring.host, members))
+
+
+def _read_stack_state(entry: LogEntry) -> str:
+    """Return `armed`, `disarming`, or `disarmed` if a line says that HA enters this state, or else ""."""
+    if entry.template in catalog.CRM_COMMAND:
+        return {"arm-ha": "armed", "disarm-ha": "disarming"}.get(entry.values[0].partition(" ")[0], "")
+    return "disarmed" if entry.template in catalog.HA_DISARMED else ""
 
 
 def _read_ha_line(entry: LogEntry) -> ev.Body | None:

@@ -324,8 +324,8 @@ class HaDaemons:
 
         Args:
             process: The process that made the change.
-            subject: The kind of thing that changed: `daemon` (the process itself), `node`, `service`, `lock`, or
-                `client` (a client of watchdog-mux).
+            subject: The kind of thing that changed: `daemon` (the process itself), `node`, `service`, `stack`,
+                `lock`, or `client` (a client of watchdog-mux).
             name: The name of the thing that changed. For a client, this is its process ID.
             old: The previous state.
             new: The new state.

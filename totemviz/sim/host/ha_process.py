@@ -82,7 +82,7 @@ class HaProcess:
             self._processes.record(self.last_event, Log(_LOG_LEVELS[level], self.daemon, text))
 
     def report_state_change(
-        self, kind: Literal["daemon", "node", "service", "client", "lock"], name: str, old: str, new: str
+        self, kind: Literal["daemon", "node", "service", "stack", "client", "lock"], name: str, old: str, new: str
     ) -> None:
         """Record that the daemon, or a node, service, watchdog client, or lock, went from the state `old` to `new`.
 

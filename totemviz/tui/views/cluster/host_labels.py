@@ -251,6 +251,8 @@ class HostLabels:
             return create_label("watchdog_broken", Tone.PROBLEM, "broken"), 0.0
         if (watchdog.risk and watchdog.is_inferred) or (is_countdown_implied and not watchdog.is_counting_down):
             return create_label("watchdog_not_updated", Tone.PROBLEM, "gets no updates (inferred)", "≈ no updates"), 0.0
+        if watchdog.state in (WatchdogState.UNKNOWN, WatchdogState.IDLE) and self._state.ha_stack == "disarmed":
+            return create_label("ha_disarmed", Tone.TEXT, "HA is disarmed", "disarmed", "off"), 0.0
         if watchdog.state is WatchdogState.UNKNOWN:
             return create_not_recorded_label(self._state), 0.0
         if watchdog.state is WatchdogState.IDLE:

@@ -128,6 +128,8 @@ class _SceneBuilder:
 
     def _is_ha_eventful(self, node: NodeScene) -> bool:
         """Return whether HA is disarmed, a renewal is late, or anything else is wrong that HA might react to."""
+        if node.watchdog.kind == "ha_disarmed":
+            return True
         if node.watchdog.kind == "watchdog_idle" and self._state.nodes[node.nodeid].lrm_state:
             guests = (guest for guest in self._state.guests.values() if node.nodeid in guest.runs_on)
             if any(guest.state in ("freeze", "ignored") for guest in guests):
