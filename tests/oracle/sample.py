@@ -94,6 +94,10 @@ class Sample:
         events = [event for event in self.list_events(ev.NodeFenced, ev.NodeBooted) if event.node == nodeid]
         return bool(events) and isinstance(events[-1].body, ev.NodeFenced)
 
+    def is_knet_link_down(self, nodeid: int, peer: int) -> bool:
+        """Return whether knet on each of two nodes considers its link to the other one down."""
+        return all(self.world.network.links[pair].knet_down_event >= 0 for pair in ((nodeid, peer), (peer, nodeid)))
+
     def is_ha_in_state(self, disarm_state: str) -> bool:
         """Return whether HA is `disarming` or `disarmed`. If no pmxcfs runs, the last report of a master counts."""
         if any(node.ha_statuses for node in self.actual.values()):

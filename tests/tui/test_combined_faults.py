@@ -429,7 +429,7 @@ def test_headline_says_that_a_new_membership_waits_for_the_qdevice() -> None:
 
 
 def test_a_late_update_is_shown_while_a_one_way_cut_keeps_the_membership_changing() -> None:
-    assert draw(simulate(45, "partition_one_way source=3 target=1 at=20s"), 120, 26).count("update is overdue") == 2
+    assert draw(simulate(30, "partition_one_way source=1 target=2 at=20s"), 120, 26).count("update is overdue") == 1
 
 
 def test_a_write_that_a_split_brain_loses_is_traced_to_the_forced_quorum() -> None:
@@ -468,3 +468,15 @@ def test_all_views_show_that_ha_is_disarmed_until_it_is_armed(mode: str) -> None
     assert "ha-manager arm-ha > HA armed again" in arrows
     for kind in ("guest_started", "lrm_state_changed"):
         assert "crm-command arm-ha" in explain_last(session, kind).splitlines()[0]
+
+
+@pytest.mark.parametrize("nodes", [3, 5])
+def test_majority_that_cannot_form_after_a_one_way_cut_is_warned(nodes: int) -> None:
+    session = simulate(45, "partition_one_way source=1 target=2 at=20s", nodes=nodes)
+    assert len(forecast_fencing(session.cursor.state, session.cursor_time_ns)) == nodes
+
+
+def test_one_way_cut_takes_the_link_down_in_both_directions() -> None:
+    session = simulate(30, "partition_one_way source=1 target=2 at=20s")
+    assert "cut A → B, so knet link down both ways" in read_cluster(session)
+    assert "no link to A" in read_timeline(session)

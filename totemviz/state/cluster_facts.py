@@ -15,7 +15,7 @@ from totemviz.state.node import NodeSnapshot
 from totemviz.state.outdated_facts import SAME_MOMENT_NS
 from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_rings
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import count_votes, is_cut_off
+from totemviz.state.votes import count_votes, is_cut_off, is_link_down_both_ways
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
@@ -314,7 +314,9 @@ class _Network:
         return _LINKS_UP
 
     def _find_cut_direction(self, nodeid: int, peers: tuple[int, ...]) -> str:
-        """Return `to` or `from` if a node's links with these peers are cut only in that direction, or else ""."""
+        """Return `to` or `from` if a node's links with these peers fail only in that direction, or else ""."""
+        if all(is_link_down_both_ways(self._state, nodeid, peer) for peer in peers):
+            return ""
         cut = {pair for pair, link in self._state.links.items() if link.cut}
         is_outgoing = any((nodeid, peer) in cut for peer in peers)
         is_incoming = any((peer, nodeid) in cut for peer in peers)

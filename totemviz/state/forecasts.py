@@ -16,7 +16,13 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, get_qdevice_wait_ns, has_degraded_link
+from totemviz.state.votes import (
+    can_keep_quorum,
+    find_unreachable_peers,
+    get_qdevice_wait_ns,
+    has_degraded_link,
+    has_partial_cut,
+)
 from totemviz.state.watchdog import (
     FenceCause,
     Watchdog,
@@ -166,10 +172,13 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
     """Return a forecast for each node whose watchdog is counting down, with the earliest reset first.
 
     The rounds of the nodes are seconds apart. A node whose watchdog gets no updates for the same reason is included
-    before its update is overdue, so that it doesn't look safe. Nodes that are likely to survive are omitted.
+    before its update is overdue, so that it doesn't look safe. Nodes that are likely to survive are omitted. After
+    a partial cut, even a majority can fail to form a membership in time, so each of its late updates counts.
     """
     watchdogs = {nodeid: read_watchdog(node, now_ns) for nodeid, node in state.nodes.items()}
     causes = {dog.cause for dog in watchdogs.values()}
+    if any(causes) and state.is_simulated and has_partial_cut(state):
+        causes.add(FenceCause.NO_MEMBERSHIP)
     forecasts = [
         _forecast_reset(state, nodeid, dog, cause)
         for nodeid, dog in watchdogs.items()
@@ -185,7 +194,8 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
 def _is_in_sound_majority(state: ClusterState, nodeid: int) -> bool:
     """Return whether a simulated node reaches enough votes over reliable links to outlast a membership change."""
     reachable = state.nodes.keys() - find_unreachable_peers(state, nodeid)
-    return state.is_simulated and can_keep_quorum(state, nodeid) and not has_degraded_link(state, reachable)
+    is_reliable = not (has_degraded_link(state, reachable) or has_partial_cut(state))
+    return state.is_simulated and can_keep_quorum(state, nodeid) and is_reliable
 
 
 def _is_ready_to_disarm(state: ClusterState, nodeid: int) -> bool:

@@ -134,8 +134,23 @@ def can_keep_reforming(state: ClusterState) -> bool:
 
     That is the case if links are degraded, or if the cuts don't split the nodes cleanly, as with a one-way cut.
     """
+    return has_partial_cut(state) or has_degraded_link(state, set(state.nodes))
+
+
+def has_partial_cut(state: ClusterState) -> bool:
+    """Return whether links between nodes are cut in a way that doesn't split the nodes cleanly."""
     has_cuts = any(link.cut and 0 not in pair for pair, link in state.links.items())
-    return (has_cuts and not list_network_partitions(state)) or has_degraded_link(state, set(state.nodes))
+    return has_cuts and not list_network_partitions(state)
+
+
+def is_link_down_both_ways(state: ClusterState, nodeid: int, peer: int) -> bool:
+    """Return whether knet on both nodes has marked all links between them as down, so that only pings are sent.
+
+    A one-way cut leads to this too, because it stops the pings of one node and the answers to those of the other.
+    """
+    reports = {key: event.body for key, event in state.host_links.items() if {*key[:2]} == {nodeid, peer}}
+    is_down = all(getattr(report, "change", "") == "down" for report in reports.values())
+    return is_down and {key[0] for key in reports} == {nodeid, peer}
 
 
 def find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:

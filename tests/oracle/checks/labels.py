@@ -301,7 +301,12 @@ def is_forming(shown: Shown) -> bool:
 
 def is_cut_off(shown: Shown) -> bool:
     incoming, outgoing = shown.node.list_links(outgoing=False), shown.node.list_links(outgoing=True)
-    return all(incoming[peer].cut and outgoing[peer].cut != ("one-way" in shown.text) for peer in shown.value)
+    is_one_way = "one-way" in shown.text or "both ways" in shown.text
+    if "both ways" in shown.text and not all(
+        shown.sample.is_knet_link_down(shown.node.nodeid, each) for each in shown.value
+    ):
+        return False
+    return all(incoming[peer].cut and outgoing[peer].cut != is_one_way for peer in shown.value)
 
 
 def blames_right_links(field: str) -> Callable[[Shown], bool]:

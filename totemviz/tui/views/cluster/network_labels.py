@@ -18,6 +18,7 @@ from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup
 from totemviz.state.votes import count_qdevice_votes, is_connected_to_qdevice, list_unlinked_peers
+from totemviz.state.votes import is_link_down_both_ways
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.node_glyphs import format_node_set
 from totemviz.tui.drawing.palette import Tone
@@ -248,6 +249,9 @@ class NetworkLabels:
         else:
             direction = f"{peers} → {format_node(state, nodeid)}"
             wordings = [f"✕ one-way cut {direction}", f"✕ cut {direction}", "✕ one-way"]
+            if all(is_link_down_both_ways(state, nodeid, source) for source in sources):
+                wordings = [f"✕ cut {direction}, so knet link down both ways", f"✕ cut {direction}, down both ways"]
+                wordings += [f"✕ no link to {peers}", f"✕ to {peers}", "✕ link down"]
         return create_label("link_cut", Tone.PROBLEM, *wordings, value=tuple(sources))
 
     def label_redundant_links(self, configured: Sequence[int]) -> tuple[Label, ...]:
