@@ -171,6 +171,16 @@ def measure_lock_age_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
     return now_ns + LOCK_EXPIRY_NS - free_ns
 
 
+def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
+    """Return how much of a missing node's fence delay has passed, or -1 if that isn't known or the delay is over."""
+    master, seen_ns = find_master(_find_quorate_partition(state, now_ns)), state.nodes[nodeid].ha_last_seen_ns
+    if master is None or seen_ns < max(
+        0, master.crm_since_ns - SECOND, master.clock_jumped_ns, master.clock_set_back_ns
+    ):
+        return -1
+    return now_ns - seen_ns if now_ns - seen_ns < FENCE_DELAY_S * SECOND else -1
+
+
 def _find_lasting_obstacle(
     state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]
 ) -> RecoveryObstacle | None:

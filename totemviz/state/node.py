@@ -209,6 +209,8 @@ class NodeSnapshot(msgspec.Struct):
     """
     ha_offline_since_ns: int = -1
     """When the HA master noticed that the node is offline, or -1 if it considers the node to be online."""
+    ha_last_seen_ns: int = -1
+    """When the HA master last saw a missing node online, which began the fence delay, or -1 if that isn't known."""
     fenced_ns: int = -1
     clock_ahead_ns: int = 0
     clock_jumped_ns: int = -1

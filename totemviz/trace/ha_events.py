@@ -77,17 +77,19 @@ class NodeFenced(Observation, frozen=True, gc=False, tag="node_fenced"):
     is_assumed: bool = False
 
 
-class HaStateChanged(Observation, frozen=True, gc=False, tag="ha_state_changed"):
+class HaStateChanged(Observation, frozen=True, gc=False, omit_defaults=True, tag="ha_state_changed"):
     """The CRM on this node changed its own state or, as the master, that of a node, a service, or all of HA.
 
     `subject` is `crm`, `node`, `service`, or `stack`. `name` is the node name or the service ID, such as `vm:100`.
-    `old` and `new` are the names of the two states. The stack is `armed`, `disarming`, or `disarmed`.
+    `old` and `new` are the names of the two states. The stack is `armed`, `disarming`, or `disarmed`. For a node
+    that becomes `unknown`, `absent_s` is the time since the master last saw it online, or -1 if that isn't known.
     """
 
     subject: str = msgspec.field(name="what")
     name: str
     old: str
     new: str
+    absent_s: int = -1
 
     @property
     def is_maintenance(self) -> bool:

@@ -41,8 +41,8 @@ _PLACEHOLDERS = {
 }
 
 _FENCE_DELAY = "gives <nodes> a minute to return"
-_MISSING_MINUTE = "waits until <nodes> <has> been missing for a minute"
-_AND_LOCKS = " and (?:waits for|until) (?:its HA lock|their HA locks) (?:to expire|expires?)"
+_MISSING_MINUTE = r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> so far\))?"
+_AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"
 
 
 class Claim(NamedTuple):
@@ -52,6 +52,8 @@ class Claim(NamedTuple):
     node: Actual
     guest: str
     seconds: int
+    low_s: int = -1
+    """The lower end of a range that ends at `seconds`, or -1."""
 
     @property
     def quorate(self) -> list[Actual]:
@@ -163,10 +165,17 @@ def is_master_missing(claim: Claim) -> bool:
 
 
 def is_in_fence_delay(claim: Claim) -> bool:
-    """Return whether a master has seen the node, or has taken over, within the fence delay and two rounds."""
+    """Return whether a master has seen the node, or has taken over, within the fence delay and two rounds.
+
+    If the sentence has a time, it must match the master's own count, which is in whole seconds.
+    """
     name = claim.node.host.info.name
     masters = [node.get_ha_daemon(CRM) for node in claim.quorate if node.is_ha_master]
     seen_s = [(crm, crm.manager.nodes._last_online_s.get(name) if crm.manager else None) for crm in masters]
+    if claim.seconds >= 0:
+        low_s = claim.seconds if claim.low_s < 0 else claim.low_s
+        counts_s = (crm.host.now_s - time_s for crm, time_s in seen_s if time_s is not None)
+        return any(low_s <= count_s <= claim.seconds + 1 <= 60 for count_s in counts_s)
     return any(time_s is None or crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
 
 
@@ -569,9 +578,11 @@ def is_sentence_true(sentence: str, statement: Statement, sample: Sample) -> boo
             )
             named = [f"{kind.lower()}:{vmid}" for kind, vmid in re.findall(r"(VM|CT) (\d+)", words.get("guests", ""))]
             listed = [guest if isinstance(guest, str) else guest[0] for guest in getattr(statement, "guests", ("",))]
-            seconds = int(words.get("seconds") or -1)
+            seconds, low_s = (int(words.get(key) or -1) for key in ("seconds", "low"))
             claims = (
-                Claim(sample, sample.actual[node], guest, seconds) for node in nodeids for guest in named or listed
+                Claim(sample, sample.actual[node], guest, seconds, low_s)
+                for node in nodeids
+                for guest in named or listed
             )
             uses_lock = (
                 all(sample.actual[node].get_ha_daemon(LRM) for node in nodeids) if words.get("no_renewal") else True

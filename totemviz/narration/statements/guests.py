@@ -13,6 +13,7 @@ from totemviz.state.guest_recovery import (
     RecoveryObstacle,
     classify_guest,
     find_guest_wait,
+    measure_fence_delay_ns,
     measure_lock_age_ns,
 )
 from totemviz.trace import events as ev
@@ -65,6 +66,7 @@ class GuestsWaiting(Statement, frozen=True):
         are_all: Whether no other guest is down, so the guests don't have to be named again.
         lock_ages_ns: The ages of the HA locks that the master waits for, if the downtime doesn't imply them.
         are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
+        missing_ns: How much of `FENCE_DELAY` has passed for each node, or () if that isn't known for all of them.
         unless: What could delay that.
     """
 
@@ -75,6 +77,7 @@ class GuestsWaiting(Statement, frozen=True):
     are_all: bool
     lock_ages_ns: tuple[int, ...] = ()
     are_locks_valid: bool = False
+    missing_ns: tuple[int, ...] = ()
     unless: Condition = Condition.MEMBERSHIP_CHANGES
 
 
@@ -178,7 +181,13 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
             measure_lock_age_ns(state, nodeid, now_ns) < LOCK_EXPIRY_NS for nodeid in nodeids
         )
         are_all = len(names) == len(waits)
-        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid)
+        missing_ns = _list_fence_delays(state, nodeids, now_ns) if obstacle is RecoveryObstacle.FENCE_DELAY else ()
+        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid, missing_ns)
+
+
+def _list_fence_delays(state: ClusterState, nodeids: list[int], now_ns: int) -> tuple[int, ...]:
+    delays_ns = tuple(measure_fence_delay_ns(state, nodeid, now_ns) for nodeid in nodeids)
+    return delays_ns if min(delays_ns) >= 0 else ()
 
 
 def _get_circumstances(state: ClusterState, wait: GuestWait) -> object:

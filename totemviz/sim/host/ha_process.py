@@ -18,8 +18,8 @@ _LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": Log
 ExitCallback: TypeAlias = Callable[[EventId], None]
 """Called with the ID of the event at which a process exited."""
 
-StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str], None]
-"""Called with a process, the kind and the name of the object whose state changed, and the old and new states."""
+StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str, int], None]
+"""Called with a process, and the arguments of its `report_state_change` call."""
 
 
 class HaProcess:
@@ -82,13 +82,18 @@ class HaProcess:
             self._processes.record(self.last_event, Log(_LOG_LEVELS[level], self.daemon, text))
 
     def report_state_change(
-        self, kind: Literal["daemon", "node", "service", "stack", "client", "lock"], name: str, old: str, new: str
+        self,
+        kind: Literal["daemon", "node", "service", "stack", "client", "lock"],
+        name: str,
+        old: str,
+        new: str,
+        absent_s: int = -1,
     ) -> None:
         """Record that the daemon, or a node, service, watchdog client, or lock, went from the state `old` to `new`.
 
         `name` is the node name, service ID, client PID, or lock name. It is empty for the daemon itself.
         """
-        self._on_state_change(self, kind, name, old, new)
+        self._on_state_change(self, kind, name, old, new, absent_s)
 
     def report_ignored_command(self, command: str, reason: str) -> None:
         """Record that the HA master has ignored a command. For the arguments, see `HaCommandIgnored`."""
