@@ -197,7 +197,7 @@ def test_a_consensus_timeout_is_not_quoted_if_another_one_expires_much_earlier()
 def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:
     session = simulate(30, "restart_service node=2 process=pmxcfs downtime=35s at=5s", nodes=3)
     assert "the restart ends before the deadline" in read_headline(session)
-    assert re.search(r"B has \d+ s left", read_cluster(session))
+    assert re.search(r"expires in \d+ s", read_cluster(session))
 
 
 def test_headline_warns_that_quorum_can_return_too_late() -> None:
@@ -480,3 +480,9 @@ def test_one_way_cut_takes_the_link_down_in_both_directions() -> None:
     session = simulate(30, "partition_one_way source=1 target=2 at=20s")
     assert "cut A → B, so knet link down both ways" in read_cluster(session)
     assert "no link to A" in read_timeline(session)
+
+
+def test_time_to_act_ends_when_the_watchdog_expires() -> None:
+    assert "expires in 28 s" in read_cluster(simulate(50, "pause node=3 process=pmxcfs duration=40s at=20s"))
+    headline = read_headline(simulate(22, "power_loss node=1 at=20s", "power_loss node=2 at=20s"))
+    assert "fence C in 68 s unless C renews its HA lock within 56 s" in headline

@@ -9,7 +9,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, Outcome
 from totemviz.units import SECOND
 
-_EXPIRY_MARGIN_NS = SECOND
+EXPIRY_MARGIN_NS = SECOND
 """watchdog-mux counts whole seconds, so an update isn't certain to be accepted in the last second before the expiry."""
 
 _IN_TIME = "in time"
@@ -100,7 +100,7 @@ def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
     lead_ns = min(forecast.lead_ns for forecast in forecasts)
     if not lead_ns:
         return _IN_TIME
-    lead_ns += _EXPIRY_MARGIN_NS
+    lead_ns += EXPIRY_MARGIN_NS
     if max(forecast.latest_ns for forecast in forecasts) - lead_ns - now_ns < SECOND:
         return "immediately"
     return f"within {format_time_left(forecasts, now_ns + lead_ns)}"

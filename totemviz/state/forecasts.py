@@ -324,7 +324,9 @@ def forecast_fencing_after(state: ClusterState, quorum_loss: Forecast, now_ns: i
     reset_ns = get_reset_without_locks_ns(node, node.watchdog, now_ns)
     if reset_ns != node.watchdog.reset_ns and find_process_stall(node, "pmxcfs", now_ns):
         return None  # The time depends on whether pmxcfs answers the CRM before its watchdog expires.
-    reset = Forecast(Outcome.FENCED, quorum_loss.node, reset_ns, Condition.LOCK_IS_RENEWED)
+    reset = Forecast(
+        Outcome.FENCED, quorum_loss.node, reset_ns, Condition.LOCK_IS_RENEWED, lead_ns=RESET_AFTER_EXPIRY_S * SECOND
+    )
     return _allow_for_disarming(node, reset) if reset_ns >= 0 else None
 
 

@@ -122,6 +122,10 @@ def shows_countdown(shown: Shown) -> bool:
     """Return whether the watchdog is counting down. `checks.forecasts` compares the deadline with the reset."""
     is_named = f" {shown.sample.scene.nodes[shown.node.nodeid].short_name} " in f" {shown.text}"
     is_counting = bool(shown.node.watchdog_states & {"counting", "expired"}) or is_not_updated(shown.node)
+    if shown.text.startswith("expires"):  # Only an update within 60 s of the previous one is certain to count.
+        host = shown.node.host
+        wall_ns, updates_ns = host.processes.clock.read_ns(shown.sample.now_ns), host.ha.watchdog._updates_ns.values()
+        return is_counting and shown.numbers[-1] in [(60 * SECOND + each - wall_ns) // SECOND for each in updates_ns]
     return is_counting and is_named and shown.numbers[-1] == shown.value // SECOND
 
 

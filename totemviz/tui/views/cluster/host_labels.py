@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from totemviz.narration.forecast_text import EXPIRY_MARGIN_NS
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node, format_seconds
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
@@ -138,7 +139,7 @@ class HostLabels:
         self._nodeid, self._watched = node.info.nodeid, watched
         self._watchdog = read_watchdog(node, now_ns)
         self._threat = explain_late_update(node, now_ns) if forecast else self._watchdog.cause
-        self._is_repair_early = forecast is not None and forecast.is_repair_early
+        self._early_repair = forecast if forecast is not None and forecast.is_repair_early else None
         self._pmxcfs_stall = find_process_stall(node, "pmxcfs", now_ns)
         step = state.write_step
         self._step = step if step and step.node == self._nodeid and now_ns == state.time_ns else None
@@ -260,14 +261,7 @@ class HostLabels:
         left_ns = watchdog.get_left_ns(self._now_ns)
         share = max(0.0, 1 - left_ns / FULL_COUNTDOWN_NS) if watchdog.reset_ns >= 0 else 0.0
         if self._threat:
-            left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
-            wordings = (
-                [f"{name} has {left} left"]
-                if self._is_repair_early
-                else [f"fences {name} in {left}", f"fence in {left}"]
-            )
-            wordings += [f"{left} left", left]
-            return create_label("watchdog_fences", Tone.PROBLEM, *wordings, value=left_ns), share
+            return self._label_countdown(left_ns), share
         if watchdog.risk:
             return create_label("watchdog_at_risk", Tone.PROBLEM, "gets no updates", "no updates", "at risk"), share
         status = read_watchdog_fact(self._state, self._node, self._now_ns).status
@@ -278,6 +272,18 @@ class HostLabels:
             return create_label("watchdog_overdue", Tone.PROBLEM, "update is overdue", "overdue"), share
         wordings = ["armed, updates unknown"] if self._state.is_from_logs else []
         return create_label("watchdog_armed", Tone.FAINT, *wordings, "armed"), share
+
+    def _label_countdown(self, left_ns: int) -> Label:
+        """Return the time until the reset or, if the fault ends early, the time in which an update still counts."""
+        left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
+        if self._early_repair is None:
+            wordings = [f"fences {name} in {left}", f"fence in {left}"]
+        elif self._early_repair.lead_ns:
+            left = format_seconds(max(0, left_ns - self._early_repair.lead_ns - EXPIRY_MARGIN_NS))
+            wordings = [f"expires in {left}"]
+        else:
+            wordings = [f"{name} has {left} left"]
+        return create_label("watchdog_fences", Tone.PROBLEM, *wordings, f"{left} left", left, value=left_ns)
 
     def label_feed(self) -> Label:
         """Return the label for the line from the watchdog to the HA lock, or `NO_LABEL` if the watchdog is idle."""
