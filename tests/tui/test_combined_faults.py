@@ -486,3 +486,11 @@ def test_time_to_act_ends_when_the_watchdog_expires() -> None:
     assert "expires in 28 s" in read_cluster(simulate(50, "pause node=3 process=pmxcfs duration=40s at=20s"))
     headline = read_headline(simulate(22, "power_loss node=1 at=20s", "power_loss node=2 at=20s"))
     assert "fence C in 68 s unless C renews its HA lock within 56 s" in headline
+
+
+def test_node_keeps_its_copy_of_the_lock_in_a_split_brain() -> None:
+    session = simulate(135, "partition nodes=3 at=20s", "expected_votes node=3 votes=1 at=35s")
+    for _ in range(15):
+        session.advance(SECOND)
+        assert session.cursor.state.nodes[3].ha_lock == "held"
+    assert any("C HA lock taken by other side" in arrow for arrow in list_arrows(index_world(session.world)))

@@ -628,9 +628,9 @@ def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmM
 
 
 def on_lock_expired(state: ClusterData, event: ev.Event, body: pmxcfs.LockExpired) -> None:
-    """If the expired lock is a node's HA lock, mark it as expired. Ignore other locks."""
+    """If the expired lock is a node's HA lock, mark it as expired. In a split brain, the node keeps its own copy."""
     for node in state.nodes.values():
-        if body.path == f"priv/lock/{node.ha_lock_name}":
+        if body.path == f"priv/lock/{node.ha_lock_name}" and not node.has_quorum_without(event.node):
             node.ha_lock_renewed_ns = -1
             if state.is_from_logs and node.state == "SILENT":  # An armed watchdog would have expired long ago.
                 node.watchdog = None

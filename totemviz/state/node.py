@@ -495,6 +495,10 @@ class NodeSnapshot(msgspec.Struct):
         self.clock_set_back_ns = event.time_ns if step_ns < 0 else self.clock_set_back_ns
         self.clock_ahead_ns = body.ahead_ns
 
+    def has_quorum_without(self, nodeid: int) -> bool:
+        """Return whether the node is in a quorate membership that doesn't include the node with the ID `nodeid`."""
+        return bool(self.quorate and self.state == "OPERATIONAL" and self.members) and nodeid not in self.members
+
     def has_clock_jumped(self, now_ns: int) -> bool:
         """Return whether the clock was set forward within the watchdog's timeout before the virtual time `now_ns`."""
         return self.clock_jumped_ns >= max(0, now_ns - CLIENT_TIMEOUT_S * SECOND)

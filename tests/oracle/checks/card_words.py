@@ -187,7 +187,8 @@ def list_partitions(sample: Sample, words: re.Match[str]) -> list[Report]:
 def list_lock_expiries(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List when an HA lock was found expired. It “expires” only if that is at most a few rounds after 120 s."""
     paths = {f"priv/lock/ha_agent_{node.host.info.name}_lock": nodeid for nodeid, node in sample.actual.items()}
-    events = (event for event in sample.list_events(pmxcfs.LockExpired) if event.body.age_s <= 150 or "has" in words[0])
+    is_timely = words[0].endswith("expires")
+    events = (event for event in sample.list_events(pmxcfs.LockExpired) if event.body.age_s <= 150 or not is_timely)
     return [Report(event.time_ns, (paths.get(event.body.path, 0),)) for event in events]
 
 
@@ -396,6 +397,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES watchdog updates stop": reported(ev.WatchdogExpired, lambda body, _: not body.silent_s),
     "NODES fenced": reported(ev.NodeFenced),
     "NODES HA lock (?:expires|has expired)": list_lock_expiries,
+    "NODES HA lock taken by other side": list_lock_expiries,
     "GUESTS config (?:moved|deleted|move requested|deletion requested)": list_config_removals,
     "HA disarmed": reported(ev.HaStateChanged, lambda body, _: body.new == "disarmed"),
     "HA armed again": reported(ev.HaStateChanged, lambda body, _: body.new == "armed"),

@@ -147,6 +147,16 @@ def shows_lock_age(shown: Shown) -> bool:
     return abs(shown.sample.now_ns - renewed_ns - shown.value) < SECOND
 
 
+def has_lock_expired(shown: Shown) -> bool:
+    """Return whether the node's HA lock is gone. In a split brain, only the copy in the node's partition counts."""
+    node, pmxcfs = shown.node, shown.node.host.pmxcfs
+    own = pmxcfs and pmxcfs.memdb.lookup(f"priv/lock/ha_agent_{node.host.info.name}_lock")
+    is_split = node.is_operational and node.quorum_verdicts == {True} and len(node.ring.members) < len(shown.running)
+    if is_split and node.holds_ha_lock and own and own.writer == node.nodeid and not node.is_blocked("pmxcfs"):
+        return False
+    return not node.holds_ha_lock or node.is_lock_taken_away or was_unlocked(shown)
+
+
 def was_unlocked(shown: Shown) -> bool:
     """Return whether the last change of the node's HA lock was its removal, even by a pmxcfs that has since stopped."""
     path = f"priv/lock/ha_agent_{shown.node.host.info.name}_lock"
@@ -408,7 +418,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "lock_renewed lock_overdue": shows_lock_age,
     "lock_free lock_lost": lambda shown: not shown.node.holds_ha_lock,
     "lock_not_renewed": lambda shown: not shown.node.holds_ha_lock and not shown.node.has_lost_ha_lock,
-    "lock_expired": lambda shown: not shown.node.holds_ha_lock or shown.node.is_lock_taken_away or was_unlocked(shown),
+    "lock_expired": has_lock_expired,
     # Writes
     "client_waits fuse_call write_running": lambda shown: any(node.is_writing for node in shown.nodes),
     "write": lambda shown: shown.sample.was_written(shown.label.wordings[-1]) and not is_mistakable(shown),
