@@ -594,3 +594,16 @@ def test_views_match_a_command_that_is_discarded_during_a_migration() -> None:
     migrate = "action=migrate_guest node=1 vmid=110 target="
     run = make_run(35, (5, "Run any", 1, f"{migrate}2"), (15, "Run any", 1, f"{migrate}3"))
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("duration_s", "first", "second"),
+    [
+        (75, 'ha_manager command="crm-command disarm-ha freeze"', "power_loss node=2"),
+        (200, "partition nodes=3", "expected_votes node=3 votes=1"),
+    ],
+)
+def test_views_match_ha_that_does_not_fence(duration_s: int, first: str, second: str) -> None:
+    run = make_run(duration_s, (5, "Run any", 1, f"action={first}"), (40, "Run any", 1, f"action={second}"))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []

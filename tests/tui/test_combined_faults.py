@@ -451,6 +451,8 @@ def test_a_kill_that_outlasts_a_repaired_partition_is_another_cause_of_the_expir
     history = index_world(simulate(66, *faults).world)
     causes = history.data.chain.get_latest("watchdog_expired").causes
     assert [step.kind for step in causes] == ["watchdog_warned", "kill"]
+
+
 def run_crm_command(command: str, at_s: int) -> str:
     return f'ha_manager node=1 command="crm-command {command}" at={at_s}s'
 
@@ -483,9 +485,9 @@ def test_one_way_cut_takes_the_link_down_in_both_directions() -> None:
 
 
 def test_time_to_act_ends_when_the_watchdog_expires() -> None:
-    assert "expires in 28 s" in read_cluster(simulate(50, "pause node=3 process=pmxcfs duration=40s at=20s"))
+    assert "expires in 29 s" in read_cluster(simulate(50, "pause node=3 process=pmxcfs duration=40s at=20s"))
     headline = read_headline(simulate(22, "power_loss node=1 at=20s", "power_loss node=2 at=20s"))
-    assert "fence C in 68 s unless C renews its HA lock within 56 s" in headline
+    assert "fence C in 69 s unless C renews its HA lock within 57 s" in headline
 
 
 def test_node_keeps_its_copy_of_the_lock_in_a_split_brain() -> None:

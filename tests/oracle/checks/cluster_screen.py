@@ -29,8 +29,10 @@ def find_false_words(sample: Sample, nodeid: int, text: str) -> Iterator[str]:
     claims = {
         r"\boffline|\bfenced|\brebooting": not node.is_powered,
         r"no quorum|read-only": False in node.quorum_verdicts,
-        r"fences? (\w+ )?in|\d s left": bool(node.watchdog_states & {"counting", "expired"}) or is_not_updated(node),
-        r"(?<!not )armed": "armed" in node.watchdog_states,
+        r"(fences?|expires) (\w+ )?in|\d s left": bool(node.watchdog_states & {"counting", "expired"})
+        or is_not_updated(node),
+        r"(?<!not )\barmed": "armed" in node.watchdog_states,
+        r"disarmed": "idle" in node.watchdog_states and sample.is_ha_in_state("disarmed"),
         r"broken": "broken" in node.watchdog_states,
         r"\bhung": node.is_disk_hung,
         r"(?<!%) twice|\d{3}×\d": any(len(sample.find_guest_nodes(guest)) > 1 for guest in node.guests),

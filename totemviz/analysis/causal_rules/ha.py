@@ -269,9 +269,14 @@ class HaRules(MembershipRules, WriteRules):
             return Cause(self._find_end_of_master(event), "the manager lock can be taken")
         if body.subject == "stack":
             return self._find_cause_of_stack_state(event, body)
-        if body.subject == "service":
-            return self._find_change_of_stack(event, body) or self._find_cause_of_guest_state(event, body)
-        return None
+        return self._find_cause_of_service_state(event, body) if body.subject == "service" else None
+
+    def _find_cause_of_service_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
+        if cause := self._find_change_of_stack(event, body):
+            return cause
+        if body.new == "freeze":
+            return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
+        return self._find_cause_of_guest_state(event, body)
 
     def _find_cause_of_stack_state(self, event: Event, body: ev.HaStateChanged) -> Cause:
         if body.new == "disarmed":
@@ -362,8 +367,6 @@ class HaRules(MembershipRules, WriteRules):
         return Cause(latest, "the HA master no longer sees the node") if has_left else None
 
     def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
-        if body.new == "freeze":
-            return Cause(self._find_lrm_stop(event, body.name), "the LRM stops")
         if body.old == "fence":
             return Cause(self._find_previous(ev.HaStateChanged, FENCED_NODE_KEY, event), "so")
         if body.old == "recovery":

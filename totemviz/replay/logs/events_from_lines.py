@@ -478,12 +478,13 @@ def _read_ha_line(entry: LogEntry) -> ev.Body | None:
     template, values = entry.template, entry.values
     if template in catalog.HA_STATUS:
         is_lrm = values[1] in _LRM_STATES  # A line without a header doesn't name its daemon.
-        return ev.LrmStateChanged(*values) if is_lrm else ev.HaStateChanged("crm", entry.node, *values)
+        return ev.LrmStateChanged(*values) if is_lrm else ev.HaStateChanged("crm", entry.node, values[0], values[1])
     if template in catalog.HA_STOPPED and entry.pid:
         is_lrm = entry.process == "pve-ha-lrm"
         return ev.LrmStateChanged("", "stopped") if is_lrm else ev.HaStateChanged("crm", entry.node, "", "stopped")
     if template in catalog.HA_NODE_STATE or template in catalog.GUEST_STATE:
-        return ev.HaStateChanged("node" if template in catalog.HA_NODE_STATE else "service", *values[:3])
+        name, old, new = values[:3]
+        return ev.HaStateChanged("node" if template in catalog.HA_NODE_STATE else "service", name, old, new)
     if template in catalog.CRM_COMMAND and values[0].startswith(_GUEST_COMMANDS):
         text = f"the HA master receives the command '{values[0]}'"
         return ev.Intervened("ha_manager", text, arguments={"command": f"crm-command {values[0]}"})

@@ -252,12 +252,8 @@ class HostLabels:
             return create_label("watchdog_broken", Tone.PROBLEM, "broken"), 0.0
         if (watchdog.risk and watchdog.is_inferred) or (is_countdown_implied and not watchdog.is_counting_down):
             return create_label("watchdog_not_updated", Tone.PROBLEM, "gets no updates (inferred)", "≈ no updates"), 0.0
-        if watchdog.state in (WatchdogState.UNKNOWN, WatchdogState.IDLE) and self._state.ha_stack == "disarmed":
-            return create_label("ha_disarmed", Tone.TEXT, "HA is disarmed", "disarmed", "off"), 0.0
-        if watchdog.state is WatchdogState.UNKNOWN:
-            return create_not_recorded_label(self._state), 0.0
-        if watchdog.state is WatchdogState.IDLE:
-            return create_label("watchdog_idle", Tone.FAINT, "not armed", "idle"), 0.0
+        if watchdog.state in (WatchdogState.UNKNOWN, WatchdogState.IDLE):
+            return self._label_unused_watchdog(), 0.0
         left_ns = watchdog.get_left_ns(self._now_ns)
         share = max(0.0, 1 - left_ns / FULL_COUNTDOWN_NS) if watchdog.reset_ns >= 0 else 0.0
         if self._threat:
@@ -272,6 +268,14 @@ class HostLabels:
             return create_label("watchdog_overdue", Tone.PROBLEM, "update is overdue", "overdue"), share
         wordings = ["armed, updates unknown"] if self._state.is_from_logs else []
         return create_label("watchdog_armed", Tone.FAINT, *wordings, "armed"), share
+
+    def _label_unused_watchdog(self) -> Label:
+        """Return the label for a watchdog that isn't armed, or that a recording doesn't show."""
+        if self._state.ha_stack == "disarmed":
+            return create_label("ha_disarmed", Tone.TEXT, "HA is disarmed", "disarmed", "off")
+        if self._watchdog.state is WatchdogState.UNKNOWN:
+            return create_not_recorded_label(self._state)
+        return create_label("watchdog_idle", Tone.FAINT, "not armed", "idle")
 
     def _label_countdown(self, left_ns: int) -> Label:
         """Return the time until the reset or, if the fault ends early, the time in which an update still counts."""

@@ -17,8 +17,12 @@ from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup
-from totemviz.state.votes import count_qdevice_votes, is_connected_to_qdevice, list_unlinked_peers
-from totemviz.state.votes import is_link_down_both_ways
+from totemviz.state.votes import (
+    count_qdevice_votes,
+    is_connected_to_qdevice,
+    is_link_down_both_ways,
+    list_unlinked_peers,
+)
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.node_glyphs import format_node_set
 from totemviz.tui.drawing.palette import Tone
