@@ -99,7 +99,7 @@ def test_isolated_node_loses_quorum_after_both_timeouts_and_is_then_fenced(clust
     (loss,) = forecast(cluster)
     assert loss == Forecast(Outcome.QUORUM_LOST, C, 18 * SECOND, Condition.NETWORK_RECOVERS)
     reset = forecast_fencing_after(cluster.log.state, loss, cluster.now_ns)
-    assert reset == Forecast(Outcome.FENCED, C, 82 * SECOND, Condition.LOCK_IS_RENEWED)
+    assert reset == Forecast(Outcome.FENCED, C, 82 * SECOND, Condition.LOCK_IS_RENEWED, lead_ns=11 * SECOND)
     cluster.add(C, ev.WatchdogChanged("broken"))
     assert forecast_fencing_after(cluster.log.state, loss, cluster.now_ns) is None
 

@@ -119,7 +119,7 @@ def test_node_that_is_still_joining_does_not_seem_to_block_the_writes_of_the_oth
 
 @pytest.mark.parametrize(
     ("command", "expected"),
-    [("node-maintenance enable pve2", "in maintenance mode"), ("disarm-ha freeze", "not armed")],
+    [("node-maintenance enable pve2", "in maintenance mode"), ("disarm-ha freeze", "HA is disarmed")],
 )
 def test_cards_show_the_result_of_an_ha_command(command: str, expected: str) -> None:
     assert expected in draw(simulate(55, do.RunHaManager(at=at(6), node=1, command=f"crm-command {command}"), ha=True))
