@@ -264,9 +264,9 @@ def test_step_that_reaches_its_nodes_at_different_times_names_the_last_time() ->
     assert f"{first_s:.1f} s  A B C fenced (the last one at {last_s:.1f} s)" in str(run.outcome())
 
 
-def test_count_of_a_step_that_can_skip_repetitions_is_a_lower_bound() -> None:
+def test_count_of_a_step_that_can_skip_repetitions_is_omitted() -> None:
     run = totemviz.simulate(faults=["partition_one_way source=2 target=3 at=3s"], ha=False).advance("15s")
-    assert "token timeout (at least 3 times)" in str(run.outcome())
+    assert "token timeout (repeated)" in str(run.outcome())
 
 
 def test_opposite_cuts_are_not_shown_as_a_single_cut_in_one_direction() -> None:

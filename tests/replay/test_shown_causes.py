@@ -294,14 +294,12 @@ def test_shared_row_is_healthy_only_where_all_of_its_lanes_are() -> None:
 
 
 @pytest.mark.slow
-def test_card_of_a_recording_counts_all_repeats() -> None:
+def test_card_of_a_recording_shows_repeats_wherever_the_cursor_is() -> None:
     timeline = open_story("packet-loss").timeline
     scene = build_incident_scene(timeline)
-    counts = set()
     for cursor_ns in range(0, timeline[-1].time_ns, 3 * SECOND):
         canvas = draw_timeline(replace(scene, cursor_ns=cursor_ns), 120, None, flat=True).canvas
-        counts.update(re.findall(r"lost at least \d+ times", "".join(map(canvas.get_text, range(canvas.height)))))
-    assert len(counts) == 1
+        assert "lost (repeated)" in "".join(map(canvas.get_text, range(canvas.height)))
 
 
 def test_pacemaker_cluster_has_no_read_only_file_system() -> None:

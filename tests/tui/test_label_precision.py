@@ -90,7 +90,8 @@ def test_rows_of_several_guests_have_different_names() -> None:
 def test_token_timeouts_in_quick_succession_are_all_counted() -> None:
     pauses = (do.PauseProcess(at=at(second), node=3, process="corosync", duration=at(0.9)) for second in (5, 7, 9))
     history = histories.simulate(12, do.SetTimeout(at=at(3), key="token", value=500), *pauses)
-    assert "timeout at least 3 times" in draw_history(history)
+    assert "timeout (repeated)" in draw_history(history)
+    assert len(history.data.chain.get_latest("token_timeout").repeats_ns) == 2
 
 
 def test_the_narrow_cards_of_a_lesson_show_whole_words() -> None:

@@ -34,7 +34,7 @@ class ChainStep(msgspec.Struct, frozen=True):
         kind: An identifier, such as `token_timeout`, `quorum_lost`, or `fenced`.
         text: The text of the card, in which simulated nodes have letters.
         nodes: The host names of the affected nodes.
-        count: How often it occurred.
+        count: How often it occurred. For some kinds, such as `token_timeout`, this is only a lower bound.
         spread_s: The time from `time_s` until the step reached the last of its nodes or guests.
     """
 

@@ -209,7 +209,7 @@ def format_outcome(outcome: Outcome) -> Iterator[str]:
 
 def _describe_step(step: ChainStep) -> str:
     if step.count > 1:
-        return f"{step.text} ({'' if step.kind in FULLY_COUNTED_KINDS else 'at least '}{step.count} times)"
+        return f"{step.text} ({step.count} times)" if step.kind in FULLY_COUNTED_KINDS else f"{step.text} (repeated)"
     if step.spread_s >= 1:  # The time of the step applies only to the first node.
         return f"{step.text} (the last one at {step.time_s + step.spread_s:.1f} s)"
     return step.text

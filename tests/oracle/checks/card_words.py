@@ -353,7 +353,7 @@ REPORTS: dict[str, Reporter] = {
         ev.HostLinkChanged, lambda body, words: body.change == "up" and body.link == int(words["link"])
     ),
     "knet marks a link down": reported(ev.HostLinkChanged, lambda body, _: body.change == "down"),
-    "packets lost": reported(ev.DatagramDropped),
+    "packets lost": reported(ev.DatagramDropped, lambda body, _: body.reason == ev.RANDOM_LOSS_REASON),
     "token lost": list_lost_tokens,
     "token lost for OTHERS": require_whole_ring(list_lost_tokens),
     "token stuck at NODES": reported(ev.DatagramQueued, lambda body, _: body.kind == "orf_token"),
@@ -532,10 +532,10 @@ def read_period(card: StepCard, first: StepCard) -> tuple[int, int]:
 
 def split_count(card: StepCard) -> tuple[str, int, bool]:
     """Return a card's words without its count, the least number of times that it claims, and whether that is exact."""
-    pattern = r"(.*?)(?: ×(\d+)| at least (\d+) times|( at least twice| \(repeated\)))?"
+    pattern = r"(.*?)(?: ×(\d+)|( \(repeated\)))?"
     match = re.fullmatch(pattern, f"{card.subject} {card.verb}")
     assert match is not None
-    return match[1], int(match[2] or match[3] or (2 if match[4] else 1)), bool(match[2])
+    return match[1], int(match[2] or (2 if match[3] else 1)), bool(match[2]) or match[1] == "packets lost"
 
 
 def find_false_parts(sample: Sample, card: StepCard, first: StepCard, cursor_ns: int) -> Iterator[str]:

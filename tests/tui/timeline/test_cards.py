@@ -121,7 +121,7 @@ def test_a_cycle_of_removals_and_rejoins_has_one_card_for_each_kind():
     kinds = [step.kind for step in history.steps]
     assert len(kinds) == len(set(kinds))
     assert "totem.token set to 100 > token lost" in list_arrows(history)
-    assert re.search(r"rejoined at least [3-9] times", get_text(draw_timeline(show(history), 120, 34).canvas))
+    assert "rejoined (repeated)" in get_text(draw_timeline(show(history), 120, 34).canvas)
 
 
 @pytest.mark.slow
@@ -216,7 +216,7 @@ def test_the_watchdog_lane_warns_of_a_clock_that_was_set_back_until_it_has_caugh
 
 
 @pytest.mark.slow
-def test_count_of_blocks_is_shown_as_a_lower_bound() -> None:
+def test_repeated_blocks_are_shown_without_a_count() -> None:
     """A saturated disk blocks pmxcfs several times in a row, and not every block is counted."""
     history = simulate(
         67,
@@ -230,7 +230,7 @@ def test_count_of_blocks_is_shown_as_a_lower_bound() -> None:
     for verb, body_type in ("blocked", ev.ProcessBlocked), ("resumes", ev.ProcessResumed):
         events = find_events(history.timeline, body_type, after_s=21)
         count = sum(event.node == 3 and "pmxcfs" in body.processes for event, body in events)
-        assert 2 <= int(re.search(rf"{verb} at least (?:(\d+) times|twice)", text)[1] or 2) <= count
+        assert count >= 2 and f"{verb} (repeated)" in text
 
 
 @pytest.mark.slow
@@ -309,7 +309,7 @@ def test_blocks_in_quick_succession_are_counted() -> None:
     scenario = DiskTrial("sata-ssd", HostModel.MEASURED, backup=True).create_scenario()
     world = World(scenario, build_cluster_conf(scenario))
     world.run_until(seconds(65))
-    assert "blocked at least" in get_text(draw_timeline(show(index_world(world)), 120, 34).canvas)
+    assert "blocked (repeated)" in get_text(draw_timeline(show(index_world(world)), 120, 34).canvas)
 
 
 def test_the_quorum_lane_of_a_paused_node_is_outdated_from_its_removal_until_it_counts_votes_again():

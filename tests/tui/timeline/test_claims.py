@@ -315,7 +315,7 @@ def test_a_delay_names_the_node_whose_links_it_affects():
 
 def test_the_summary_counts_repeated_removals():
     flap = do.FlapLink(at=START, node=2, duration=seconds(40), interval=seconds(20), downtime=seconds(10))
-    assert "B removed at least twice from" in draw(simulate(40, flap))
+    assert "B removed (repeated) from" in draw(simulate(40, flap))
 
 
 def test_a_run_without_the_first_fault_does_not_count_from_that_fault():
@@ -382,3 +382,9 @@ def test_the_warnings_about_both_ha_daemons_are_not_counted_as_a_repetition():
     history = simulate(85, hang, cluster=ClusterSpec(nodes=1), ha=HaSpec((1,)), seed=1)
     assert history.data.chain.get_latest("watchdog_warned").repeats_ns
     assert re.search(r"warns(?! at least)", draw(history))
+
+
+def test_the_card_for_lost_packets_has_their_exact_number():
+    history = simulate(20, do.SetPacketLoss(at=START, percent=3), ha=HA)
+    drops = (event.body for event in history.timeline if isinstance(event.body, ev.DatagramDropped))
+    assert f"lost ×{sum(drop.reason == ev.RANDOM_LOSS_REASON for drop in drops)} " in draw(history)

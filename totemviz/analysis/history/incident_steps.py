@@ -44,7 +44,9 @@ VISIBLE_SPREAD_NS = 100 * MS
 RECURRENCE_WINDOW_NS = 30 * SECOND
 """Within this time, lost tokens or retransmits that have no cause of their own belong to the same period of loss."""
 
-FULLY_COUNTED_KINDS = frozenset({"write_failed", "write_lost", "messages_resent", "flap_link", "links_restored"})
+FULLY_COUNTED_KINDS = frozenset(
+    {"write_failed", "write_lost", "packets_lost", "messages_resent", "flap_link", "links_restored"}
+)
 """The kinds of steps that count every repetition in a simulation. Other kinds skip rapid repetitions."""
 
 _STARTS = ("booted", "restart")

@@ -33,9 +33,6 @@ _TOKEN_THREATS = frozenset(
 _UNCOUNTED_KINDS = frozenset({"reformed", "watchdog_warned"})
 """The verb of the first kind already says that it is repeated, and one countdown has a warning for each HA daemon."""
 
-_MIN_WIDTH_FOR_LOWER_BOUNDS = 100
-"""In a narrower picture, a card omits a count that isn't exact, because the words would displace other cards."""
-
 _INFERABLE_KINDS = frozenset({"fenced", "powered_off", "quorum_lost", "guest_crashed", "corosync_restarted"})
 """The steps, other than silences and findings, whose time might have to be inferred from a capture."""
 
@@ -307,19 +304,14 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
 
 
 def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:
-    """Return a suffix for a repeated step, such as ` ×3`, or ` at least 3 times` for a lower bound, or else ""."""
+    """Return a suffix for a repeated step, such as ` ×3`, or ` (repeated)` if the count isn't known, or else ""."""
     # Unread events might increase the count.
     if surface.scene.is_behind or not (repeats := _count_repeats(surface, step)):
         return ""
     is_one_guest = step.kind == "guest_start_failed" and len(step.guests) == len(step.nodes) == 1
     if surface.data.is_simulation and (step.kind in FULLY_COUNTED_KINDS or is_one_guest):
         return f" ×{repeats + 1}"
-    repeats = min(repeats, _count_repeats_before_effects(surface, step))
-    if step.kind in _UNCOUNTED_KINDS or not repeats:
-        return ""
-    if surface.canvas.width < _MIN_WIDTH_FOR_LOWER_BOUNDS:
-        return " (repeated)"
-    return " at least twice" if repeats == 1 else f" at least {repeats + 1} times"
+    return " (repeated)" if step.kind not in _UNCOUNTED_KINDS and _count_repeats_before_effects(surface, step) else ""
 
 
 def _count_repeats_before_effects(surface: RunCanvas, step: IncidentStep) -> int:
