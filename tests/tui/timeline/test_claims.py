@@ -388,3 +388,12 @@ def test_the_card_for_lost_packets_has_their_exact_number():
     history = simulate(20, do.SetPacketLoss(at=START, percent=3), ha=HA)
     drops = (event.body for event in history.timeline if isinstance(event.body, ev.DatagramDropped))
     assert f"lost ×{sum(drop.reason == ev.RANDOM_LOSS_REASON for drop in drops)} " in draw(history)
+
+
+def test_a_small_picture_names_the_actions_whose_cards_are_folded():
+    outage = do.CutPower(at=START, node=3), do.StartNode(at=seconds(20), node=3)
+    cut = do.CutLinks(at=seconds(35), nodes=(2,)), do.RestoreLinks(at=seconds(50))
+    history = simulate(75, *outage, *cut, do.CutPower(at=seconds(60), node=1))
+    for height in range(12, 26):
+        text = draw(history, width=80, height=height)
+        assert "started" in text and "restored" in text, text

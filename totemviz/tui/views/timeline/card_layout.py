@@ -92,6 +92,11 @@ class StepCard:
         return Tone.DIM if self.is_gray or is_mixed else ROLE_TONES[self.step.type.role]
 
     @property
+    def is_action(self) -> bool:
+        """Whether the step is something that the user or the scenario did."""
+        return self.step.type.role is StepRole.ACTION
+
+    @property
     def named_badges(self) -> str:
         """The numbers of the causes that are written in front of the card instead of an arrow, such as `2,4`, or ""."""
         return ",".join(cause.badge for cause in sorted(self.named_causes, key=lambda cause: cause.step.order))
@@ -148,6 +153,7 @@ def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[S
     """Return the rows of the key, which lists the texts of the folded `cards` in at most `width` columns.
 
     Each entry has its column in `x`. If the entries need more than `max_rows` rows, the least important are left out.
+    The user's actions are left out last, because they are the causes of the other steps.
     """
     entries = [replace(part) for card in cards for part in card.folded]
     while True:
@@ -162,7 +168,7 @@ def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[S
             entry.x, x = x, x + entry.width + WIDE_GAP
         if len(rows) <= max_rows:
             return rows
-        entries.remove(min(entries, key=lambda entry: entry.step.type.weight))
+        entries.remove(min(entries, key=lambda entry: (entry.is_action, entry.step.type.weight)))
 
 
 def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCard], list[StepCard]]:
@@ -177,7 +183,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     selected = [index for index, card in enumerate(cards) if card.is_selected]
     neighbors = [cards[other] for index in selected for other in (index - 1, index + 1) if 0 <= other < len(cards)]
     worst = (card for card in cards if card.step.kind in _WORST_OUTCOMES)
-    actions = [card for card in cards if card.step.type.role is StepRole.ACTION or card.step.kind == "links_restored"]
+    actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     # Without the action on its own node, a predicted reset would seem to follow from another fault.
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
     own_actions = [card for card in actions if threatened.intersection(card.step.nodes)]

@@ -22,6 +22,7 @@ class DetailLevel:
         token_height: The rows of the token plot, or 0 to omit the plot.
         plot_height: The rows of each other plot.
         plot_count: The maximum number of plots other than that of the token.
+        show_folded_actions: If one of the user's actions is folded, add a row for such texts even without `key_height`.
         show_arrow_row: If an arrow must pass over a card, add a row for such arrows above the cards.
         show_membership: Show the membership and the QDevice if they have a problem. The other lanes below the plots
             (`show_guests` and `show_cluster`) also require this.
@@ -41,6 +42,7 @@ class DetailLevel:
     token_height: int = 0
     plot_height: int = 1
     plot_count: int = 0
+    show_folded_actions: bool = False
     show_arrow_row: bool = False
     show_membership: bool = False
     show_guests: bool = False
@@ -58,6 +60,7 @@ _UPGRADES: tuple[dict[str, Any], ...] = (
     {"show_membership": True},
     {"token_height": 2},
     {"card_height": 2},
+    {"show_folded_actions": True},
     {"show_arrow_row": True},
     {"token_height": 3},
     {"show_guests": True},

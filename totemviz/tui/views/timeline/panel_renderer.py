@@ -125,12 +125,13 @@ class PanelRenderer:
         return self._card_cache.get(key, [])
 
     def _arrange_key(self, detail: DetailLevel) -> list[list[StepCard]]:
-        if not detail.key_height or self.surface.scene.is_compact:
+        if not (detail.key_height or detail.show_folded_actions) or self.surface.scene.is_compact:
             return []
         key = self._measure_cards(detail)[0], self._measure_padding(detail) > 0, detail.key_height
         if key not in self._key_cache:
             cards = self._arrange_cards(detail)
-            self._key_cache[key] = arrange_key(cards, self.surface.canvas.width, detail.key_height)
+            rows = detail.key_height or int(any(part.is_action for card in cards for part in card.folded))
+            self._key_cache[key] = arrange_key(cards, self.surface.canvas.width, rows) if rows else []
         return self._key_cache[key]
 
     def _list_plots(self, detail: DetailLevel) -> list[Plot]:
