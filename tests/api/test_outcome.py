@@ -273,3 +273,10 @@ def test_opposite_cuts_are_not_shown_as_a_single_cut_in_one_direction() -> None:
     faults = ["partition_one_way source=1 target=2 at=3s", "partition_one_way source=2 target=1 at=3s"]
     chain = totemviz.simulate(faults=faults, ha=False).advance("3100ms").chain()
     assert [step.text for step in chain[:2]] == ["A → B cut one way", "B → A cut one way"]
+
+
+def test_outcome_names_the_nodes_whose_token_timeouts_differ() -> None:
+    edit = "edit_conf node=2 key=totem.token value=10000 file=/etc/corosync/corosync.conf increment_version=false at=3s"
+    run = totemviz.simulate(faults=[edit, "restart_service node=2 process=corosync at=4s"], ha=False).advance("15s")
+    assert run.outcome().token_timeouts_s == {"pve1": 3.125, "pve2": 10.125, "pve3": 3.125}
+    assert "is 3.12 s on pve1 and pve3, and 10 s on pve2." in " ".join(str(run.outcome()).split())

@@ -110,7 +110,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         writes: How long writes to /etc/pve took, or None if there were none.
         longest_token_wait_s: The longest time that a node waited for the token. Below the token timeout, this is
             usually an idle pause. Above it, the node couldn't write for that long.
-        token_timeout_s: The token timeout at the end.
+        token_timeout_s: The token timeout at the end. If it differs between the nodes, this is the shortest one.
+        token_timeouts_s: The token timeout of each node that runs corosync at the end.
         guarantees: The status of each guarantee at the end, as from `Recording.guarantees`.
         chain: The steps of the incident, as from `Recording.chain`, but without a slow startup.
     """
@@ -142,6 +143,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     writes: WriteTimes | None
     longest_token_wait_s: float
     token_timeout_s: float
+    token_timeouts_s: dict[str, float]
     guarantees: dict[str, str]
     chain: tuple[ChainStep, ...]
 
@@ -207,6 +209,10 @@ def build_outcome(session: Simulation) -> Outcome:
     hanging = select(lambda node: find_process_stall(node, "corosync", now_ns))
     removed = list_affected("removed")
     down = {name: guest for name, guest in sorted(state.guests.items()) if guest.is_interrupted}
+    timeouts_s = {
+        name: state.get_timeout_ms(nodes[name].info.nodeid, "token") / 1000
+        for name in select(lambda node: node.corosync_alive)
+    }
     return Outcome(
         duration_s=now_ns / SECOND,
         letters={name: node.info.letter or name for name, node in nodes.items()},
@@ -242,7 +248,8 @@ def build_outcome(session: Simulation) -> Outcome:
         ),
         writes=_measure_writes(measured, start_ns, now_ns),
         longest_token_wait_s=history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns) / SECOND,
-        token_timeout_s=history.data.get_timeout_ns("token", now_ns) / SECOND,
+        token_timeout_s=min(timeouts_s.values(), default=history.data.get_timeout_ns("token", now_ns) / SECOND),
+        token_timeouts_s=timeouts_s,
         guarantees=list_guarantees(session),
         chain=chain,
     )

@@ -299,7 +299,17 @@ def _describe_writes(writes: WriteTimes) -> str:
 
 def _describe_token(outcome: Outcome) -> str:
     wait, timeout = format_time(outcome.longest_token_wait_s), format_time(outcome.token_timeout_s)
-    if outcome.longest_token_wait_s < outcome.token_timeout_s:
+    names: dict[float, list[str]] = {}
+    for name, timeout_s in outcome.token_timeouts_s.items():
+        names.setdefault(timeout_s, []).append(name)
+    if len(names) > 1:
+        most_common_s = max(names, key=lambda each: len(names[each]))
+        parts = (
+            f"{format_time(each)} on {name_nodes(group, outcome) if each == most_common_s else join_items(group)}"
+            for each, group in sorted(names.items())
+        )
+        timeout = ", and ".join(parts)
+    if outcome.longest_token_wait_s < max(names, default=outcome.token_timeout_s):
         return f"The longest wait for the token, including idle pauses, was {wait}. The token timeout is {timeout}."
     return f"A node waited up to {wait} for the token, and couldn't write meanwhile. The token timeout is {timeout}."
 

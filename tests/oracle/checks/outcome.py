@@ -22,6 +22,10 @@ def check_outcome(sample: Sample) -> Iterator[str]:
     outcome = build_outcome(sample.session)
     yield from _compare_nodes(sample, outcome)
     yield from _compare_partitions(sample, outcome)
+    running = (node for node in sample.actual.values() if node.ring is not None)
+    timeouts_s = {node.host.info.name: node.ring.config.token_ms / 1000 for node in running}
+    if outcome.token_timeouts_s != timeouts_s:
+        yield f"the outcome has the token timeouts {outcome.token_timeouts_s} instead of {timeouts_s}"
     for guest in sample.world.guests._running_on:
         is_down = all(sample.actual[nodeid].is_frozen for nodeid in sample.find_guest_nodes(guest))
         yield from compare(guest, "being in guests_down", guest in outcome.guests_down, is_down)

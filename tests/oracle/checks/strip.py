@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise, starmap
 
+from tests.oracle.checks.card_words import parse_nodes
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.causal_rules.membership import DAEMONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
@@ -58,7 +59,19 @@ def lacks_quorum(sample: Sample, period: range) -> bool:
 
 
 def list_token_timeouts_ns(sample: Sample, time_ns: int) -> list[int]:
-    """Return the different token timeouts of the corosync processes that were running at a time, in ascending order.
+    """Return the different token timeouts at a time, in ascending order."""
+    return sorted({*read_token_timeouts_ns(sample, time_ns).values()})
+
+
+def names_all_users(sample: Sample, words: re.Match[str], column: range) -> bool:
+    """Return whether a label names no nodes, or exactly those that have its timeout at the end of a column."""
+    timeouts_ns = read_token_timeouts_ns(sample, column.stop - 1)
+    users = {nodeid for nodeid, ns in timeouts_ns.items() if abs(ns - read_duration_ns(words)) < MS}
+    return not words["nodes"] or parse_nodes(sample, words["nodes"]) == users
+
+
+def read_token_timeouts_ns(sample: Sample, time_ns: int) -> dict[int, int]:
+    """Return the token timeout of each corosync process that was running at a time, by node ID.
 
     A process that has never had a peer counts only if that is true of all of them.
     """
@@ -76,7 +89,7 @@ def list_token_timeouts_ns(sample: Sample, time_ns: int) -> list[int]:
         elif "corosync" in list_processes(event):
             (running.add if isinstance(event.body, ev.ProcessStarted) else running.discard)(event.node)
             joined.discard(event.node)
-    return sorted({timeouts_ms[nodeid] * MS for nodeid in joined or running})
+    return {nodeid: timeouts_ms[nodeid] * MS for nodeid in joined or running}
 
 
 def list_configured_ns(sample: Sample) -> list[int]:
@@ -87,13 +100,15 @@ def is_timeout(sample: Sample, words: re.Match[str], column: range) -> bool:
     """Return whether a timeout is the only one at the end of a column, or the shortest of several, as the words say."""
     timeouts_ns, is_shortest = list_token_timeouts_ns(sample, column.stop - 1), "shortest" in words[0]
     allowed_ns = timeouts_ns[:1] or list_configured_ns(sample)  # While no corosync runs, the line continues.
-    return is_shortest == (len(timeouts_ns) > 1) and any(abs(ns - read_duration_ns(words)) < MS for ns in allowed_ns)
+    is_allowed = any(abs(ns - read_duration_ns(words)) < MS for ns in allowed_ns)
+    return is_shortest == (len(timeouts_ns) > 1) and is_allowed and names_all_users(sample, words, column)
 
 
 def is_longest_timeout(sample: Sample, words: re.Match[str], column: range) -> bool:
     """Return whether a timeout is the longest of several at the end of a column."""
     timeouts_ns = list_token_timeouts_ns(sample, column.stop - 1)
-    return len(timeouts_ns) > 1 and abs(timeouts_ns[-1] - read_duration_ns(words)) < MS
+    is_longest = len(timeouts_ns) > 1 and abs(timeouts_ns[-1] - read_duration_ns(words)) < MS
+    return is_longest and names_all_users(sample, words, column)
 
 
 def is_upper_bound(sample: Sample, period: range, wait_ns: float) -> bool:
@@ -125,6 +140,8 @@ def is_forming(sample: Sample, _words: re.Match[str], column: range) -> bool:
     return bool(forming - served) or max(list_waits_ns(sample, column, forming), default=0) >= timeout_ns
 
 
+_USERS = "(?: on (?P<nodes>[A-P](?:[ –][A-P])*))?"
+
 NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     f"the token keeps circulating: no node waits longer than {_DURATION}": lambda sample, words, period: (
         has_token(sample, period) and is_upper_bound(sample, period, read_duration_ns(words))
@@ -135,8 +152,8 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     "a token circulates, but no node has quorum|no quorum": lambda sample, _, period: (
         has_token(sample, period) and lacks_quorum(sample, period)
     ),
-    f"longest (?:token )?timeout {_DURATION}": is_longest_timeout,
-    f"(?:shortest(?: token timeout| timeout|)|token timeout|timeout|limit) {_DURATION}": is_timeout,
+    f"longest (?:token timeout |timeout |){_DURATION}{_USERS}": is_longest_timeout,
+    f"(?:shortest(?: token timeout| timeout|)|token timeout|timeout|limit) {_DURATION}{_USERS}": is_timeout,
     "no token while a membership forms|membership forms|forming": is_forming,
     f"(?:longest wait )?{_DURATION}(?: on ([A-P]))?": is_longest_wait,
 }

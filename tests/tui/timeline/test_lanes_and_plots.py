@@ -269,8 +269,8 @@ def test_the_idle_waits_of_a_partition_are_judged_by_its_own_token_timeout():
     edit = do.EditConf(at=seconds(10), node=1, key="totem.token", value="10000")
     history = simulate(45, do.CutLinks(at=seconds(2), nodes=(3,)), edit)
     text = draw(history, 200)
-    assert "longest token timeout 10.125 s" in text
-    assert "shortest token timeout 3.125 s" in text
+    assert "longest token timeout 10.125 s on A B " in text
+    assert "shortest token timeout 3.125 s on C " in text
     assert history.data.token_waits.get_peak(seconds(15), seconds(45)) < 1.2 * history.data.get_hold_ns(seconds(15))
 
 
@@ -299,3 +299,9 @@ def test_a_longest_wait_below_a_second_is_not_rounded():
 def test_the_lane_of_a_hung_disk_keeps_its_fault_while_the_node_is_off():
     faults = do.InjectDiskFault(at=seconds(3), node=3, fault="stuck"), do.CutPower(at=START, node=3)
     assert get_lane(simulate(6, *faults), 3, Component.DISK).current.is_problem
+
+
+def test_a_longer_token_timeout_without_its_own_line_is_named_with_the_shortest():
+    edit = do.EditConf(at=seconds(4), node=2, key="totem.token", value="10000", file="/etc/corosync/corosync.conf")
+    history = simulate(40, edit, do.ReloadConf(at=seconds(5), node=2))
+    assert "timeout 3.125 s on A C, longest 10.125 s on B" in draw(history, 200)

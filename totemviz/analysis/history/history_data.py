@@ -39,12 +39,14 @@ class TimeoutChange(NamedTuple):
         shortest_ms: The timeouts of the running node whose token timeout expires first.
         longest_token_ms: The longest token timeout, or 0 if no running node has a longer one than in `shortest_ms`.
         idle_ms: The timeouts of the representative that holds an idle token longest, or None if they are the same.
+        token_ms_by_node: The token timeout of each running node, or None if they are the same.
     """
 
     time_ns: int
     shortest_ms: dict[str, int]
     longest_token_ms: int = 0
     idle_ms: dict[str, int] | None = None
+    token_ms_by_node: dict[int, int] | None = None
 
 
 class HistoryData:
@@ -136,6 +138,13 @@ class HistoryData:
     def do_token_timeouts_differ(self, time_ns: int) -> bool:
         """Return whether the running nodes had different token timeouts. `get_timeout_ns` then returns the shortest."""
         return self._find_timeout_change(time_ns).longest_token_ms > 0
+
+    def group_by_token_timeout(self, time_ns: int) -> dict[int, list[int]]:
+        """Return the running nodes by their token timeout in nanoseconds, or an empty dict if all had the same one."""
+        groups: dict[int, list[int]] = {}
+        for node, token_ms in (self._find_timeout_change(time_ns).token_ms_by_node or {}).items():
+            groups.setdefault(token_ms * MS, []).append(node)
+        return groups
 
     def _find_timeout_change(self, time_ns: int) -> TimeoutChange:
         return next(change for change in reversed(self.timeout_changes) if change.time_ns <= max(0, time_ns))

@@ -318,7 +318,8 @@ class PlotBuilder:
         longer = {nodeid: own for nodeid, own in running.items() if own["token"] > shortest["token"]}
         longest_ms = max((own["token"] for own in longer.values()), default=0)
         held = (own for nodeid, own in longer.items() if (ring := state.nodes[nodeid].ring_id) and ring.rep == nodeid)
-        change = TimeoutChange(time_ns, shortest, longest_ms, max(held, key=itemgetter("hold"), default=None))
+        by_node = {nodeid: own["token"] for nodeid, own in running.items()} if longer else None
+        change = TimeoutChange(time_ns, shortest, longest_ms, max(held, key=itemgetter("hold"), default=None), by_node)
         if change[1:] != changes[-1][1:]:
             changes.append(change)
 

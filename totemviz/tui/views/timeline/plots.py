@@ -201,6 +201,7 @@ class TokenPlot:
         """The token timeout in each column, or 0 if it is unknown."""
         self._is_shortest = [data.do_token_timeouts_differ(end_ns) for end_ns in ends_ns]
         """Whether the token timeout in each column is only the shortest of several."""
+        self._nodes_by_timeout = [data.group_by_token_timeout(end_ns) for end_ns in ends_ns]
         self._longest_ns = [data.get_longest_token_timeout_ns(end_ns) for end_ns in ends_ns]
         self._is_assumed = [data.are_timeouts_assumed(end_ns) for end_ns in ends_ns]
         self._scale_ns = data.get_timeout_ns("token", surface.cursor_ns) or max([SECOND, *self._waits_ns])
@@ -232,11 +233,12 @@ class TokenPlot:
 
     def _list_timeout_periods(self) -> list[tuple[int, range]]:
         """Return each token timeout in nanoseconds, or 0 if it is unknown, with the columns in which it applies."""
-        keys = zip(self._timeouts_ns, self._is_shortest, self._is_assumed, strict=True)
+        keys = zip(self._timeouts_ns, self._is_shortest, self._is_assumed, self._nodes_by_timeout, strict=True)
         pairs = zip(self._longest_ns, self._timeouts_ns, strict=True)
         upper = (longest if self._to_y(longest) < self._to_label_y(shortest) else 0 for longest, shortest in pairs)
         periods = [(key[0], columns) for key, columns in _group_columns([*keys])]
-        return periods + [(timeout_ns, columns) for timeout_ns, columns in _group_columns([*upper]) if timeout_ns]
+        upper_keys = [(ns, groups.get(ns)) for ns, groups in zip(upper, self._nodes_by_timeout, strict=True)]
+        return periods + [(key[0], columns) for key, columns in _group_columns(upper_keys) if key[0]]
 
     def _get_normal_wait_ns(self, time_ns: int) -> float:
         """Return the longest wait that an idle ring causes at the virtual time `time_ns`, with a margin."""
@@ -287,10 +289,8 @@ class TokenPlot:
         surface = self._surface
         limit = f"{timeout_ns / SECOND:g} s"
         labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}")
-        if timeout_ns > self._timeouts_ns[columns.start]:
-            labels = (f"longest token timeout {limit}", f"longest timeout {limit}")
-        elif self._is_shortest[columns.start]:
-            labels = (f"shortest token timeout {limit}", f"shortest timeout {limit}", f"shortest {limit}")
+        if self._is_shortest[columns.start]:
+            labels = self._list_labels_with_nodes(timeout_ns, columns.start)
         if self._is_assumed[columns.start]:
             labels = (f"token timeout unknown, {limit} assumed", f"assumed timeout {limit}", "timeout ?")
         if not timeout_ns:
@@ -299,6 +299,18 @@ class TokenPlot:
         allowed = [column in columns for column in range(surface.axis.width)]
         y = self._to_label_y(timeout_ns or self._scale_ns)
         _annotate(surface, y, allowed, labels, self._tone if timeout_ns else Tone.DIM)
+
+    def _list_labels_with_nodes(self, timeout_ns: int, column: int) -> tuple[str, ...]:
+        """Return the labels for one of several token timeouts. The shortest also names a longest that has no line."""
+        groups, name = self._nodes_by_timeout[column], self._surface.data.format_range
+        values = {each_ns: f"{each_ns / SECOND:g} s on {name(nodes)}" for each_ns, nodes in groups.items()}
+        limit = f"{timeout_ns / SECOND:g} s"
+        own, longest = values.get(timeout_ns, limit), values.get(max(groups, default=0))
+        if timeout_ns > self._timeouts_ns[column]:
+            return f"longest token timeout {own}", f"longest timeout {own}", f"longest timeout {limit}"
+        labels = f"shortest token timeout {own}", f"shortest timeout {own}", f"shortest {own}", f"shortest {limit}"
+        has_line = self._to_y(self._longest_ns[column]) < self._to_label_y(timeout_ns)
+        return labels if has_line or not longest else (*(f"{one}, longest {longest}" for one in labels[:3]), *labels)
 
     def _judge_waits(self) -> list[_Wait]:
         data, verdicts, late_since_ns = self._surface.data, [], math.inf
