@@ -10,9 +10,11 @@ from tests.tui.cluster.test_wording import collect_labels, get_context
 from tests.tui.timeline.situations import HA, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
+from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
+from totemviz.analysis.history.state_lanes import Lane
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS, HA_LAYERS
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
@@ -98,3 +100,27 @@ def test_the_narrow_cards_of_a_lesson_show_whole_words() -> None:
     session = simulate(5, do.CutPower(at=at(3), node=4), nodes=4)
     text = get_text(draw_scene(build_scene(get_context(session), ALL_LAYERS - HA_LAYERS), 82, 24))
     assert "corosync no token" in text
+
+
+def list_shared_labels(component: Component, *changes: tuple[int, float, Status]) -> list[tuple[str, ...]]:
+    """Return the longest label of each stretch in the row that A and C share, given the changes of their lanes."""
+    data = histories.simulate(1).data
+    data.lanes.clear()
+    for node, second, status in changes:
+        data.lanes.setdefault(FactKey(node, component), Lane()).append(int(at(second)), LANE_TEMPLATES[status])
+    rows = LaneRows(data, [int(at(second)) for second in range(41)], 6, set())
+    (row,) = rows.list_node_rows(show_context=False, show_healthy=False, is_shown=lambda row: bool(row.keys))
+    assert row.owners == "A C"
+    return [span.state.labels[:1] for span in row.spans]
+
+
+def test_a_shared_row_omits_a_label_that_has_become_false_for_one_node() -> None:
+    stages = (0, Status.QUORATE), (5, Status.NO_QUORUM), (10, Status.QUORATE)
+    changes = [(node, *stage) for node in (1, 3) for stage in stages]
+    first, _, last = list_shared_labels(Component.QUORUM, *changes, (3, 35, Status.QUORUM_OUTDATED))
+    assert (first, last) == (("quorate",), ())
+
+
+def test_a_shared_row_shows_a_countdown_only_if_it_has_begun_on_all_nodes() -> None:
+    changes = [(node, *stage) for node in (1, 3) for stage in ((0, Status.ARMED), (20, Status.NOT_UPDATED))]
+    assert list_shared_labels(Component.WATCHDOG, *changes, (1, 35, Status.COUNTING_DOWN))[-1] == ("gets no updates",)

@@ -28,7 +28,7 @@ BRIEF_NS = 300 * MS
 """A lane doesn't show a shorter block, resync, or membership change."""
 
 WITHOUT_UPDATES = [LANE_TEMPLATES[each] for each in (Status.UPDATE_OVERDUE, Status.NOT_UPDATED, Status.COUNTING_DOWN)]
-"""These are true of any watchdog that gets no updates, so a row for several nodes can have any of their labels."""
+"""The stages of a watchdog that gets no updates. A row for several nodes has the earliest of their stages."""
 
 WATCHDOG_LABEL_KINDS = {
     Status.CLOCK_SET_BACK: "watchdog_clock",
@@ -347,10 +347,11 @@ def check_drawn_lanes(sample: Sample) -> Iterator[str]:
             states = data.lanes[key].states[first : last + 1]
             drawn = [text for text in re.split(r"  +", words.strip()) if re.search(r"[a-z]{2}", text)]
             labels = [label for state in states for label in state.labels]
-            if len(keys) > 1 and any(state in WITHOUT_UPDATES for state in states):
-                labels += [label for state in WITHOUT_UPDATES for label in state.labels]
-            is_shared_and_fine = len(keys) > 1 and not any(state.is_problem for state in states)
-            if drawn and not is_shared_and_fine and not any(label in drawn[-1] for label in labels):
+            if len(keys) > 1:
+                stage = max((WITHOUT_UPDATES.index(one) for one in states if one in WITHOUT_UPDATES), default=0)
+                shared = *WITHOUT_UPDATES[:stage], lane_rows._PARTLY_USED, lane_rows._PARTLY_COUNTING
+                labels += [label for state in shared for label in state.labels]
+            if drawn and not any(label in drawn[-1] for label in labels):
                 yield f"the {name} lane of {key.owner} ends in “{drawn[-1]}” instead of {labels} at {width}x{height}"
     text = "\n".join(map(canvas.get_text, range(canvas.height)))
     if "will be fenced" in text and not any("expired" in node.watchdog_states for node in sample.actual.values()):

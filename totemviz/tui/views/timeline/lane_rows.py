@@ -414,11 +414,19 @@ def _merge_rows(row: LaneRow, other: LaneRow) -> None:
     if not row.has_problem or any(span.state.mark in _COUNTDOWN for span in (*row.spans, *other.spans)):
         row.spans = _unite_spans(row.spans, other.spans)
     for index, span in enumerate(row.spans):
-        middle = (span.start + span.end - 1) // 2
-        state = next(theirs.state for theirs in other.spans if theirs.end > middle)
-        is_guest = state.mark is span.state.mark is SpecialLaneState.RUNNING  # These get a label without their nodes.
-        if not (span.state.is_problem or is_guest or span.state == _PARTLY_USED) and state.labels != span.state.labels:
+        is_neutral = not span.state.is_problem and span.state != _PARTLY_USED
+        if is_neutral and any(_contradicts(theirs, span) for theirs in other.spans):
             row.spans[index] = span._replace(state=span.state._replace(labels=()))
+
+
+def _contradicts(theirs: LaneSegment, ours: LaneSegment) -> bool:
+    """Return whether the label of `ours` is false for another lane. A past change can be one column apart."""
+    if theirs.state.mark is ours.state.mark is SpecialLaneState.RUNNING:  # Guests get a label without their nodes.
+        return False
+    overlap = min(ours.end, theirs.end) - max(ours.start, theirs.start)
+    has_middle = theirs.start <= (ours.start + ours.end - 1) // 2 < theirs.end
+    is_now = ours.is_current and theirs.is_current
+    return (overlap > 1 or has_middle or is_now) and theirs.state.labels != ours.state.labels
 
 
 def _unite_spans(spans: list[LaneSegment], others: list[LaneSegment]) -> list[LaneSegment]:
@@ -430,6 +438,9 @@ def _unite_spans(spans: list[LaneSegment], others: list[LaneSegment]) -> list[La
             is_brief = min(one.end, other.end) - max(one.start, other.start) == 1
             if one.state.mark in _COUNTDOWN and not other.state.is_problem and not is_brief:
                 return one._replace(state=_PARTLY_COUNTING)
+        if ours.state.mark in _COUNTDOWN and theirs.state.mark in _COUNTDOWN:  # The earlier stage is true of both.
+            stages = (one for stage in _BEFORE_COUNTDOWN for one in (ours, theirs) if one.state == stage)
+            return next(stages, ours) if ours.state != _PARTLY_COUNTING else ours
         is_idle = any(state in _IDLE_STATES for state in states)
         if is_idle and any(state.severity is LaneSeverity.HEALTHY for state in states):
             return ours._replace(state=_PARTLY_USED)
