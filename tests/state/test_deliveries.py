@@ -103,12 +103,12 @@ def test_capture_shows_the_deliveries_and_the_written_line():
     for nodeid in state.nodes:
         assert read_watched_value(state, nodeid) == WatchedValue(Presence.PRESENT, "memory: 2048", 2)
         assert summarize(state, nodeid)[1:] == [
-            "1: create 100.conf",
-            "1: 100.conf.tmp: memory: 2048",
-            "1: rename 100.conf",
-            "2: create 101.conf",
-            "2: memory: 2048",
-            "2: rename 101.conf",
+            "1: create temp file for 100.conf",
+            "1: write temp file for 100.conf",
+            "1: rename temp file to 100.conf",
+            "2: create temp file for 101.conf",
+            "2: temp file: memory: 2048",
+            "2: rename temp file to 101.conf",
         ]
 
 

@@ -31,14 +31,18 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
     if content.purpose is not Purpose.FILE_CHANGE:
         return (PURPOSE_LABELS[content.purpose][0],)
     name = content.file.rpartition("/")[2]
-    if content.operation == "write" and content.path != content.file:
-        name += ".tmp"  # The content reaches the file itself only with a later rename.
-    if content.operation == "write" and not content.offset and not content.is_secret:
-        watched = state.files.watched
-        is_watched = watched is not None and watched.matches(content.file)
-        if line := watched.select(content.data) if watched and is_watched else select_line(content.data, DEFAULT_KEY):
-            return (line,) if is_watched else (f"{name}: {line}", f"write {name}", name)
     verb = _OPERATION_VERBS.get(content.operation, content.operation)
+    watched, line = state.files.watched, ""
+    is_watched = watched is not None and watched.matches(content.file)
+    if content.operation == "write" and not content.offset and not content.is_secret:
+        line = watched.select(content.data) if watched and is_watched else select_line(content.data, DEFAULT_KEY)
+    if content.is_temporary:  # The content reaches the file itself only with a later rename.
+        longest = f"temp file: {line}" if line and is_watched else f"{verb} temp file for {name}"
+        return longest, f"{verb} temp file", f"{verb} temp"
+    if content.operation == "rename" and content.path.startswith(f"{content.file}.tmp."):
+        return f"rename temp file to {name}", "rename temp file", "rename temp"
+    if line:
+        return (line,) if is_watched else (f"{name}: {line}", f"write {name}", name)
     return (f"{verb} {name}", verb) if verb == "mkdir" else (f"{verb} {name}", f"{verb} file", verb)
 
 
@@ -46,7 +50,8 @@ def describe_message(contents: Sequence[MessageContent]) -> str:
     """Return a noun phrase for a multicast with these contents, such as `an HA status update`."""
     content = select_main_content(contents)
     if content.purpose is Purpose.FILE_CHANGE:
-        phrase = f"a change to {escape_controls(content.file.rpartition('/')[2])}"
+        name = escape_controls(content.file.rpartition("/")[2])
+        phrase = f"a change to the temporary file for {name}" if content.is_temporary else f"a change to {name}"
     else:
         phrase = PURPOSE_LABELS[content.purpose][1]
     return phrase if content.is_complete and content.purpose is not Purpose.FRAGMENT else f"part of {phrase}"

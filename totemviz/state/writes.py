@@ -113,8 +113,22 @@ class WriteProgress(msgspec.Struct):
     @property
     def is_discarded(self) -> bool:
         """Whether the client has deleted its temporary file instead of renaming it, so that nothing has changed."""
-        temporary = [change for change in self.changes if change.path.startswith(f"{self.path}.tmp.")]
+        temporary = [change for change in self.changes if self.uses_temporary_file(change)]
         return any(last.operation == "delete" and last.result == 0 for last in temporary[-1:])
+
+    @property
+    def is_only_temporary(self) -> bool:
+        """Whether the client has begun a temporary file, and hasn't asked to rename it to `path`."""
+        operations = {change.operation for change in self.changes if self.uses_temporary_file(change)}
+        return bool(operations) and "rename" not in operations
+
+    def uses_temporary_file(self, change: FileOperationProgress) -> bool:
+        """Return whether an operation applies to the temporary file. That includes the rename to `path`."""
+        return change.path.startswith(f"{self.path}.tmp.")
+
+    def list_effective_changes(self) -> list[FileOperationProgress]:
+        """Return the operations that change more than the temporary file."""
+        return [each for each in self.changes if each.operation == "rename" or not self.uses_temporary_file(each)]
 
     @property
     def operation(self) -> str:

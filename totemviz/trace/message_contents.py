@@ -90,6 +90,11 @@ class MessageContent(msgspec.Struct, frozen=True, gc=False):
         return _TEMPORARY_SUFFIX.sub("", self.target or self.path)
 
     @property
+    def is_temporary(self) -> bool:
+        """Whether the operation changes only a temporary file, which a later rename can turn into `file`."""
+        return self.file != (self.target or self.path)
+
+    @property
     def is_secret(self) -> bool:
         """Whether the file is in a `priv` directory, which holds keys and passwords. Don't display its data."""
         return "priv" in self.path.split("/")

@@ -15,6 +15,7 @@ from totemviz.state.watched_line import Presence, WatchedValue
 from totemviz.state.write_checklist import Mark
 from totemviz.totem.effects import MembershipInstalled, PacketDelivered
 from totemviz.totem.wire import RingId
+from totemviz.trace import events as ev
 
 
 def find_file(sample: Sample, node: Actual) -> TreeEntry | None:
@@ -110,3 +111,13 @@ def check_order_log(sample: Sample) -> Iterator[str]:
                     is_queued = bool(node.host.processes.threads["corosync"].inbox)
                     if cell is Absence.ON_ITS_WAY and not (is_queued or sample.is_in_flight("mcast", 0, node.nodeid)):
                         yield f"message {column.seq} is shown on its way to {node.nodeid}"
+
+
+def ended_before_rename(sample: Sample, name: str) -> bool:
+    """Return whether the last write to end has made system calls only for a temporary file, and none was a rename."""
+    started = {event.body.write: event.body.path for event in sample.list_events(ev.WriteStarted)}
+    ended = (event.body for event in reversed(sample.list_events(ev.WriteFinished)) if event.body.write > 0)
+    write = next(each.write for each in ended if (each.result or -1) < 0 and started[each.write].endswith(name))
+    calls = [event.body for event in sample.list_events(ev.SystemCallMade) if event.body.write == write]
+    own = [call for call in calls if call.path.startswith(started[write])]
+    return bool(own) and all(".tmp." in call.path and call.operation != "rename" for call in own)

@@ -16,6 +16,7 @@ from itertools import permutations, takewhile
 from typing import Any, NamedTuple
 
 from tests.oracle.actual import Actual
+from tests.oracle.checks import data
 from tests.oracle.sample import Sample, also_mid_step
 from totemviz.corosync.effects import DaemonExited
 from totemviz.corosync.vote_table import NodeFlag
@@ -574,7 +575,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "The change to .* is now (?:also )?durable on @'s disk": lambda sample, named: (
         is_stored(sample, named) and find_statement(sample, writes.WriteStageReached).operation in ("write", "rename")
     ),
-    r"The (?:empty file|directory|[a-z ]+ of) \S+ is now (?:also )?durable on @'s disk": is_stored,
+    r"The (?:empty file|directory|[a-z ]+ of(?: the temporary file for)?) \S+ is now (?:also )?durable on @'s disk": (
+        is_stored
+    ),
     r"On @, (?:message \d+|the change) is still only in RAM": is_only_in_ram,
     "The page cache is in RAM, so a power failure would still lose this copy": lambda sample: is_only_in_ram(
         sample, [find_stage_node(sample)]
@@ -588,6 +591,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "The .* is now safe on every node": lambda sample: all(list_durable(sample)),
     ".* on @ stays in RAM until Linux flushes it within #": is_flushed_in_time,
     "The name is already in use": was_name_in_use,
+    "The write got no further than a temporary file, so it didn't change (.*)": data.ended_before_rename,
     ".* on @ was aborted, because the node went offline": lambda sample, named: any(
         event.node == named[0].nodeid and event.body.result is None for event in sample.list_events(ev.WriteFinished)
     ),

@@ -13,6 +13,7 @@ from tests.tui.cluster.situations import at, open_capture, seek, simulate
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.synthetic import B, Playable, Story, domino
 from totemviz.errors import UserError
+from totemviz.narration.headline import render_headline
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
@@ -247,3 +248,25 @@ def test_a_simulated_reset_is_named_before_the_processes_stop():
     builder.add_events(simulate(22, do.KillProcess(at=at(6), node=3, process="watchdog-mux"), ha=True).timeline)
     texts = [row.text for row in builder.rows if row.kind is RowKind.EVENT]
     assert texts.index("fenced") < texts.index("corosync stops abruptly")
+
+
+def list_rows(session: Session) -> list[Row]:
+    builder = RowBuilder(ClusterState())
+    builder.add_events(session.timeline)
+    return builder.rows
+
+
+def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace():
+    write = do.WriteFile(at=at(5), node=1, replace=True)
+    session = simulate(6, write)
+    rows = [row for row in list_rows(session) if row.kind is RowKind.MESSAGE and row.event.time_ns >= 5 * SECOND]
+    labels = [row.text.partition("  ")[2] for row in rows]
+    assert labels[:3] == [
+        "create temp file for 100.conf",
+        "temp file: memory: 2048",
+        "rename temp file to 100.conf",
+    ]
+    cut_ns = rows[1].event.time_ns + 2 * US
+    headline = render_headline(simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1)).cursor.state, 5010 * MS)
+    assert "The write got no further than a temporary file, so it didn't change 100.conf." in headline
+    assert "doesn't undo" not in headline

@@ -27,7 +27,7 @@ class WriteStageReached(Statement, frozen=True):
         stage: The stage that was reached.
         node: The ID of the node on which the stage was reached.
         origin: The ID of the node on which the client runs.
-        file: The name of the file, without its directory.
+        file: The name of the file without its directory, or a phrase such as `the temporary file for 100.conf`.
         operation: The name of the operation, such as `write` or `rename`.
         seq: The sequence number of the change's message, or -1 before it is sent.
         version: The version of memdb after the change, or -1 before it is applied.
@@ -39,6 +39,7 @@ class WriteStageReached(Statement, frozen=True):
         is_flushed_by_kernel: Whether the data reached the disk through the kernel's writeback instead of an fsync.
         is_durable_elsewhere: Whether the change is on the disk of another node.
         not_durable: The nodes that have applied the change, but have it only in RAM.
+        uses_temporary_file: Whether the operation changes or renames a temporary file.
     """
 
     stage: WriteStage
@@ -56,6 +57,7 @@ class WriteStageReached(Statement, frozen=True):
     is_flushed_by_kernel: bool
     is_durable_elsewhere: bool
     not_durable: tuple[int, ...]
+    uses_temporary_file: bool = False
 
 
 class WriteSucceeded(Statement, frozen=True):
@@ -105,6 +107,7 @@ class WriteFailed(Statement, frozen=True):
         result: The negative error number, or None if the node lost power.
         has_quorum: Whether the node has quorum.
         is_pmxcfs_running: Whether pmxcfs is running on the node.
+        untouched_file: The name of the file if the write got no further than a temporary file, and otherwise "".
     """
 
     node: int
@@ -113,6 +116,7 @@ class WriteFailed(Statement, frozen=True):
     result: int | None
     has_quorum: bool
     is_pmxcfs_running: bool
+    untouched_file: str = ""
 
 
 class WriteBlocked(Statement, frozen=True):
@@ -164,8 +168,9 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
     write = state.writes[step.write]
     node = state.nodes[step.node]
     if step.stage is WriteStage.FINISHED and write.failed:
-        subject, seq = _name_write(write), _find_surviving_seq(state, write)
-        yield WriteFailed(step.node, subject, seq, write.result, node.quorate is not False, node.pmxcfs_alive)
+        subject, seq, untouched = _name_write(write), _find_surviving_seq(state, write), _name_untouched_file(write)
+        has_quorum = node.quorate is not False
+        yield WriteFailed(step.node, subject, seq, write.result, has_quorum, node.pmxcfs_alive, untouched)
         return
     if not write.changes:
         return
@@ -198,6 +203,7 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         is_flushed_by_kernel=isinstance(event.body, ev.DiskWrittenBack),
         is_durable_elsewhere=bool(change.durable.keys() - {step.node}),
         not_durable=_list_unflushed_nodes(state, write, change),
+        uses_temporary_file=write.uses_temporary_file(change),
     )
     if step.stage is WriteStage.SENT and node.queue > 0:
         yield SendWindowFull(step.node, node.queue)
@@ -211,8 +217,12 @@ def report_failed_write(state: ClusterState, since_ns: int) -> Iterator[Statemen
         node = state.nodes[write.node]
         is_stopped = write.result == -Errno.ENOTCONN and not node.pmxcfs_alive
         is_read_only = write.result in (-Errno.EPERM, -Errno.EACCES) and node.quorate is False
-        subject, seq = _name_write(write), _find_surviving_seq(state, write)
-        yield WriteFailed(write.node, subject, seq, write.result, not is_read_only, not is_stopped)
+        subject, seq, untouched = _name_write(write), _find_surviving_seq(state, write), _name_untouched_file(write)
+        yield WriteFailed(write.node, subject, seq, write.result, not is_read_only, not is_stopped, untouched)
+
+
+def _name_untouched_file(write: WriteProgress) -> str:
+    return _get_file_name(write) if write.is_only_temporary else ""
 
 
 def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Iterator[Statement]:
@@ -242,10 +252,10 @@ def _find_surviving_seq(state: ClusterState, write: WriteProgress) -> int | None
     """Return the value of `WriteFailed.surviving_seq` for a failed write."""
     if write.is_discarded:
         return None
-    others = state.nodes.keys() - {write.node}
-    marks = (mark_message(state, write, change, nodeid) for change in reversed(write.changes) for nodeid in others)
+    others, changes = state.nodes.keys() - {write.node}, write.list_effective_changes()
+    marks = (mark_message(state, write, change, nodeid) for change in reversed(changes) for nodeid in others)
     writer = state.nodes[write.node]
-    stored = (change for change in reversed(write.changes) if write.node in change.applied and writer.pmxcfs_alive)
+    stored = (change for change in reversed(changes) if write.node in change.applied and writer.pmxcfs_alive)
     own = (
         change.seq
         for change in stored
@@ -268,6 +278,8 @@ def _name_changed_file(write: WriteProgress, change: FileOperationProgress) -> s
     """Return the name of the file that an operation changes, which can be a lock or a temporary file."""
     if is_lockdir(change.path):
         return change.path
+    if write.uses_temporary_file(change) and change.operation != "rename":
+        return f"the temporary file for {_get_file_name(write)}"
     return change.path.rpartition("/")[2] if change.path and change.operation != "rename" else _get_file_name(write)
 
 

@@ -360,7 +360,8 @@ def _label_verdict(state: ClusterState, write: WriteProgress) -> Label:
     """Say whether the write would survive a power failure."""
     change = write.changes[-1] if write.changes else None
     if write.failed:
-        has_effect = not write.is_discarded and any(each.applied and (each.result or 0) >= 0 for each in write.changes)
+        changes = write.list_effective_changes()
+        has_effect = not write.is_discarded and any(each.applied and (each.result or 0) >= 0 for each in changes)
         wordings = ["✕ It failed, but it had an effect.", "✕ failed midway"] if has_effect else ["✕ It failed."]
         return create_label("write_failed", Tone.PROBLEM, *wordings, "✕ failed")
     if write.finished_ns < 0 or change is None:
