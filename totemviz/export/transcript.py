@@ -95,7 +95,8 @@ def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EV
                 if idle_visits:
                     yield f"{'':14}  ⋮ {format_count(idle_visits, 'idle token visit')}"
                     idle_visits = 0
-                yield f"{event.time_ns / 1e9:12.6f} s  {describe_event(event, state)}"
+                is_token = getattr(event.body, "kind", "") == "orf_token"  # The next event shows if it is a duplicate.
+                yield f"{event.time_ns / 1e9:12.6f} s  {describe_event(event, state, timeline if is_token else None)}"
 
 
 def _group_by_token_visit(timeline: Timeline) -> Iterator[list[Event]]:

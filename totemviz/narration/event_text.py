@@ -89,7 +89,8 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
         event: The event to describe.
         state: The cluster state, which supplies the node labels. Details that can change, such as a timeout, are given
             only if it is the state just after the event.
-        timeline: The event's timeline, which is needed to say what a received or lost message was for.
+        timeline: The event's timeline, which is needed to say what a received or lost message was for, and
+            whether a received token is a duplicate.
     """
     description, node = EVENT_TEXTS[type(event.body)].description, formatting.format_node(state, event.node)
     if isinstance(event.body, totem.MembershipInstalled) and event.inferred and state.is_from_logs:
@@ -100,10 +101,18 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
     else:
         packet, is_current = _name_packet(event.body, state, timeline), _is_current(event.body, state)
         variables = {"node": node, "packet": packet, "is_current": is_current, "is_inferred": event.inferred}
+        if isinstance(event.body, ev.DatagramReceived):
+            variables["is_duplicate"] = timeline is not None and _brings_duplicate_token(event, timeline)
         text = render_template(description, event.body, state, **variables)
     # The text of an assignment states only what the log shows.
     is_assignment = isinstance(event.body, ev.GuestStarted) and not event.body.source
     return f"{text} (inferred)" if event.inferred and not is_assignment else text
+
+
+def _brings_duplicate_token(arrival: ev.Event, timeline: Timeline) -> bool:
+    """Return whether a node ignores the packet that it has just received, because it is a duplicate token."""
+    reaction = timeline[arrival.id + 1].body if arrival.id + 1 < len(timeline) else None
+    return isinstance(reaction, totem.TokenIgnored) and reaction.reason == "duplicate"
 
 
 def _is_current(body: ev.Body, state: ClusterState) -> bool:

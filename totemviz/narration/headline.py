@@ -203,7 +203,8 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics
     # Logs have few events, and nothing is known about the time between them, so each milestone is worth a headline.
     is_logged_milestone = state.is_from_logs and is_milestone(event) and not isinstance(body, _WITHOUT_HEADLINE)
     is_transfer = topics.sync and is_state_transfer(body)
-    if (is_headline_event(event) or is_logged_milestone or is_transfer) and not has_own_statement:
+    is_duplicate = state.is_simulated and isinstance(body, totem.TokenIgnored) and body.reason == "duplicate"
+    if (is_headline_event(event) or is_logged_milestone or is_transfer or is_duplicate) and not has_own_statement:
         return [EventOccurred(event)]
     return [EventOccurred(cause)] if (cause := state.find_scripted_cause(event)) else []
 

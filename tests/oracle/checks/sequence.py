@@ -11,7 +11,7 @@ from tests.oracle.checks.details import parse_nodes
 from tests.oracle.sample import Sample, sometimes
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import wire
-from totemviz.totem.effects import StateEntered
+from totemviz.totem.effects import StateEntered, TokenIgnored
 from totemviz.trace import events as ev
 from totemviz.tui.views.sequence.rows import RowBuilder, RowKind
 
@@ -23,6 +23,8 @@ class Traffic(NamedTuple):
 
     sent: dict[int, list[Any]]
     received: dict[int, list[Any]]
+    ignored: set[tuple[int, object, int]]
+    """The node ID, ring ID, and `token_seq` of each token that a node ignores at any time in the run."""
 
     def find_received_token(self, nodeid: int, token: wire.Token) -> wire.Token:
         """Return the token that a node had received before it passed on `token`."""
@@ -40,6 +42,9 @@ def lacks_message(traffic: Traffic, nodeid: int, packet: Any, seq: int) -> bool:
 
 NOTES: dict[str, Callable[[Traffic, int, Any, int], bool]] = {
     "resends the token": lambda traffic, nodeid, token, _: token in traffic.sent[nodeid],
+    "ignores a duplicate": lambda traffic, nodeid, token, _: (
+        (nodeid, token.ring_id, token.token_seq) in traffic.ignored
+    ),
     "raises aru": lambda traffic, nodeid, token, _: token.aru > traffic.find_received_token(nodeid, token).aru,
     "lowers aru": lambda traffic, nodeid, token, _: token.aru < traffic.find_received_token(nodeid, token).aru,
     "requests": lambda traffic, nodeid, token, seq: (
@@ -75,7 +80,8 @@ def check_sequence_notes(sample: Sample) -> Iterator[str]:
     events = list(timeline.iter_range(0, min(len(timeline), MAX_EVENTS)))
     builder.add_events(events)
     rows = {row.event.id: row for row in builder.rows if row.kind is not RowKind.EVENT}
-    traffic, packets, states = Traffic(defaultdict(list), defaultdict(list)), {}, {}
+    ignored = {(event.node, event.body.ring_id, event.body.token_seq) for event in sample.list_events(TokenIgnored)}
+    traffic, packets, states = Traffic(defaultdict(list), defaultdict(list), ignored), {}, {}
     for event in events:
         if isinstance(event.body, StateEntered):
             states[event.node] = event.body.state

@@ -13,6 +13,7 @@ from tests.tui.cluster.situations import at, open_capture, seek, simulate
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.synthetic import B, Playable, Story, domino
 from totemviz.errors import UserError
+from totemviz.export.transcript import narrate_timeline
 from totemviz.narration.headline import render_headline
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
@@ -270,3 +271,17 @@ def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace():
     headline = render_headline(simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1)).cursor.state, 5010 * MS)
     assert "The write got no further than a temporary file, so it didn't change 100.conf." in headline
     assert "doesn't undo" not in headline
+
+
+@pytest.mark.parametrize("delay_ns", [50 * US, 200 * MS])
+def test_a_duplicate_token_is_shown_as_ignored(delay_ns):
+    hops = (row for row in list_rows(simulate(6)) if row.kind is RowKind.TOKEN and row.event.time_ns > 5 * SECOND)
+    hop = next(row.event for row in hops if row.event.node == 1)
+    fault = do.DuplicatePacket(at=Duration(hop.time_ns + US), kind="orf_token", duration=Duration(delay_ns))
+    session = simulate(7, fault)
+    texts = [row.note[0] if row.note else row.text for row in fold_rows(list_rows(session), Detail.ESSENTIAL)]
+    assert ("B ignores a duplicate." if delay_ns < MS else "ignores a duplicate token") in texts
+    assert "receives the token late" not in texts
+    assert any("a duplicate token reaches B" in line for line in narrate_timeline(session.timeline))
+    session.cursor.move_to(max(event.id for event in session.timeline if isinstance(event.body, totem.TokenIgnored)))
+    assert render_headline(session.cursor.state).startswith("B discards a duplicate token.")

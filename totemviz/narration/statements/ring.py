@@ -451,7 +451,10 @@ def report_token_position(state: ClusterState, *, is_basic: bool = False) -> Ite
     position, last = state.token, state.last_event
     if position.status == "flying" and last is not None:
         has_arrived = isinstance(last.body, ev.DatagramReceived) and last.body.kind == "orf_token"
-        yield TokenLocated(position, is_new=has_arrived and last.node == position.target)
+        # If a token is still on its way, the packet that has arrived is an older copy.
+        packets = state.packets_in_flight.values()
+        is_expected = any((each.kind, each.target) == ("orf_token", position.target) for each in packets)
+        yield TokenLocated(position, is_new=has_arrived and last.node == position.target and not is_expected)
         yield from () if is_basic else _report_received_messages(state)
     elif position.status not in ("none", "lost"):
         members = state.nodes[position.node].members if position.node in state.nodes else ()

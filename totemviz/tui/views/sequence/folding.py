@@ -59,7 +59,7 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
         laps = min(Counter(row.event.node for row in tokens).values())
         has_whole_laps = {row.event.node for row in tokens} == {row.targets[0] for row in tokens}
         text = format_count(laps, "more lap") if has_whole_laps else format_count(len(tokens), "more hop")
-        if all(row.note is not None for row in tokens):
+        if all(row.is_resent for row in tokens):
             text = format_count(len(tokens), "more attempt")
         fields = {(row.labels[0][0], row.labels[1][0]) for row in tokens}
         texts.append(f"{text} with {', '.join(fields.pop())}" if len(fields) == 1 else text)

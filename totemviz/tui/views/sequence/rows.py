@@ -94,9 +94,11 @@ class Row(msgspec.Struct, eq=False):
         lifelines: The state of each node just after `event`, by node ID.
         targets: The IDs of the nodes that the packet is for.
         outcomes: By node ID, the event in which the packet arrived or was dropped. In an `EVENT` row, the events.
+        readers: The IDs of the nodes that have read the packet.
         note: A sentence for the margin that says what is special about the row, or None.
         is_routine: Whether the row tells nothing new, so that it can be folded.
         is_background: Whether the row is HA or status traffic.
+        is_resent: Whether the row is a token that its node has already passed on.
         seq: The sequence number of a message, or 0.
     """
 
@@ -107,9 +109,11 @@ class Row(msgspec.Struct, eq=False):
     lifelines: dict[int, Lifeline]
     targets: tuple[int, ...] = ()
     outcomes: dict[int, Event] = {}
+    readers: set[int] = set()
     note: Span | None = None
     is_routine: bool = False
     is_background: bool = False
+    is_resent: bool = False
     seq: int = 0
 
     @property
@@ -139,6 +143,8 @@ class RowBuilder:
         self._latest_shown_seqs: dict[totem.RingId, int] = {}
         self._visit_notes: dict[int, Span] = {}
         self._resend_event_id = -1
+        self._latest_arrival: tuple[Row, Event] | None = None
+        self._has_shown_duplicate = False
         self._resent_token_seqs: dict[int, int] = {}
         self._sent_tokens: dict[int, wire.Token] = {}
         self._values = {nodeid: read_watched_value(state, nodeid).text for nodeid in state.nodes}
@@ -162,6 +168,8 @@ class RowBuilder:
             elif type(body) is totem.TokenReceived:
                 self._visit_notes.pop(event.node, None)
                 self._note_discard(event.node)
+            elif type(body) is totem.TokenIgnored and body.reason == "duplicate":
+                self._add_ignored_token(event)
             elif type(body) is totem.RetransmitChecked:
                 self._note_gap(event.node, body)
             elif type(body) is totem.TokenReleased and body.reason == RETRANSMIT_TIMEOUT:
@@ -247,7 +255,7 @@ class RowBuilder:
         # A hold cancel message or the hold timer can also make a node send a token that it has already passed on.
         if has_timed_out or token == self._sent_tokens.get(event.node):
             row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
-            row.note = f"{name} resends the token.", Tone.DIM
+            row.note, row.is_resent = (f"{name} resends the token.", Tone.DIM), True
             row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
             if has_timed_out:
                 self._resent_token_seqs[event.node] = token.token_seq
@@ -324,8 +332,8 @@ class RowBuilder:
         if row is None or nodeid not in row.targets:
             return
         row.outcomes.setdefault(nodeid, event)
-        if isinstance(body, ev.DatagramReceived) and event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS:
-            self._add_event(event, (f"receives {PACKET_LABELS[body.kind]} late", Tone.TEXT))
+        if isinstance(body, ev.DatagramReceived):
+            self._add_arrival(row, event, body)
         elif isinstance(body, ev.DatagramDropped) and row.kind is RowKind.TOKEN and row.note is None:
             row.is_routine = False
         elif isinstance(body, ev.DatagramDropped) and row.kind is RowKind.MESSAGE:
@@ -337,6 +345,28 @@ class RowBuilder:
                 verb = "lacks" if len(lacking) == 1 else "lack"
                 row.note = f"{format_nodes(self._state, lacking)} {verb} {row.seq}.", Tone.PROBLEM
                 row.is_background = row.is_routine = False
+
+    def _add_arrival(self, row: Row, event: Event, body: ev.DatagramReceived) -> None:
+        is_duplicate = event.node in row.readers
+        row.readers.add(event.node)
+        is_late = event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS
+        self._latest_arrival = (row, event) if is_duplicate or is_late else None
+        if is_late and not is_duplicate:
+            self._add_event(event, (f"receives {PACKET_LABELS[body.kind]} late", Tone.TEXT))
+        elif is_late and row.kind is not RowKind.TOKEN:
+            self._add_event(event, (f"receives a duplicate of {PACKET_LABELS[body.kind]}", Tone.DIM))
+
+    def _add_ignored_token(self, event: Event) -> None:
+        """Show that a node ignores a token that the network has duplicated or delayed. Of a series, one is unfolded."""
+        if self._latest_arrival is None or self._latest_arrival[1].id != event.cause:
+            return
+        row = self._latest_arrival[0]
+        if event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS:
+            self._add_event(event, ("ignores a duplicate token", Tone.DIM))
+        elif row.note is None:
+            row.note = f"{format_node(self._state, event.node)} ignores a duplicate.", Tone.DIM
+            row.is_routine &= self._has_shown_duplicate
+            self._has_shown_duplicate = True
 
 
 def _label_token(token: wire.Token, previous: wire.Token) -> list[tuple[str, Emphasis]]:
