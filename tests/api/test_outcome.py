@@ -280,3 +280,11 @@ def test_outcome_names_the_nodes_whose_token_timeouts_differ() -> None:
     run = totemviz.simulate(faults=[edit, "restart_service node=2 process=corosync at=4s"], ha=False).advance("15s")
     assert run.outcome().token_timeouts_s == {"pve1": 3.125, "pve2": 10.125, "pve3": 3.125}
     assert "is 3.12 s on pve1 and pve3, and 10 s on pve2." in " ".join(str(run.outcome()).split())
+
+
+@pytest.mark.parametrize(("fault", "winner"), [("nodes=1 keep_qnetd=true", "pve1"), ("nodes=1", "pve2")])
+def test_outcome_names_the_side_that_had_the_qdevice_vote_before_a_repair(fault: str, winner: str) -> None:
+    faults = "--fault", f"partition {fault} at=5s", "--fault", "heal at=30s"
+    text = run_totemviz("run", "--headless", "--no-ha", "--nodes", "2", "--qdevice", *faults, "--for", "45s").stdout
+    assert f"QDevice:    It voted only for {winner} at " in text
+    assert " s. At the end, it votes for both nodes." in text

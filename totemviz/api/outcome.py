@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from itertools import pairwise
+from itertools import groupby, pairwise
+from operator import attrgetter
 from statistics import median_low
 
 import msgspec
@@ -13,6 +14,7 @@ from totemviz.api.scenario_builder import READY_TIME
 from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.state.cluster_facts import RECONNECT_NS
 from totemviz.state.fact_log import NEVER_NS, FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.forecasts import forecast_fencing
@@ -99,6 +101,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         hanging: The nodes on which corosync is paused or blocked at the end.
         without_pmxcfs: The nodes on which pmxcfs is blocked, has failed, or has stopped at the end.
         qdevice_votes_for: The nodes that have the QDevice's vote at the end, or None if there is no QDevice.
+        earlier_qdevice_votes: The (start time, nodes) of each earlier period in which only some nodes had its vote.
         needs_qdevice: Whether the nodes that have quorum at the end have too few votes without the QDevice.
         pending_resets_s: The time left until a reset, for each node whose watchdog is counting down at the end.
         watchdog_margin_s: The least time that any watchdog had left before it would have expired, or None if none was
@@ -134,6 +137,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     hanging: tuple[str, ...]
     without_pmxcfs: tuple[str, ...]
     qdevice_votes_for: tuple[str, ...] | None
+    earlier_qdevice_votes: tuple[tuple[float, tuple[str, ...]], ...]
     needs_qdevice: bool
     pending_resets_s: dict[str, float]
     watchdog_margin_s: float | None
@@ -235,6 +239,7 @@ def build_outcome(session: Simulation) -> Outcome:
         hanging=hanging,
         without_pmxcfs=select(lambda node: _get_status(node, Component.PMXCFS, session) in _UNUSABLE_STATUSES),
         qdevice_votes_for=None if state.qdevice is None else tuple(name for name in voters if name in current),
+        earlier_qdevice_votes=_list_earlier_qdevice_votes(session, started_ns),
         needs_qdevice=any(quorate_votes < node.quorum for name, node in quorate.items() if name in voters),
         pending_resets_s={
             state.nodes[nodeid].info.name: max(0, reset_ns - now_ns) / SECOND
@@ -276,6 +281,19 @@ def _is_outdated(node: NodeSnapshot, session: Simulation) -> bool:
 def _is_forming(node: NodeSnapshot) -> bool:
     """Return whether corosync is forming a membership, or hasn't decided yet whether its new membership has quorum."""
     return node.corosync_alive and (node.state in FORMING_STATES or node.quorum_ring_id != node.ring_id)
+
+
+def _list_earlier_qdevice_votes(session: Simulation, started_ns: int) -> tuple[tuple[float, tuple[str, ...]], ...]:
+    """Return the periods for `Outcome.earlier_qdevice_votes`. Nodes get their votes one by one, which doesn't count."""
+    changes = (change for change in session.history.data.facts.changes if change.key.component is Component.QDEVICE)
+    answers = (change for change in changes if change.fact.status is not Status.AWAITING_VOTE)
+    starts = [next(group) for _, group in groupby(answers, key=attrgetter("fact"))]
+    nodes = session.cursor.state.nodes
+    return tuple(
+        (start.time_ns / SECOND, tuple(nodes[nodeid].info.name for nodeid in sorted(start.fact.nodes)))
+        for start, end in pairwise(starts)
+        if start.fact.status is Status.VOTES_FOR_SOME and started_ns < start.time_ns < end.time_ns - RECONNECT_NS
+    )
 
 
 def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tuple[str, ...]:

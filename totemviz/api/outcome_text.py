@@ -232,8 +232,8 @@ def _iter_facts(outcome: Outcome) -> Iterator[tuple[str, str]]:
             verb = pluralize(inquorate, "has", "have")
             sentences.append(f"At the end, {name_nodes(inquorate, outcome)} still {verb} no quorum.")
         yield "Quorum", " ".join(sentences)
-    if (supported := outcome.qdevice_votes_for) is not None and not outcome.forming:
-        yield "QDevice", f"At the end, it votes for {name_nodes(supported, outcome) if supported else 'no node'}."
+    if votes := _describe_qdevice(outcome):
+        yield "QDevice", votes
     if down:
         yield "Guests", _list_downtimes(down, outcome.guests_down)
     if outcome.writes is not None:
@@ -253,6 +253,15 @@ def _group_by_time(times_s: dict[str, float]) -> list[tuple[str, list[str]]]:
     if len(groups) > 2 or (groups and max(times_s.values()) - min(times_s.values()) < SIMILAR_TIMES_S):
         return [(format_time_range(times_s.values()), [*times_s])]
     return list(groups.items())
+
+
+def _describe_qdevice(outcome: Outcome) -> str:
+    earlier, sentences = outcome.earlier_qdevice_votes, []
+    if parts := [f"for {name_nodes(names, outcome)} at {time_s:.1f} s" for time_s, names in earlier[:MAX_LISTED]]:
+        sentences.append(f"It voted only {join_items([*parts, 'so on'] if earlier[MAX_LISTED:] else parts)}.")
+    if (supported := outcome.qdevice_votes_for) is not None and not outcome.forming:
+        sentences.append(f"At the end, it votes for {name_nodes(supported, outcome) if supported else 'no node'}.")
+    return " ".join(sentences)
 
 
 def _describe_watchdogs(outcome: Outcome) -> str:
