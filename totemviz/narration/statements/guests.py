@@ -82,19 +82,21 @@ class GuestsWaiting(Statement, frozen=True):
 
 
 class GuestsRecovered(Statement, frozen=True):
-    """A statement that guests are running again after an outage.
+    """A statement that guests are running again after a downtime.
 
     Attributes:
         guests: The HA service IDs, such as `vm:130`.
         nodes: For each guest, the ID of the node that now runs it.
         downtime_ns: The longest downtime among these guests.
         shortest_ns: The shortest downtime among these guests.
+        might_be_planned: Whether HA stopped or moved one of them, as it does for maintenance.
     """
 
     guests: tuple[str, ...]
     nodes: tuple[int, ...]
     downtime_ns: int
     shortest_ns: int
+    might_be_planned: bool = False
 
 
 class GuestsRunningInErrorState(Statement, frozen=True):
@@ -227,4 +229,5 @@ def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statem
     if recovered:
         names, nodeids = tuple(guest.name for guest in recovered), tuple(guest.runs_on[0] for guest in recovered)
         downtimes_ns = [guest.last_downtime_ns for guest in recovered]
-        yield GuestsRecovered(names, nodeids, max(downtimes_ns), min(downtimes_ns))
+        might_be_planned = any(guest.stop_reason in ("moved", "stopped") for guest in recovered)
+        yield GuestsRecovered(names, nodeids, max(downtimes_ns), min(downtimes_ns), might_be_planned)
