@@ -4,10 +4,12 @@ import pytest
 
 from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_evidence import diagnose_text
+from tests.replay.exported_runs import export_run
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.analysis.history import History
+from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
@@ -446,3 +448,51 @@ def test_logs_show_that_ha_is_disarmed_until_it_is_armed() -> None:
     assert "HA is disarmed" in draw_cluster(timeline, 60)
     assert "disarmed" not in draw_cluster(timeline, 125)
     assert "armed again" in draw_lanes(timeline)
+
+
+@pytest.mark.parametrize("removal", [(), [line.replace("00:36", "00:22") for line in REMOVAL]])
+def test_watchdog_lane_is_dated_from_the_lost_lock_and_the_warning(removal: list[str]) -> None:
+    history = read_history(
+        "00:00 pve3 pve-ha-lrm[8]: status change wait_for_agent_lock => active",
+        "00:00 pve3 corosync[5]: [TOTEM ] A new membership (3.5) was formed. Members joined: 3",
+        "00:20 pve3 pve-ha-lrm[8]: lost lock 'ha_agent_pve3_lock - cfs lock update failed - Permission denied",
+        *removal,
+        "00:25 pve3 pve-ha-lrm[8]: status change active => lost_agent_lock",
+        "01:01 pve3 watchdog-mux[3]: client watchdog is about to expire",
+    )
+    changes = [change for change in history.data.facts.changes if change.key == (3, Component.WATCHDOG)]
+    assert [(change.time_ns // SECOND, change.fact.status, change.fact.is_inferred) for change in changes[1:]] == [
+        (20, Status.NOT_UPDATED, True),
+        (21, Status.COUNTING_DOWN, True),
+    ]
+
+
+def test_relocation_is_not_called_an_outage() -> None:
+    change = "pve1 pve-ha-crm[7]: service 'vm:120': state changed from"
+    timeline = replay(
+        "00:00 pve2 pve-ha-lrm[8]: service status vm:120 started",
+        "00:20 pve1 pve-ha-crm[7]: relocate service 'vm:120' to node 'pve3'",
+        f"00:20 {change} 'started' to 'relocate'  (node = pve2, target = pve3)",
+        f"00:40 {change} 'relocate' to 'started'  (node = pve3)",
+        "00:51 pve3 pve-ha-lrm[8]: service status vm:120 started",
+    )
+    assert "VM 120 is running on pve3 now." in draw_cluster(timeline, 51)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("count", "faults"),
+    [
+        (5, ("partition nodes=1,2 at=20s", "power_loss node=5 at=25s")),
+        (3, ("partition nodes=3 at=20s", "pause node=3 duration=7s at=21s")),
+    ],
+)
+def test_membership_lane_follows_the_larger_side_of_a_split(count: int, faults: tuple[str, ...]) -> None:
+    run = export_run(ClusterOptions(nodes=count, ha=False, fault=faults, seed=1), 15)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    changes = [change for change in history.data.facts.changes if change.key.component is Component.MEMBERSHIP]
+    assert changes[-1].fact.status is Status.SPLIT
+    for change in changes:
+        if (time_s := change.time_ns / SECOND) > 20:
+            assert run.holds(0, f"membership {change.fact.status}", time_s, time_s + 0.5)

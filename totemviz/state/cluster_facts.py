@@ -125,13 +125,15 @@ def _has_forming_member(state: ClusterState, ring: RingGroup, groups: list[RingG
 
 
 def _is_forming(state: ClusterState, groups: list[RingGroup]) -> bool:
-    """Return whether the group with the most votes is forming a membership. A recording has only the latest view."""
+    """Return whether the group with the most votes is forming a membership. A capture has only the latest view."""
     if len(groups) == 1:
         return state.nodes[groups[0].witness].state in FORMING_STATES
 
     def rank(group: RingGroup) -> tuple[int, bool]:
         witness = state.nodes[group.witness]
-        first = count_votes(state, group.nodeids) if state.is_simulated else witness.state_since_ns
+        first = (
+            count_votes(state, group.nodeids) if state.is_simulated or state.is_from_logs else witness.state_since_ns
+        )
         return first, witness.state in FORMING_STATES
 
     return max(map(rank, groups))[1]

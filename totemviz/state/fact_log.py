@@ -104,7 +104,8 @@ _READERS_BY_COMPONENT: dict[Component, tuple[_Reader, ...]] = {
 """The facts of several nodes that depend on each component of a node."""
 
 _MEMBERSHIP_CHANGES = (Status.FORMING, Status.SYNCHRONIZING)
-_NO_PROBLEM = (Status.UNKNOWN, Status.UNUSED, Status.RUNNING, Status.ARMED)
+_REFINABLE = (Status.UNKNOWN, Status.UNUSED, Status.RUNNING, Status.ARMED, Status.NOT_UPDATED)
+"""The statuses that a later log line can replace retroactively."""
 _ROUTINE_IF_BRIEF = BLOCKED_STATUSES | {Status.RESYNCING, Status.KNET_LINK_DOWN, Status.AWAITING_VOTE}
 _INTERRUPTIBLE = (
     *(Status.RUNNING, Status.CONNECTING, Status.DISCONNECTED, Status.RESYNCING),
@@ -279,8 +280,8 @@ class FactLog:
             self._link_failures_ns[FactKey(event.node, Component.NETWORK)] = event.time_ns
 
     def _record_past(self, event: ev.Event, component: Component, fact: Fact, lasted_ns: int) -> None:
-        """Record a fact that `event` reveals only after `lasted_ns`, unless a problem is already known."""
-        if self.get_fact(event.node, component).status in _NO_PROBLEM:
+        """Record a fact that `event` reveals only after `lasted_ns`, unless another problem is already known."""
+        if self.get_fact(event.node, component).status in _REFINABLE:
             self._record(FactChange(FactKey(event.node, component), fact, max(0, event.time_ns - lasted_ns), event))
             self._node_facts.pop(event.node, None)
 
@@ -365,7 +366,11 @@ class FactLog:
         """Return whether a logged link failure only repeats what the lane shows, as it does while links reconnect."""
         old = self.get_fact(*change.key)
         is_named = old.status in (Status.LINKS_CUT, Status.OTHER_LINKS_UP) and {*change.fact.nodes} <= {*old.nodes}
-        return is_named or old.status is Status.ISOLATED
+        reports = (event for key, event in self.state.host_links.items() if change.key.owner in key[:2])
+        failures_ns = [event.time_ns for event in reports if getattr(event.body, "change", "") == "down"]
+        # An old report only resurfaces because a node is back. The next lines will probably outdate it.
+        is_old = change.time_ns - max(failures_ns, default=NEVER_NS) > ROUND_S * SECOND
+        return is_named or is_old or old.status is Status.ISOLATED
 
     def _record(self, change: FactChange) -> None:
         if change.fact.status is Status.KNET_LINK_DOWN and change.key in self._link_failures_ns:

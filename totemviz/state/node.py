@@ -560,6 +560,8 @@ class NodeSnapshot(msgspec.Struct):
         self.ha_lock = body.state
         if body.state == "held":
             self.ha_lock_renewed_ns = event.time_ns
+        elif body.state == "lost" and self.is_watchdog_inferred and self.watchdog and self.watchdog.reset_ns < 0:
+            self.watchdog = None  # The updates have stopped, but the log doesn't show since when.
 
     # Quorum and pmxcfs
 

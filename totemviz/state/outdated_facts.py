@@ -267,13 +267,16 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
     has_later_ring = peer.ring_id is not None and peer.ring_id.seq > body.ring_id.seq and not state.is_from_logs
     has_started = body.joined == (event.node,) == body.members
     is_minority = has_started or (len(body.unannounced) > len(body.members) and peer.state != "SILENT")
-    if has_moved_on or has_later_ring or (is_minority and peer.state == "GATHER" and not state.is_from_logs):
+    is_own_view = not (peer.is_inferred or has_started)
+    is_forming = is_minority and peer.state == "GATHER" and (is_own_view or not state.is_from_logs)
+    if has_moved_on or has_later_ring or is_forming:
         return
     reason = LEFT_CLEANLY if nodeid in body.left and nodeid not in body.unannounced else "" if is_minority else REMOVED
     if not (state.is_from_logs or body.left):
         reason = ""  # The capture doesn't show when the node was removed.
     if reason and (peer.is_inferred or peer.get_silence(event.time_ns) != "cut off"):  # An isolated peer keeps logging.
-        forget_ha(peer)
+        if peer.ha_lock != "lost" or peer.lrm_state == "lost_agent_lock":  # Otherwise, its LRM is about to log more.
+            forget_ha(peer)
         peer.forget_waits()
         _forget_lost_qdevice(state, peer)
     if peer.state not in ("DOWN", "STARTING") and (peer.state or not peer.state_text):

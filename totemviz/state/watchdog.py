@@ -145,7 +145,8 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     report, is_inferred = node.watchdog, node.is_watchdog_inferred
     if node.is_powered_off:
         return Watchdog(WatchdogState.OFF)
-    if report is None and node.lrm_state == "lost_agent_lock":  # A log doesn't show the deadline until the warning.
+    if report is None and (node.lrm_state == "lost_agent_lock" or node.ha_lock == "lost"):
+        # A log doesn't show the deadline until the warning.
         return Watchdog(WatchdogState.ARMED, is_inferred=True, risk=FenceCause.UNKNOWN)
     if report is None or (is_inferred and 0 <= report.reset_ns < now_ns - LATE_RESET_NS):
         return Watchdog(WatchdogState.UNKNOWN)
