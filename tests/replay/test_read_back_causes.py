@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.replay.exported_runs import export_run
+from tests.replay.exported_runs import choose_options, export_run
 from tests.replay.read_back_causes import find_false_claims, iter_readings, list_subsets
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.trace.events import NodeSilent
@@ -63,3 +63,19 @@ def test_isolation_ends_when_a_link_returns() -> None:
     silences = [event.body for event in run.open_logs(run.nodes).timeline if isinstance(event.body, NodeSilent)]
     assert silences
     assert max(silence.until_ns for silence in silences) < 34 * SECOND  # The partitions merge after 36 s.
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("seed", "excerpts"),
+    [
+        (102, {"gap": (1, 2, 3)}),  # A node rejoins while it shuts down.
+        (103, {"whole seconds": (1,), "window per node": (1, 2, 3, 4, 5)}),  # An early lock, and an old link report.
+        (194001, {"gap": (1, 2, 4, 5)}),  # One log lacks the line about the missing leave message.
+        (194002, {"gap": (2, 3, 4, 5)}),  # The logs break off during a synchronization.
+        (194005, {"HA": (3,)}),  # A new master misses two nodes.
+    ],
+)
+def test_misleading_excerpt_has_no_false_claim(seed: int, excerpts: dict[str, tuple[int, ...]]) -> None:
+    run = export_run(choose_options(seed))
+    assert not [claim for kind, nodes in excerpts.items() for claim in find_false_claims(run.cut(kind, nodes), nodes)]

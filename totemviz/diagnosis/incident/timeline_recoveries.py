@@ -10,6 +10,7 @@ from totemviz.diagnosis.incident.timeline_episodes import BY_ORDER, EpisodeBuild
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES
 from totemviz.replay.logs.events_from_lines import DraftEvent
+from totemviz.replay.logs.node_history import HostLog
 from totemviz.totem.effects import Log, MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -37,6 +38,13 @@ def _follows_quorum_loss(draft: DraftEvent) -> bool:
         if isinstance(draft.body, QuorumChanged | ev.LrmStateChanged):
             return True
     return False
+
+
+def _is_same_corosync(host: HostLog, absent_ns: int, joined_ns: int) -> bool:
+    """Return whether the process that logged a node's rejoin also logged that it had lost its peers before."""
+    rings = host.rings.find_within(joined_ns, (joined_ns - absent_ns) / SECOND, REACTION_S)
+    pids = {ring.entries[0].pid for ring in rings if ring.gone} - {0}
+    return any(ring.joined and ring.entries[0].pid in pids for ring in rings)
 
 
 class _RecoveryTracker:
@@ -134,8 +142,8 @@ class _RecoveryTracker:
             return False
         absent_s = (time_ns - absence.time_ns) / SECOND
         is_shut_down = host.select(*_HOST_SHUTDOWNS).has_any_within(time_ns, absent_s, 0)
-        if host.select(*catalog.EXITS_NORMALLY).has_any_within(time_ns, 0, BOOT_S) and not host.starts.has_any_within(
-            time_ns, absent_s, _JOIN_S
-        ):
+        exits_later = host.select(*catalog.EXITS_NORMALLY).has_any_within(time_ns, 0, BOOT_S)
+        is_running = exits_later or _is_same_corosync(host, absence.time_ns, time_ns)
+        if is_running and not host.starts.has_any_within(time_ns, absent_s, _JOIN_S):
             return False  # The node is still shutting down.
         return is_shut_down or host.select(*catalog.WATCHDOG_STARTS).has_any_within(time_ns, absent_s, _JOIN_S)

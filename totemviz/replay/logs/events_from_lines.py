@@ -412,7 +412,7 @@ class _LineReader:
             ring_id = _DecimalRingId(ring_id.rep, ring_id.seq)
         joined, left, members = map(self._find_node_ids, (ring.joined, ring.left, ring.members or ()))
         is_listed = ring.members is not None and len(members) >= (ring.size or 0)
-        unannounced = self._find_node_ids(ring.unannounced or ())
+        unannounced = self._find_node_ids(ring.unannounced or self._find_failures_in_other_logs(ring))
         if ring.ring_id is None:
             joined, left = joined or self._find_new_members(ring), left or unannounced
         has_started = node in joined and not left  # A node lists itself only in its first membership.
@@ -434,6 +434,12 @@ class _LineReader:
             host.name not in self._with_known_members,
         )
         yield StateEntered("OPERATIONAL", ev.UNKNOWN, "", ring_id, members, ()), False
+
+    def _find_failures_in_other_logs(self, ring: RingChange) -> set[str]:
+        """Return the departed nodes that other logs report as failed, if this log lacks the lines that would say so."""
+        hosts = self._hosts.values() if ring.ring_id is None and ring.time_ns != NO_TIME else ()
+        others = (other for host in hosts for other in host.rings.find_within(ring.time_ns, 1, 1))
+        return {node for other in others for node in other.unannounced or () if node in ring.left}
 
     def _is_warning_without_countdown(self, entry: LogEntry) -> bool:
         """Return whether a watchdog warns and expires at once, as it does when the clock jumps forward."""

@@ -453,7 +453,10 @@ def _estimate_contact_from_ha_ns(history: LogHistory, host: HostLog, ids: Iterab
     window_s = MASTER_TAKEOVER_S if is_new_master else 2 * HA_DETECTION_DELAY_S
     removals = [ring for ring in host.rings.find_within(missed_ns, window_s, 0) if ring.gone - history.names.keys()]
     if not removals:
-        return missed_ns - delay_s * SECOND
+        changes = host.select(*catalog.HA_NODE_STATE).find_within(missed_ns, 1, 1)
+        missed = {change.values[0] for change in changes if change.values[1:] == ("online", "unknown")}
+        # Only one of them was the master. The others can have failed at any time since.
+        return NO_TIME if is_new_master and len(missed) > 1 else missed_ns - delay_s * SECOND
     removal = removals[0 if is_new_master else -1]
     return _estimate_last_contact_ns(host, removal.gone, removal.time_ns)
 

@@ -324,7 +324,7 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
     starts = [(outage.until_ns - outage.recovered_ns) / 1e6 for outage in group if _is_start_logged(outage)]
     is_fenced = first.cause is OutageCause.FENCED and first.until_ns != NO_TIME
     # A node that shuts down stops its guests some time before it leaves, and they can't have kept running.
-    is_guess = not first.is_start_certain and was_shutdown_planned(history, first.original_node, first.until_ns)
+    is_guess = not first.is_start_certain and _might_have_stopped_earlier(history, first)
     is_unbounded = is_fenced and (is_guess or not (_is_start_logged(first) and _is_start_bounded(history, first)))
     are_starts_logged = all(map(_is_start_logged, group))
     is_upper_bound = are_starts_logged and not (first.is_start_certain or is_guess)
@@ -352,6 +352,12 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         is_start_slow=any(start > FAILOVER_S * 1000 for start in starts) or None,
         quorate_at=_find_delayed_quorum(history, first),
     )
+
+
+def _might_have_stopped_earlier(history: LogHistory, outage: GuestOutage) -> bool:
+    """Return whether a guest's node was shut down, or its HA lock was free too soon after the last contact."""
+    is_lock_early = NO_TIME < outage.recovered_ns < outage.since_ns + (HA_LOCK_S - 3 * HA_ROUND_S) * SECOND
+    return is_lock_early or was_shutdown_planned(history, outage.original_node, outage.until_ns)
 
 
 def _classify_outage(history: LogHistory, outage: GuestOutage) -> str:

@@ -51,8 +51,17 @@ def detect_incomplete_sync(history: LogHistory, host: HostLog) -> Iterator[Findi
         waits = [wait] if wait is not None and wait.time_ns <= end_ns else []
         # The list of members is logged in the last step of synchronization.
         is_cut_short = complete_log and ring.entries[-1].template not in catalog.MEMBERS
+        is_cut_short = is_cut_short and not _is_excerpt_cut_at(history, ring)
         if (waits and duration_s > SAME_MOMENT_S) or (is_cut_short and SETTLING_S < duration_s < DAY_S):
             yield make_finding([host.name], [*ring.entries, *waits], duration=duration_s * 1000)
+
+
+def _is_excerpt_cut_at(history: LogHistory, ring: RingChange) -> bool:
+    """Return whether a node's log breaks off at a membership change, between lines that corosync writes together."""
+    others = (
+        other for host in history.hosts for other in host.rings.find_within(ring.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
+    )
+    return any(other.entries[-1].template in (*catalog.SYNC_MEMBERS, *catalog.SYNC_JOINED) for other in others)
 
 
 def _find_late_completion(history: LogHistory, host: HostLog, ring: RingChange, end_ns: int) -> list[LogEntry]:
