@@ -156,6 +156,7 @@ def collect_facts(state: ClusterState, now_ns: int) -> Facts:
     for nodeid, node in state.nodes.items():
         watchdog = read_watchdog(node, now_ns).state
         is_running = node.state not in ("DOWN", "", "SILENT")
+        unused = "stopped" if state.is_simulated and node.is_powered_off else None  # No daemon runs without power.
         known = {
             "is off": node.is_powered_off or (None if node.state in ("", "SILENT", "DOWN") else False),
             "corosync runs": is_running if is_running or node.state == "DOWN" else None,
@@ -165,8 +166,8 @@ def collect_facts(state: ClusterState, now_ns: int) -> Facts:
             "ring": node.ring_id.seq if node.members and node.ring_id and node.ring_id.seq > 1 else None,
             "quorate": node.quorate,
             "pmxcfs mode": node.dcdb_mode or None,
-            "LRM": node.lrm_state or None,
-            "CRM": node.crm_state or None,
+            "LRM": node.lrm_state or unused,
+            "CRM": node.crm_state or unused,
             "HA lock": node.ha_lock.replace("expired", "lost") or None,
             "watchdog": None if watchdog is WatchdogState.UNKNOWN else watchdog.replace("counting", "armed"),
             "token timeout": None if state.are_timeouts_assumed else node.token_ms,

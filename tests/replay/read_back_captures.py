@@ -115,6 +115,12 @@ def _are_links_up(judge: Judge, change: FactChange) -> bool:
     return not any(start < since_s and until_s < end for start, end in downs)
 
 
+def _are_links_cut(judge: Judge, change: FactChange) -> bool:
+    """A cut link is down only after its pings have timed out."""
+    links = [(change.key.owner, peer) for peer in change.fact.nodes]
+    return judge.each([change.key.owner], CUT, 3) and judge.each(links, "has a link down", 0, DETECTION_S)
+
+
 def _is_vote_missing(judge: Judge, claim: object) -> bool:
     return judge.each([0], "QDevice votes_for_some, QDevice votes_for_none, QDevice qnetd_offline")
 
@@ -133,6 +139,7 @@ LANES: dict[str, Check] = {
     "quorum quorate": _own("quorum quorate"),
     "quorum no_quorum": _own("quorum no_quorum"),
     "network isolated": _own(CUT, 3),
+    "network links_cut": _are_links_cut,
     "network knet_link_down": lambda judge, change: judge.any(UNREACHABLE, 5),
     "network links_up": _are_links_up,
     "network other_links_up": _are_links_up,
