@@ -496,3 +496,14 @@ def test_node_keeps_its_copy_of_the_lock_in_a_split_brain() -> None:
         session.advance(SECOND)
         assert session.cursor.state.nodes[3].ha_lock == "held"
     assert any("C HA lock taken by other side" in arrow for arrow in list_arrows(index_world(session.world)))
+
+
+def test_a_node_that_was_never_online_is_missing_from_the_first_round_of_the_master() -> None:
+    headline = read_headline(simulate(45, "power_loss node=1 at=500ms", nodes=4))
+    assert "HA waits until A has been missing for 60 s" in headline
+
+
+def test_every_short_label_of_a_one_way_cut_keeps_its_direction_or_names_none() -> None:
+    session = simulate(10, "partition_one_way source=3 target=1 at=6s")
+    wordings = build_scene(RenderContext(session, session.cursor_time_ns)).nodes[1].link.wordings
+    assert all("C → A" in wording or "C" not in wording for wording in wordings)

@@ -533,7 +533,9 @@ def _apply_guest_request(state: ClusterData, guest: GuestSnapshot, now_ns: int) 
 def _record_node_state(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:
     """Record when the HA master marks a node as missing. For a new master, this includes nodes not in its status."""
     master = state.nodes.get(event.node) if state.is_simulated else None
-    is_first_round = master is not None and master.crm_since_ns == event.time_ns
+    # The first master's first round comes late if it has to wait for a membership. It then finds itself online.
+    finds_itself = master is not None and (body.name, body.old) == (master.info.name, "unknown")
+    is_first_round = master is not None and (master.crm_since_ns == event.time_ns or finds_itself)
     for nodeid, node in state.nodes.items():
         if node.info.name == body.name:
             node.ha_offline_since_ns = -1 if body.new in _MEMBER_STATES else event.time_ns

@@ -255,7 +255,7 @@ class NetworkLabels:
             wordings = [f"✕ one-way cut {direction}", f"✕ cut {direction}", "✕ one-way"]
             if all(is_link_down_both_ways(state, nodeid, source) for source in sources):
                 wordings = [f"✕ cut {direction}, so knet link down both ways", f"✕ cut {direction}, down both ways"]
-                wordings += [f"✕ no link to {peers}", f"✕ to {peers}", "✕ link down"]
+                wordings += [f"✕ {direction} cut, link down", f"✕ cut {direction}", "✕ link down"]
         return create_label("link_cut", Tone.PROBLEM, *wordings, value=tuple(sources))
 
     def label_redundant_links(self, configured: Sequence[int]) -> tuple[Label, ...]:
