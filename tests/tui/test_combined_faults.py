@@ -507,3 +507,11 @@ def test_every_short_label_of_a_one_way_cut_keeps_its_direction_or_names_none() 
     session = simulate(10, "partition_one_way source=3 target=1 at=6s")
     wordings = build_scene(RenderContext(session, session.cursor_time_ns)).nodes[1].link.wordings
     assert all("C → A" in wording or "C" not in wording for wording in wordings)
+
+
+def test_the_progress_of_a_surviving_write_is_not_shown_beside_a_lost_write() -> None:
+    split = "partition nodes=3 at=5s", "expected_votes node=3 votes=1 at=14s"
+    writes = "write node=3 content=memory:3 at=16s", "write node=1 content=memory:1 at=17s"
+    screen = read_cluster(simulate(26, *split, *writes, "heal at=19s"))
+    assert "memory:3 is lost" in screen
+    assert "applied" not in screen

@@ -14,6 +14,7 @@ from totemviz.tui.views.cluster.panels.order_log import draw_order_block
 from totemviz.tui.views.cluster.parts import IMPORTANT_PRIORITY, Panel, Space
 from totemviz.tui.views.cluster.revealable_layers import HA_LAYERS, Layer
 from totemviz.tui.views.cluster.scene import ClusterScene
+from totemviz.tui.views.cluster.value_labels import find_displayed_loss
 
 CHECKLIST_COLUMNS = ("delivered", "applied", "durable")
 OBSTACLE_WORDINGS = {
@@ -71,6 +72,8 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     is_writing = Layer.CHECKLIST in scene.layers and scene.verdict.kind not in ("", "write_lost")
     # Unless the footer names the write, the table would seem to be about an earlier write in the order log.
     is_ambiguous = not has_footer and (scene.write.kind == "write_by_node" or _has_failed_before_sending(scene))
+    # The order log shows a lost write, whose sequence numbers can be the same as those of the write that has survived.
+    is_ambiguous |= find_displayed_loss(scene.state) is not None
     if is_writing and not is_ambiguous and region.width - _CHECKLIST_WIDTH - name_width - 2 >= _MIN_ORDER_WIDTH:
         region, checklist = region.split_vertical(-max(_CHECKLIST_WIDTH + name_width, min(region.width // 4, 50)))
         region = region.shrink((0, 2, 0, 0))
