@@ -512,6 +512,8 @@ def test_every_short_label_of_a_one_way_cut_keeps_its_direction_or_names_none() 
 def test_the_progress_of_a_surviving_write_is_not_shown_beside_a_lost_write() -> None:
     split = "partition nodes=3 at=5s", "expected_votes node=3 votes=1 at=14s"
     writes = "write node=3 content=memory:3 at=16s", "write node=1 content=memory:1 at=17s"
-    screen = read_cluster(simulate(26, *split, *writes, "heal at=19s"))
+    session = create_simulation(*build_scenario(ClusterOptions(ha=False, fault=(*split, *writes, "heal at=19s"))))
+    session.advance(26 * SECOND)
+    screen = read_cluster(session)
     assert "memory:3 is lost" in screen
     assert "applied" not in screen
