@@ -81,6 +81,8 @@ class PlotBuilder:
         (owner, component), status = change.key, change.fact.status
         if component is Component.HOST and status in OFFLINE_STATUSES:
             self._data.fsync_waits.stop(int(owner), change.time_ns)
+            if self._data.source is TimelineSource.LOG:  # No line reports the exit of corosync.
+                self._data.token_waits.stop(int(owner), change.time_ns)
         elif component is Component.COROSYNC:
             self._stalled.discard(int(owner))
             if status is Status.STALLED:
@@ -284,9 +286,9 @@ class PlotBuilder:
             return
         self._newcomers.add(event.node)
         self._update_timeouts(event.time_ns)
-        # A capture doesn't show when the previous process exited and stopped waiting.
-        if self._data.source is TimelineSource.CAPTURE:
-            self._data.is_capture_interrupted |= self._data.token_waits.open_waits.pop(event.node, None) is not None
+        # A recording might not show when the previous process exited and stopped waiting.
+        if not self._data.is_simulation and self._data.token_waits.open_waits.pop(event.node, None) is not None:
+            self._data.is_capture_interrupted |= self._data.source is TimelineSource.CAPTURE
 
     def _on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed) -> None:
         data = self._data
@@ -325,6 +327,8 @@ class PlotBuilder:
 
     def _on_process_ended(self, event: ev.Event, body: ev.ProcessKilled | DaemonExited) -> None:
         if isinstance(body, DaemonExited) or body.process == Component.COROSYNC:
+            if isinstance(body, DaemonExited) and body.undated_ns > SECOND:
+                self._data.token_waits.open_waits.pop(event.node, None)
             self._data.token_waits.stop(event.node, event.time_ns)
             self._set_queue_depth(event, 0)
             self._update_timeouts(event.time_ns)
