@@ -45,7 +45,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "N dropped out of the cluster.*": ("is removed", 0, 2 * DETECTION_S),
     "HA froze guests, .* and N later left the cluster": (f"{STOPPED}, host shutting_down", DETECTION_S, 30),
     "corosync on N was (probably )?stopped cleanly.*": (f"{STOPPED}, leaves", DETECTION_S, 2 * DETECTION_S),
-    "N shut down cleanly.*": (OFF, 0, LOCK_S),
+    "N shut down cleanly.*": (OFF, 0, 30),
     "corosync (started on N|on N restarted.*)": ("starts", 0, 0),
     "corosync and pmxcfs on N restarted.*": ("starts", 0, DETECTION_S),
     "corosync on N exited.*": ("dies", 0, 0),

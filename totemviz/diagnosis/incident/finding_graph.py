@@ -186,4 +186,6 @@ def _iter_signs(finding: Finding) -> Iterator[_Sign]:
     """Yield the start of a finding and the times of its later lines."""
     yield _Sign(NO_TIME if finding.time_ns == NO_TIME else finding.began_ns, finding)
     since_ns = finding.began_ns
+    if finding.type.is_routine and finding.time_ns < since_ns:  # A shutdown has effects before corosync stops.
+        yield _Sign(finding.time_ns, finding)
     yield from (_Sign(line.time_ns, finding) for line in finding.evidence if line.time_ns > since_ns)

@@ -284,6 +284,7 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, final:
         for finding in diagnosis.events
         if (is_stop := finding.kind == "node_left_in_order") or finding.type.category is FindingCategory.FAILURE
         if NO_TIME < finding.time_ns < first.began_ns - (SAME_MOMENT_S if is_stop else SETTLING_S) * SECOND
+        and not (is_stop and finding.began_ns + SAME_MOMENT_S * SECOND >= first.began_ns)
         and is_same_incident(finding, first)
         and diagnosis.graph.find_superseding(finding) is None
         if finding.nodes and finding not in described

@@ -19,14 +19,15 @@ from totemviz.diagnosis.incident.time_windows import (
     INCIDENT_S,
     REACTION_S,
     RESTART_S,
+    SETTLING_S,
 )
-from totemviz.logcatalog.matcher import catalog
+from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.logcatalog.phrases import phrases
-from totemviz.replay.logs import LogEntry
+from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import RECORD_CHANNEL
 from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.replay.logs.time_index import split_at_gaps
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 HOST_SHUTDOWN_CASES = ("reboot", "power_key", "command")
 
@@ -85,6 +86,12 @@ def _make_shutdown_finding(host: HostLog, stops: Sequence[LogEntry]) -> Finding:
         entry.template in catalog.STOPPED_BY_SYSTEMD and phrases.POWERING_OFF.search(entry.text) for entry in stops
     )
     until = restart if restart is not None and restart.time_ns - stops[0].time_ns > REACTION_S * SECOND else None
-    return make_finding(
-        [host.name], stops, case, command=command, powered_off=[host.name] if is_off else (), until=until
-    )
+    values = {"command": command, "powered_off": [host.name] if is_off else (), "until": until}
+    return make_finding([host.name], stops, case, values, earlier_ms=-_measure_delay_ms(stops), is_time_logged=True)
+
+
+def _measure_delay_ms(stops: Sequence[LogEntry]) -> float:
+    """Return how long corosync kept running, and so kept voting, after a shutdown began. A short delay counts as 0."""
+    stop = next((entry for entry in stops if COROSYNC in (entry.process + entry.template).lower()), stops[0])
+    delay_ns = stop.time_ns - stops[0].time_ns
+    return delay_ns / MS if stops[0].time_ns != NO_TIME and delay_ns > SETTLING_S * SECOND else 0.0
