@@ -265,6 +265,9 @@ class EpisodeBuilder:
             since_ns, position = min((logged_ns, position), onset or (logged_ns, position))
         if kind == ev.STALLED and finding.earlier_ms:
             until_ns = logged_ns
+        elif kind in ("gone", "silent") and nodes[1:]:  # Each node's own rejoin ends its part of the silence.
+            rejoins = [self._find_rejoin([node], logged_ns + 1) for node in nodes]
+            until_ns = max(each.time_ns for each in rejoins if each) if all(rejoins) else ev.UNKNOWN
         elif (rejoin := self._find_rejoin(nodes, logged_ns + 1)) is not None:
             until_ns = rejoin.time_ns
             links = select_draft_events_between(self._links, since_ns, until_ns) if kind == "cut off" else []
