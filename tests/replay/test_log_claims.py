@@ -4,6 +4,7 @@ import pytest
 
 from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_evidence import diagnose_text
+from tests.diagnosis.incident.test_timeline_events import ROOT, open_files
 from tests.replay.exported_runs import export_run
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
@@ -15,9 +16,13 @@ from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
+from totemviz.session.session import Session
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import RingStatus, find_rings
 from totemviz.trace.timeline import Timeline
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.units import SECOND
 
 ERROR_CLEARED = (
@@ -496,3 +501,69 @@ def test_membership_lane_follows_the_larger_side_of_a_split(count: int, faults: 
     for change in changes:
         if (time_s := change.time_ns / SECOND) > 20:
             assert run.holds(0, f"membership {change.fact.status}", time_s, time_s + 0.5)
+
+
+TIMEOUT = (
+    "01:03 pve1 corosync[5]: [TOTEM ] A processor failed, forming new configuration: token timed out (3000ms), "
+    "waiting 3600ms for consensus."
+)
+RESTART = (
+    "02:05 pve1 corosync[9]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+    "02:06 pve1 corosync[9]: [TOTEM ] A new membership (1.20) was formed. Members joined: 1",
+)
+RESET = (EXPIRY, "01:05 pve1 kernel: softdog: Initiating system reboot")
+
+
+@pytest.mark.parametrize(
+    ("lines", "wait_s"),
+    [((RESET[0], TIMEOUT, RESET[1], *RESTART), 5), ((TIMEOUT, *RESTART), 3), ((TIMEOUT, RESTART[1]), 3)],
+)
+def test_token_wait_does_not_continue_through_a_reboot(lines: tuple[str, ...], wait_s: int) -> None:
+    history = read_history(*QUORATE_PAIR, *lines)
+    assert round(history.data.token_waits.get_peak(0, history.end_ns) / SECOND) == wait_s
+
+
+def test_timeout_after_the_reset_of_a_peer_needs_no_advice() -> None:
+    reset = (
+        "00:49 pve2 watchdog-mux[3]: client watchdog expired - disable watchdog updates",
+        "01:00 pve2 kernel: softdog: Initiating system reboot",
+    )
+    assert "ip -s link" in render(diagnose(*QUORATE_PAIR, TIMEOUT))
+    assert "The token timed out on pve1" not in render(diagnose(*QUORATE_PAIR, *reset, TIMEOUT))
+
+
+def test_slow_shutdown_is_dated_by_the_exit_of_corosync() -> None:
+    summary = summarize_incident(
+        diagnose(
+            *QUORATE_PAIR,
+            "01:00 pve2 pve-ha-lrm[8]: got shutdown request with shutdown policy 'conditional'",
+            "02:37 pve2 corosync[6]: [SERV  ] Unloading all Corosync service engines.",
+            "02:37 pve1 corosync[5]: [TOTEM ] A new membership (1.10) was formed. Members left: 2",
+            f"02:37{ISOLATION[-1][5:]}",
+        )
+    )
+    assert "At 10:02:37, pve2 shut down cleanly. pve1 lost quorum." in summary, summary
+
+
+def test_rejoin_of_one_node_does_not_end_the_silence_of_another() -> None:
+    formed = "pve1 corosync[5]: [TOTEM ] A new membership"
+    statuses = list_statuses(
+        FactKey(2, Component.COROSYNC),
+        f"00:00 {formed} (1.9) was formed. Members joined: 2 3 4 5",
+        "00:00 pve1 corosync[5]: [QUORUM] Members[5]: 1 2 3 4 5",
+        f"00:30 {formed} (1.10) was formed. Members left: 2 5",
+        "00:30 pve1 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 2 5",
+        f"01:00 {formed} (1.11) was formed. Members joined: 5",
+        f"01:40 {formed} (1.12) was formed. Members joined: 2",
+    )
+    assert [status for time_s, status in statuses if time_s < 100][-1] is Status.SILENT, statuses
+
+
+def test_capture_with_an_undone_write_does_not_say_that_no_write_is_lost() -> None:
+    session = Session(open_files(ROOT / "lessons" / "recordings" / "lost-write").timeline)
+    for time_ns, is_shown in (2 * SECOND, True), (24 * SECOND, False):
+        session.cursor.move_to(fold(session.timeline, time_ns).event_id)
+        canvas = draw_scene(build_scene(RenderContext(session, time_ns)), 120, 40, flat=True)
+        text = "\n".join(map(canvas.get_text, range(canvas.height)))
+        assert "? same files" in text
+        assert ("writes are lost" in text) == is_shown

@@ -23,6 +23,8 @@ PMXCFS_MISSING_FINDING = "pmxcfs_missing"
 """The `finding` of the `ProblemReported` event that says that pmxcfs isn't running."""
 SYNC_HANG_FINDING = "sync_not_completed"
 """The `finding` of the `ProblemReported` event for a new membership that never finishes synchronizing."""
+WRITE_LOST_FINDING = "write_lost"
+"""The `finding` of the `ProblemReported` event for a captured write that didn't reach the other nodes."""
 PLANNED_STOP_FINDING = "node_left_in_order"
 """The `finding` of the `ProblemReported` event that says that a recorded node was stopped on purpose."""
 
@@ -107,6 +109,8 @@ class ClusterData:
         """In logs, the latest event that isn't merely a log line or a routine report."""
         self.silence_event: ev.Event | None = None
         """In a recording, the `NodeSilent` event that shows where the token stopped. A new membership clears it."""
+        self.has_stranded_write = False
+        """Whether a recording has shown a write that didn't reach the other nodes."""
         self.last_intervention: ev.Event | None = None
         self.refused_command: ev.Event | None = None
         """The `ToolAnswered` event if the latest intervention was a command that failed, or else None."""

@@ -16,6 +16,7 @@ from totemviz.state.cluster_data import (
     QDEVICE_LOST_FINDING,
     START_FAILED_FINDING,
     SYNC_HANG_FINDING,
+    WRITE_LOST_FINDING,
     ClusterData,
 )
 from totemviz.state.multicasts import MulticastTracker
@@ -552,6 +553,7 @@ def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemRep
         outdated_facts.apply_planned_stop(state, event)
     if body.finding == QDEVICE_LOST_FINDING and event.node in state.nodes:
         on_qdevice_voted(state, event, ev.QdeviceVoted("silent", 0))
+    state.has_stranded_write |= body.finding == WRITE_LOST_FINDING
     if body.finding == SYNC_HANG_FINDING:
         state.sync_hang_ns = event.time_ns
     if body.finding == PMXCFS_MISSING_FINDING and event.node in state.nodes:

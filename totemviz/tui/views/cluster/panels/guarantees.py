@@ -49,6 +49,8 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     statuses = {guarantee: verdict.status for guarantee, verdict in scene.guarantees.items()}
     if scene.state.is_simulated and not scene.state.guests:
         del statuses[Guarantee.ONE_OWNER]
+    if scene.state.has_stranded_write:  # Only the client knows whether that write was acknowledged.
+        del statuses[Guarantee.NOTHING_LOST]
     broken = [guarantee for guarantee, status in statuses.items() if status is Status.BROKEN]
     intact = [guarantee for guarantee in statuses if guarantee not in broken]
     wordings = {Status.BROKEN: _BROKEN_WORDINGS, Status.PENDING: _PENDING_WORDINGS}
