@@ -11,6 +11,7 @@ import tomllib
 from bisect import bisect_left, insort
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
+from functools import cached_property
 from itertools import pairwise
 from math import inf, nextafter
 from operator import attrgetter
@@ -152,10 +153,20 @@ class EpisodeBuilder:
             if isinstance(effect.body, ev.NodeSilent) and cause.kind in finding.type.superseded_by:
                 # One membership can remove several nodes that failed for different reasons.
                 drafts = [draft for draft in drafts if _get_nodes(draft) & {ev.WORLD, *effect.body.nodes}]
+            elif isinstance(effect.body, ev.LrmStateChanged):
+                drafts = self._omit_failures_of_peers(drafts, effect)
             earlier = bisect_left(drafts, effect.order, key=BY_ORDER)
             if drafts and effect not in drafts and (earlier or isinstance(drafts[0].body, _FAULT_EVENTS)):
                 return drafts[max(0, earlier - 1)]
         return None
+
+    def _omit_failures_of_peers(self, drafts: list[DraftEvent], effect: DraftEvent) -> list[DraftEvent]:
+        """Return `drafts` without the failures of other nodes if they include an earlier one of the effect's node."""
+        own = self.onsets[effect.node]
+        if not any(draft in own and draft.order < effect.order for draft in drafts):
+            return drafts
+        failures = {onset for onsets in self.onsets.values() for onset in onsets}
+        return [draft for draft in drafts if draft in own or draft not in failures]
 
     def _can_lead_to(self, draft: DraftEvent, effect: DraftEvent, finding: Finding) -> bool:
         """Return whether `draft`, an event of a cause of `finding`, might have led to its event `effect`."""
@@ -245,13 +256,40 @@ class EpisodeBuilder:
         has_lost_all = body.members[1:] and lost >= {*body.members} - {*body.joined, membership.node} | {*body.left}
         return set(nodes) if (kept if membership.node in nodes else has_lost_all) else kept
 
-    def add_silence(self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind) -> DraftEvent:
+    def find_later_failures(self, nodes: Collection[int], membership_ns: int) -> dict[int, DraftEvent]:
+        """Return the first failed link to each removed node that still answered after another one had stopped.
+
+        knet notices simultaneous failures within one ping interval, which is less than half of the token timeout.
+        """
+        failed: dict[tuple[int, int], DraftEvent] = {}
+        for draft in select_draft_events_between(self._links, membership_ns - self.change_ns, membership_ns):
+            assert isinstance(draft.body, ev.HostLinkChanged)
+            if draft.body.change == "up":
+                failed.pop((draft.node, draft.body.host), None)
+            elif draft.body.change == "down" and draft.body.host in nodes and draft.node not in nodes:
+                failed.setdefault((draft.node, draft.body.host), draft)
+        firsts = {host: draft for (_, host), draft in reversed(failed.items())}
+        limit_ns = min((draft.time_ns for draft in firsts.values()), default=0) + self._token_ns // 2 + SECOND
+        return {host: draft for host, draft in sorted(firsts.items()) if draft.time_ns > limit_ns}
+
+    def is_after_token_loss(self, draft: DraftEvent, timeout: DraftEvent | None) -> bool:
+        """Return whether the token that timed out was already missing at the time of an event."""
+        return timeout is not None and draft.time_ns > timeout.time_ns - self._token_ns + SECOND
+
+    @cached_property
+    def _token_ns(self) -> int:
+        return infer_timeouts_ms(self.history, self.events.node_count)["token"] * MS
+
+    def add_silence(
+        self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind, sign: DraftEvent | None = None
+    ) -> DraftEvent:
         """Add and return a `NodeSilent` event at the estimated time at which some nodes stopped responding.
 
         Args:
             finding: The finding that reports the failure. The event comes before its first log line.
             nodes: The IDs of the silent nodes.
             kind: Why they were silent, as described in `NodeSilent`.
+            sign: An event that dates the silence better than the finding does.
         """
         logged_ns, position = self.events.locate(finding.first_entry)
         since_ns, until_ns = logged_ns - round(finding.earlier_ms * MS), ev.UNKNOWN
@@ -259,8 +297,10 @@ class EpisodeBuilder:
         is_captured = finding.first_entry is not None and finding.first_entry.channel == CAPTURE_CHANNEL
         is_dated = finding.earlier_ms or (kind == ev.STALLED and is_captured)
         might_be_older = False
+        if sign is not None:
+            since_ns, position = sign.order
         # Another node might have caused the token loss. A `missed` silence keeps the time of its own log line.
-        if kind != "missed" and (not is_dated or since_ns < alive_ns - SECOND):
+        elif kind != "missed" and (not is_dated or since_ns < alive_ns - SECOND):
             onset, might_be_older = self._estimate_onset(nodes, alive_ns, logged_ns)
             since_ns, position = min((logged_ns, position), onset or (logged_ns, position))
         if kind == ev.STALLED and finding.earlier_ms:
@@ -318,8 +358,7 @@ class EpisodeBuilder:
             timeout = None  # Another fault caused the timeout, because the links failed later.
         onsets = [link.order for link in failed_links.values()]
         if timeout is not None:
-            token_ns = infer_timeouts_ms(self.history, self.events.node_count)["token"] * MS
-            onsets += [timeout.order, (max(alive_ns + 1, timeout.time_ns - token_ns), timeout.position)]
+            onsets += [timeout.order, (max(alive_ns + 1, timeout.time_ns - self._token_ns), timeout.position)]
         if onsets:
             return min(onsets), False
         recent = select_draft_events_between(self._memberships, membership_ns - SECOND, membership_ns)

@@ -368,13 +368,30 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
             )
             for host in episodes.select_hosts(unexplained)
         )
-        causes.append(episodes.add_silence(finding, unexplained, "cut off" if is_isolated else "gone"))
+        later = episodes.find_later_failures(nodes, logged_ns)
+        causes += _add_silences(episodes, finding, unexplained, later, is_isolated=is_isolated)
     timeout = episodes.find_token_timeout(logged_ns) if memberships else None
-    for cause in causes:
+    for cause in sorted(causes, key=partial(episodes.is_after_token_loss, timeout=timeout)):
         episodes.add_episode(finding, [cause, timeout, *memberships])
     if not causes:
         cards = episodes.create_cards(finding) if finding.case == "rejoined_immediately" else []
         episodes.add_episode(finding, [timeout, *cards, *memberships])
+
+
+def _add_silences(
+    episodes: EpisodeBuilder,
+    finding: Finding,
+    nodes: tuple[int, ...],
+    later: dict[int, DraftEvent],
+    *,
+    is_isolated: bool,
+) -> list[DraftEvent]:
+    """Add one silence for the nodes that failed first, and one for each node whose link failed `later`."""
+    if is_isolated:
+        return [episodes.add_silence(finding, nodes, "cut off")]
+    first = tuple(node for node in nodes if node not in later)
+    silences = [episodes.add_silence(finding, first, "gone")] if first else []
+    return silences + [episodes.add_silence(finding, (node,), "gone", later[node]) for node in nodes if node in later]
 
 
 def _is_silence_ruled_out(episodes: EpisodeBuilder, finding: Finding) -> bool:
