@@ -176,7 +176,8 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
     proven = [{*hop} for hop in pairwise(ring + ring[:1])]
     for source, target in permutations(ring, 2):
         link = state.links.get((source, target))
-        is_new_pair = source in body.joined and target not in old_members.get(source, ())
+        has_changed = source in body.joined or (state.is_from_logs and old_members.get(source))
+        is_new_pair = has_changed and target not in old_members.get(source, ())
         is_outdated = link is not None and link.cut and (is_new_pair or {source, target} in proven)
         if is_outdated or (source in body.joined) != (target in body.joined):
             _forget_failed_links(state, source, target)

@@ -171,7 +171,9 @@ def _iter_coinciding_failures(history: LogHistory) -> Iterator[tuple[str, str]]:
             others = links.find_within(own.time_ns, _LINK_DETECTION_S, _LINK_DETECTION_S)
             yield from ((host.name, other.values[0]) for other in others if other.node != host.name)
     rings = TimeIndexedList(ring for host in history.hosts for ring in host.rings)
-    for entry in islice(_iter_ha_failures(history), _MAX_COMPARED_FAILURES):
+    # Fencing ends minutes after the failure, when another node might just have left.
+    detections = (entry for entry in _iter_ha_failures(history) if entry.values[1] != "fence")
+    for entry in islice(detections, _MAX_COMPARED_FAILURES):
         gone = {node for ring in rings.find_within(entry.time_ns, _HA_DETECTION_S, 0) for node in ring.gone}
         gone = gone or {link.values[0] for link in links.find_within(entry.time_ns, _HA_DETECTION_S, 0)}
         yield from ((entry.values[0], node) for node in sorted(gone))

@@ -92,9 +92,19 @@ def _add_implied_membership(drafts: list[DraftEvent]) -> list[DraftEvent]:
     # An excerpt can omit earlier changes, so don't infer a membership for the time before the failure.
     memberships = (draft for draft in drafts if isinstance(draft.body, MembershipInstalled))
     time_ns = min(map(_find_onset_ns, takewhile(lambda draft: draft.time_ns - first.time_ns <= SECOND, memberships)))
+    if any(_is_recent_stall(draft, first.node, time_ns) for draft in drafts):
+        return drafts  # The other nodes might have changed their membership while this node couldn't notice.
     body = ev.MembershipImplied(tuple(sorted({*first.body.members, *first.body.left})))
     index = bisect_left(drafts, time_ns, key=attrgetter("time_ns"))
     return [*drafts[:index], DraftEvent(time_ns, -1, ev.WORLD, body, inferred=True), *drafts[index:]]
+
+
+def _is_recent_stall(draft: DraftEvent, node: int, time_ns: int) -> bool:
+    """Return whether an event is a stall of a node that began before a time, and that didn't end long before it."""
+    body = draft.body
+    if not isinstance(body, ev.NodeSilent) or body.silence_kind != ev.STALLED or node not in body.nodes:
+        return False
+    return draft.time_ns < time_ns < body.until_ns + _IMPLIED_MEMBERSHIP_NS
 
 
 def _find_onset_ns(membership: DraftEvent) -> int:

@@ -105,7 +105,7 @@ class LinkHistory:
             entry.time_ns, self._change_s, REACTION_S
         ):
             soon = self._ups[peer].find_within(entry.time_ns, 0, SETTLING_S)
-            is_new = any(peer in ring.joined for ring in self._host.rings.find_within(entry.time_ns, 0, SETTLING_S)[:1])
+            is_new = self._is_about_to_join(peer, entry.time_ns)
             return is_new or any((up.time_ns, up.line) > (entry.time_ns, entry.line) for up in soon)
         ends_here = self._host.entries.find_first_since(entry.time_ns + REACTION_S * SECOND) is None
         # A filtered log can show that the peer joined, but not that its link came up.
@@ -114,6 +114,13 @@ class LinkHistory:
             self._host.rings or self._host.select(*catalog.BEST_LINK)
         )
         return bool(self._ups[peer]) or has_joined or ends_here or has_only_warnings
+
+    def _is_about_to_join(self, peer: str, time_ns: int) -> bool:
+        """Return whether a peer joins in the next membership. If this node's log lacks one, another log can show it."""
+        if own := self._host.rings.find_within(time_ns, 0, SETTLING_S):
+            return peer in own[0].joined
+        rings = (ring for other in self._others for ring in other.rings.find_within(time_ns, 0, SETTLING_S)[:1])
+        return any(peer in ring.joined - ring.left and ring.members != {peer} for ring in rings)
 
     def measure_brief_outage_ms(self, entry: LogEntry) -> float | None:
         """Return how long a peer was unreachable after a `host: N has no active links` entry.
