@@ -111,6 +111,7 @@ def find_false_claims(run: ExportedRun, nodes: Collection[int]) -> list[str]:
         inputs = run.open_logs(nodes)
     except LogError:  # An excerpt can lack any relevant line.
         return []
+    run = run._replace(lines=[line for line in run.lines if int(line.node.removeprefix("pve")) in nodes])
     history = History(inputs.timeline)
     history.update()
     offset_s = _to_run_time_s(run, inputs.timeline[0].body.epoch_ns)
@@ -186,6 +187,9 @@ def _check_card(run: ExportedRun, history: History, step: IncidentStep, offset_s
         cause_s = cause.time_ns / SECOND + offset_s
         if cause.kind == "token_timeout" and step.kind in ("removed", "split") and _is_one_change(run, cause_s, time_s):
             continue
+        is_sufficient = _DIRECT_CAUSES.get((cause.kind, step.kind))
+        if is_sufficient and any(is_sufficient(run, ids[node], cause_s, time_s) for node in cause.nodes):
+            continue
         causes = [
             true_step
             for at_s in (cause_s, *(ns / SECOND + offset_s for ns in cause.repeats_ns if ns <= step.time_ns))
@@ -211,6 +215,36 @@ def _is_one_change(run: ExportedRun, timeout_s: float, formed_s: float) -> bool:
         and not run.holds(node, "installs", timeout_s + 1, formed_s - 1)
         for node in run.nodes
     )
+
+
+def _times_out_on_resume(run: ExportedRun, node: int, paused_s: float, timeout_s: float) -> bool:
+    """Return whether a node's own token timed out at the end of its pause.
+
+    The simulation adds that timeout to the card for the earlier ones of the other nodes, which can have another cause.
+    """
+    pauses = (period for name in PAUSED.split(", ") for period in run.periods.get((node, name), ()))
+    return any(
+        max(abs(start_s - paused_s), abs(end_s - timeout_s)) <= TOLERANCE_S
+        and run.holds(node, "times out", end_s, end_s + 0.1)
+        for start_s, end_s in pauses
+    )
+
+
+def _was_last_master(run: ExportedRun, node: int, removed_s: float, replaced_s: float) -> bool:
+    """Return whether a node was the HA master at its removal, and no node became the master until a later time.
+
+    The simulation names the event that delayed the takeover instead, if there is one.
+    """
+    starts_s = (start_s for each in run.nodes for start_s, _ in run.periods.get((each, "CRM: master"), ()))
+    is_vacant = not any(removed_s < start_s < replaced_s - TOLERANCE_S for start_s in starts_s)
+    return is_vacant and run.holds(node, "CRM: master", removed_s - DETECTION_S, removed_s)
+
+
+_DIRECT_CAUSES = {
+    ("node_stalled", "token_timeout"): _times_out_on_resume,
+    ("removed", "master_changed"): _was_last_master,
+}
+"""The checks for arrows that can be true although the simulation's own cards name another cause."""
 
 
 def _match_true_steps(run: ExportedRun, kind: str, nodes: set[int], time_s: float) -> list[TrueStep]:

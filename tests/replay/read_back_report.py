@@ -127,7 +127,7 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
         assert match is not None
         if times_s := _parse_times_s(run, match[1] or ""):
             period_s = (times_s[0], times_s[-1])
-        clauses = re.split(r", and (?=pve|node|corosync|vm:|HA re)", match[5])
+        clauses = re.split(r", and (?!(?:pve|node )\d+ later)(?=pve|node|corosync|vm:|HA re)", match[5])
         clauses = [_sharpen_downtime(diagnosis, clause) for clause in clauses]
         early_s = 0 if times_s else REACTION_S  # Events that are this close share one time.
         if not _ABOUT_THE_INPUT.fullmatch(sentence.removesuffix(".")):

@@ -54,6 +54,8 @@ class Claim(NamedTuple):
 
 
 _SYNCHRONIZING = Claim(WORLD, "membership synchronizing, membership forming", 0)
+_PARTITION_LISTS = ("lane membership split", "headline ClusterPartitioned")
+"""A change in one partition repeats the claims about the others, which date from their last corosync lines."""
 _OFFLINE_CAUSES = {
     "dead": NOT_RUNNING,
     "removed": NOT_RUNNING,
@@ -113,8 +115,17 @@ def find_false_statements(run: ExportedRun, history: History, offset_s: float) -
     for time_ns, name, claim in (*lanes, *_iter_new_claims(history, ids)):
         time_s = time_ns / SECOND + offset_s
         since_s, until_s = time_s - claim.before_s - TOLERANCE_S, time_s + claim.after_s + TOLERANCE_S
+        if name in _PARTITION_LISTS:
+            since_s = min(since_s, _find_last_report_s(run, claim.owner, time_s))
         if not run.holds(claim.owner, claim.conditions, since_s, until_s):
             yield f"{name}: {claim.owner} ({claim.conditions.partition(', ')[0]}) at {time_s:.0f} s"
+
+
+def _find_last_report_s(run: ExportedRun, node: Hashable, time_s: float) -> float:
+    """Return when corosync last logged a line on a node. For a node without a log, return the oldest such time."""
+    lines = (line for line in run.lines if line.process == "corosync" and line.time_ns / SECOND < time_s + 1)
+    lasts_s = {line.node: line.time_ns / SECOND for line in lines}
+    return lasts_s.get(f"pve{node}", min(lasts_s.values(), default=inf))
 
 
 def _iter_new_claims(history: History, ids: dict[int, int]) -> Iterator[tuple[int, str, Claim]]:

@@ -58,6 +58,14 @@ def test_excerpts_have_no_false_claim() -> None:
 
 
 @pytest.mark.slow
+def test_pause_is_not_blamed_for_effects_of_an_earlier_crash() -> None:
+    faults = "kill node=4 process=corosync at=21.5s", "pause node=5 duration=20s process=host at=23.5s"
+    run = export_run(ClusterOptions(nodes=5, ha=True, fault=faults, seed=194010), 25)
+    readings = [(run, run.nodes), (run, [1, 2, 3, 5]), (run.cut("whole seconds", [1]), [1])]
+    assert [claim for excerpt, nodes in readings for claim in find_false_claims(excerpt, nodes)] == []
+
+
+@pytest.mark.slow
 def test_isolation_ends_when_a_link_returns() -> None:
     run = export_run(ClusterOptions(nodes=5, fault=("fail_switch duration=5s at=25.1s",), seed=4004), 15)
     silences = [event.body for event in run.open_logs(run.nodes).timeline if isinstance(event.body, NodeSilent)]
@@ -74,6 +82,11 @@ def test_isolation_ends_when_a_link_returns() -> None:
         (194001, {"gap": (1, 2, 4, 5)}),  # One log lacks the line about the missing leave message.
         (194002, {"gap": (2, 3, 4, 5)}),  # The logs break off during a synchronization.
         (194005, {"HA": (3,)}),  # A new master misses two nodes.
+        (194011, {"corosync": (2,)}),  # A node reports its old membership after a long pause.
+        (194012, {"window per node": (1, 3, 4, 5)}),  # The log of an isolated node ends early.
+        (194013, {"window": (1,)}),  # One node leaves shortly before HA finishes fencing another one.
+        (194013, {"gap": (1, 2, 4, 5, 6)}),  # The lines about the return of a node and its links are missing.
+        (194021, {"gap": (2, 3, 4, 5, 6)}),  # One log ends before the link to a new node comes up.
     ],
 )
 def test_misleading_excerpt_has_no_false_claim(seed: int, excerpts: dict[str, tuple[int, ...]]) -> None:
