@@ -120,7 +120,7 @@ class LinkHistory:
         if own := self._host.rings.find_within(time_ns, 0, SETTLING_S):
             return peer in own[0].joined
         rings = (ring for other in self._others for ring in other.rings.find_within(time_ns, 0, SETTLING_S)[:1])
-        return any(peer in ring.joined - ring.left and ring.members != {peer} for ring in rings)
+        return any(peer in ring.joined - ring.left and ring.size != 1 for ring in rings)
 
     def measure_brief_outage_ms(self, entry: LogEntry) -> float | None:
         """Return how long a peer was unreachable after a `host: N has no active links` entry.
