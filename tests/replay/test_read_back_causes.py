@@ -87,6 +87,7 @@ def test_isolation_ends_when_a_link_returns() -> None:
         (194013, {"window": (1,)}),  # One node leaves shortly before HA finishes fencing another one.
         (194013, {"gap": (1, 2, 4, 5, 6)}),  # The lines about the return of a node and its links are missing.
         (194021, {"gap": (2, 3, 4, 5, 6)}),  # One log ends before the link to a new node comes up.
+        (194025, {"whole seconds": (2,)}),  # Two nodes without quorum get the files of a third one.
     ],
 )
 def test_misleading_excerpt_has_no_false_claim(seed: int, excerpts: dict[str, tuple[int, ...]]) -> None:

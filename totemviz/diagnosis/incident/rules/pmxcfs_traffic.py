@@ -115,11 +115,18 @@ def _has_returning_leader(history: LogHistory, sync: _Sync) -> bool:
     own_side, other_side = _split_by_side(history, sync.leader, sync.lines[0])
     started = {host.name for host in history.hosts if host.is_starting(sync.time_ns, BOOT_S)}
     # Nodes in the same partition have the same files, and a minority partition can't have changed any files.
-    if not other_side <= sync.outdated or 2 * len(other_side) < len(history.ids):
+    waiting = {host.name for host in history.hosts if host.name in started and _was_waiting(host, sync.time_ns)}
+    if not other_side <= sync.outdated or 2 * len(other_side - waiting) < len(history.ids):
         return False
     if len(own_side) != len(other_side):
         return len(own_side) < len(other_side)
     return bool(own_side) and own_side <= started and other_side <= {host.name for host in history.hosts} - started
+
+
+def _was_waiting(host: HostLog, time_ns: int) -> bool:
+    """Return whether a node that has just started gained quorum only in the membership that it had at a time."""
+    rings = host.rings.find_within(time_ns, BOOT_S, 0)
+    return bool(rings and rings[-1].quorate) and not any(ring.quorate for ring in rings[:-1])
 
 
 @register_rule("caught_up")
