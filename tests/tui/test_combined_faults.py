@@ -517,3 +517,11 @@ def test_the_progress_of_a_surviving_write_is_not_shown_beside_a_lost_write() ->
     screen = read_cluster(session)
     assert "memory:3 is lost" in screen
     assert "applied" not in screen
+
+
+def test_a_brief_loss_of_quorum_is_not_the_only_reason_for_a_warning() -> None:
+    faults = "kill node=2 process=pve-ha-lrm at=13s", "flap_link node=3 duration=35s downtime=8s interval=14s at=21s"
+    session = create_simulation(*build_scenario(ClusterOptions(fault=faults, seed=710)))
+    session.advance(67 * SECOND)
+    event_id = find_last_event(session.world.timeline, "watchdog_warned", node=1)
+    assert "A has quorum, but its pmxcfs hasn't rejoined" in explain_event(session.world.timeline, event_id)[-1]

@@ -218,13 +218,8 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
 
     Returns an empty string if there is no such cause.
     """
-    if isinstance(before.body, ev.ProcessBlocked) and isinstance(event.body, ev.WatchdogWarned):
-        processes = before.body.processes
-        if processes in (("pve-ha-crm",), ("pve-ha-lrm",), ("watchdog-mux",)):
-            return f"{processes[0]} is still paused, so "
-        where = "" if before.node == event.node else f" on {format_node(state, before.node)}"
-        waits = f"waits for {processes[-1]}{where}"
-        return f"HA on {format_node(state, event.node)} {waits} and can't renew its lock, so "
+    if isinstance(event.body, ev.WatchdogWarned) and (obstacle := _describe_obstacle(before, event.node, state)):
+        return obstacle
     if isinstance(before.body, ev.ProcessBlocked) and isinstance(event.body, ev.NodeFenced) and state.is_simulated:
         return "watchdog-mux hasn't run in time, so "
     is_network_fault = isinstance(before.body, ev.NicChanged | ev.NodeSilent | ev.LinkChanged | ev.HostLinkChanged)
@@ -237,6 +232,21 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
     is_ha_step = isinstance(event.body, ev.HaStateChanged | ev.GuestStarted | LockExpired)
     if is_ha_step and before.time_ns + HA_DELAY_NS < min(event.time_ns, state.nodes[event.node].clock_catches_up_ns):
         return f"after the clock on {format_node(state, event.node)} was set back, "
+    return ""
+
+
+def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> str:
+    """Describe what has kept a node from updating its watchdog since the previous step, or return an empty string."""
+    name = format_node(state, nodeid)
+    if isinstance(before.body, ev.ProcessBlocked):
+        processes = before.body.processes
+        if processes in (("pve-ha-crm",), ("pve-ha-lrm",), ("watchdog-mux",)):
+            return f"{processes[0]} is still paused, so "
+        where = "" if before.node == nodeid else f" on {format_node(state, before.node)}"
+        return f"HA on {name} waits for {processes[-1]}{where} and can't renew its lock, so "
+    node = state.nodes[nodeid] if state.is_simulated and isinstance(before.body, ev.LrmStateChanged) else None
+    if node is not None and node.quorate and node.is_pmxcfs_disconnected:
+        return f"{name} has quorum, but its pmxcfs hasn't rejoined the CPG group, so "
     return ""
 
 
