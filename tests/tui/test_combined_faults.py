@@ -525,3 +525,13 @@ def test_a_brief_loss_of_quorum_is_not_the_only_reason_for_a_warning() -> None:
     session.advance(67 * SECOND)
     event_id = find_last_event(session.world.timeline, "watchdog_warned", node=1)
     assert "A has quorum, but its pmxcfs hasn't rejoined" in explain_event(session.world.timeline, event_id)[-1]
+
+
+def test_an_update_stays_overdue_from_the_end_of_a_pause_until_ha_makes_it() -> None:
+    faults = "edit_conf node=2 key=totem.token value=9000 at=12s", "pause node=3 duration=7s at=26s"
+    session = create_simulation(*build_scenario(ClusterOptions(fault=faults, seed=28)))
+    is_overdue = []
+    for step_s in (32.9, 3, 4):
+        session.advance(int(step_s * SECOND))
+        is_overdue.append("update is overdue" in read_cluster(session))
+    assert is_overdue == [True, True, False]

@@ -251,6 +251,7 @@ def read_watchdog_fact(state: ClusterState, node: NodeSnapshot, now_ns: int) -> 
         return Fact(Status.NOT_UPDATED, is_inferred=watchdog.is_inferred)
     if watchdog.state is WatchdogState.ARMED and watchdog.is_late(now_ns):
         can_last = explain_late_update(node, now_ns) not in PASSING_CAUSES or can_keep_reforming(state)
+        can_last |= watchdog.reset_ns == node.overdue_reset_ns  # A repair doesn't update the watchdog.
         if can_last or any(read_watchdog(peer, now_ns).cause in PASSING_CAUSES for peer in state.nodes.values()):
             return Fact(Status.UPDATE_OVERDUE)
     if watchdog.state is WatchdogState.ARMED and now_ns < node.clock_catches_up_ns:

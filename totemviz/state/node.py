@@ -109,6 +109,7 @@ class NodeSnapshot(msgspec.Struct):
         watchdog: The latest report about the watchdog, or None if there is none. Use `watchdog.read_watchdog`.
         is_watchdog_inferred: Whether that report was inferred from a log message.
         announced_reset_ns: The deadline of the latest countdown that continues even if its cause has gone, or -1.
+        overdue_reset_ns: The deadline of the latest update that was overdue because of a fault on the node, or -1.
         expiry_reason: Why the watchdog has expired: `timeout`, `clock` (a jump), `crash` (of a daemon), or "".
         ha_lock: The state of the node's HA lock: `held`, `lost` (a renewal failed), `expired`, or `released` (also if
             it was never acquired). Empty if unknown.
@@ -197,6 +198,7 @@ class NodeSnapshot(msgspec.Struct):
     """The time at which the node first became the HA master, or -1."""
     watchdog: ev.WatchdogChanged | None = None
     announced_reset_ns: int = -1
+    overdue_reset_ns: int = -1
     is_watchdog_inferred: bool = False
     expiry_reason: str = ""
     ha_lock: str = ""

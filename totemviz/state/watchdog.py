@@ -203,7 +203,7 @@ def find_missed_update_ns(node: NodeSnapshot, now_ns: int) -> int | None:
 
 
 def keep_countdown(node: NodeSnapshot, now_ns: int) -> None:
-    """Make a countdown outlast its cause. Call this before applying an event at `now_ns` that can remove the cause.
+    """Make a countdown or an overdue update outlast its cause. Call this before an event that can remove the cause.
 
     A repair doesn't update the watchdog. An HA daemon does that in a later round, which can be seconds away.
     """
@@ -212,6 +212,8 @@ def keep_countdown(node: NodeSnapshot, now_ns: int) -> None:
         is_explained = watchdog.cause not in (FenceCause.UNKNOWN, FenceCause.CRM_LATE, FenceCause.CLOCK_JUMPED)
         if watchdog.state is WatchdogState.COUNTING and is_explained and _is_update_missed(watchdog.reset_ns, now_ns):
             node.announced_reset_ns = watchdog.reset_ns
+        elif watchdog.is_late(now_ns - 1) and explain_late_update(node, now_ns - 1) not in PASSING_CAUSES:
+            node.overdue_reset_ns = watchdog.reset_ns
 
 
 def _is_update_missed(reset_ns: int, now_ns: int) -> bool:
