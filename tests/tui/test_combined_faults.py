@@ -21,6 +21,7 @@ from totemviz.narration.headline import render_headline
 from totemviz.narration.statements.quorum import QdeviceKeepsQuorum, report_qdevice_keeps_quorum
 from totemviz.narration.statements.ring import report_membership_phase
 from totemviz.session.simulation import Simulation
+from totemviz.state.facts import Component, Status
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
@@ -535,3 +536,13 @@ def test_an_update_stays_overdue_from_the_end_of_a_pause_until_ha_makes_it() -> 
         session.advance(int(step_s * SECOND))
         is_overdue.append("update is overdue" in read_cluster(session))
     assert is_overdue == [True, True, False]
+
+
+def test_a_flapping_nic_is_not_a_fault_of_the_peers_that_notice_it() -> None:
+    fault = "flap_link node=3 duration=20s interval=7s downtime=2900ms at=11s"
+    session = create_simulation(*build_scenario(ClusterOptions(nodes=4, fault=(fault,), seed=19)))
+    session.advance(26 * SECOND)
+    changes = (
+        each for each in index_world(session.world).data.facts.changes if each.key.component is Component.NETWORK
+    )
+    assert {each.key.owner for each in changes if each.fact.status is Status.KNET_LINK_DOWN} == {3}

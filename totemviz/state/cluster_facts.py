@@ -370,4 +370,6 @@ class _Network:
             return False
         if any(self._affects_all_peers(each, nodeid) for each in (self._losses, self._delays)):
             return True
+        if self._now_ns - RECONNECT_NS < self._state.flapping_until_ns.get(nodeid, -RECONNECT_NS):
+            return True  # Whether knet notices a short outage depends on the timing of its pings.
         return read_corosync(self._state, node, self._now_ns).status not in (Status.RUNNING, Status.UNKNOWN)
