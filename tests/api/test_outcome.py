@@ -286,5 +286,5 @@ def test_outcome_names_the_nodes_whose_token_timeouts_differ() -> None:
 def test_outcome_names_the_side_that_had_the_qdevice_vote_before_a_repair(fault: str, winner: str) -> None:
     faults = "--fault", f"partition {fault} at=5s", "--fault", "heal at=30s"
     text = run_totemviz("run", "--headless", "--no-ha", "--nodes", "2", "--qdevice", *faults, "--for", "45s").stdout
-    assert f"QDevice:    It voted only for {winner} at " in text
+    assert f"QDevice:    Earlier, it chose {winner} at " in text
     assert " s. At the end, it votes for both nodes." in text

@@ -284,7 +284,7 @@ def _is_forming(node: NodeSnapshot) -> bool:
 
 
 def _list_earlier_qdevice_votes(session: Simulation, started_ns: int) -> tuple[tuple[float, tuple[str, ...]], ...]:
-    """Return the periods for `Outcome.earlier_qdevice_votes`. Nodes get their votes one by one, which doesn't count."""
+    """Return the periods for `Outcome.earlier_qdevice_votes`. Brief gaps between the nodes' votes are ignored."""
     changes = (change for change in session.history.data.facts.changes if change.key.component is Component.QDEVICE)
     answers = (change for change in changes if change.fact.status is not Status.AWAITING_VOTE)
     starts = [next(group) for _, group in groupby(answers, key=attrgetter("fact"))]

@@ -257,8 +257,8 @@ def _group_by_time(times_s: dict[str, float]) -> list[tuple[str, list[str]]]:
 
 def _describe_qdevice(outcome: Outcome) -> str:
     earlier, sentences = outcome.earlier_qdevice_votes, []
-    if parts := [f"for {name_nodes(names, outcome)} at {time_s:.1f} s" for time_s, names in earlier[:MAX_LISTED]]:
-        sentences.append(f"It voted only {join_items([*parts, 'so on'] if earlier[MAX_LISTED:] else parts)}.")
+    if parts := [f"{name_nodes(names, outcome)} at {time_s:.1f} s" for time_s, names in earlier[:MAX_LISTED]]:
+        sentences.append(f"Earlier, it chose {join_items([*parts, 'so on'] if earlier[MAX_LISTED:] else parts)}.")
     if (supported := outcome.qdevice_votes_for) is not None and not outcome.forming:
         sentences.append(f"At the end, it votes for {name_nodes(supported, outcome) if supported else 'no node'}.")
     return " ".join(sentences)

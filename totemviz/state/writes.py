@@ -118,7 +118,7 @@ class WriteProgress(msgspec.Struct):
 
     @property
     def is_only_temporary(self) -> bool:
-        """Whether the client has begun a temporary file, and hasn't asked to rename it to `path`."""
+        """Whether the client has created a temporary file, and hasn't asked to rename it to `path`."""
         operations = {change.operation for change in self.changes if self.uses_temporary_file(change)}
         return bool(operations) and "rename" not in operations
 

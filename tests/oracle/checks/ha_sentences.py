@@ -450,7 +450,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The watchdog fenced <nodes> by resetting (?:it|them)": lambda claim: (
         claim.node.ring is None and any(e.node == claim.node.nodeid for e in claim.sample.list_events(ev.NodeFenced))
     ),
-    "HA is being disarmed, which isn't complete yet": lambda claim: claim.sample.is_ha_in_state("disarming"),
+    "HA is still being disarmed": lambda claim: claim.sample.is_ha_in_state("disarming"),
     "HA is disarmed, but the watchdogs? on <nodes> <is> still armed": lambda claim: (
         claim.sample.is_ha_in_state("disarmed") and claim.node.watchdog_states & _WATCHDOG_IN_USE
     ),

@@ -591,7 +591,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "The .* is now safe on every node": lambda sample: all(list_durable(sample)),
     ".* on @ stays in RAM until Linux flushes it within #": is_flushed_in_time,
     "The name is already in use": was_name_in_use,
-    "The write got no further than a temporary file, so it didn't change (.*)": data.ended_before_rename,
+    "The write reached only a temporary file, so it didn't change (.*)": data.ended_before_rename,
     ".* on @ was aborted, because the node went offline": lambda sample, named: any(
         event.node == named[0].nodeid and event.body.result is None for event in sample.list_events(ev.WriteFinished)
     ),

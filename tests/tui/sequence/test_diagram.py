@@ -269,7 +269,7 @@ def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace():
     ]
     cut_ns = rows[1].event.time_ns + 2 * US
     headline = render_headline(simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1)).cursor.state, 5010 * MS)
-    assert "The write got no further than a temporary file, so it didn't change 100.conf." in headline
+    assert "The write reached only a temporary file, so it didn't change 100.conf." in headline
     assert "doesn't undo" not in headline
 
 

@@ -161,7 +161,7 @@ class EpisodeBuilder:
         return None
 
     def _omit_failures_of_peers(self, drafts: list[DraftEvent], effect: DraftEvent) -> list[DraftEvent]:
-        """Return `drafts` without the failures of other nodes if they include an earlier one of the effect's node."""
+        """Return `drafts` without the failures of other nodes if the effect's node failed before the effect."""
         own = self.onsets[effect.node]
         if not any(draft in own and draft.order < effect.order for draft in drafts):
             return drafts

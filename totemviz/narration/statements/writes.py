@@ -107,7 +107,7 @@ class WriteFailed(Statement, frozen=True):
         result: The negative error number, or None if the node lost power.
         has_quorum: Whether the node has quorum.
         is_pmxcfs_running: Whether pmxcfs is running on the node.
-        untouched_file: The name of the file if the write got no further than a temporary file, and otherwise "".
+        untouched_file: The name of the file if the write reached only a temporary file, and otherwise "".
     """
 
     node: int

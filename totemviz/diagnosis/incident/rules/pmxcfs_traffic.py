@@ -124,7 +124,7 @@ def _has_returning_leader(history: LogHistory, sync: _Sync) -> bool:
 
 
 def _was_waiting(host: HostLog, time_ns: int) -> bool:
-    """Return whether a node that has just started gained quorum only in the membership that it had at a time."""
+    """Return whether a node that has just started gained quorum only with its membership at `time_ns`."""
     rings = host.rings.find_within(time_ns, BOOT_S, 0)
     return bool(rings and rings[-1].quorate) and not any(ring.quorate for ring in rings[:-1])
 

@@ -357,7 +357,7 @@ class RowBuilder:
             self._add_event(event, (f"receives a duplicate of {PACKET_LABELS[body.kind]}", Tone.DIM))
 
     def _add_ignored_token(self, event: Event) -> None:
-        """Show that a node ignores a token that the network has duplicated or delayed. Of a series, one is unfolded."""
+        """Show that a node ignores a token that the network has duplicated or delayed. Repetitions are folded."""
         if self._latest_arrival is None or self._latest_arrival[1].id != event.cause:
             return
         row = self._latest_arrival[0]

@@ -420,7 +420,7 @@ def _merge_rows(row: LaneRow, other: LaneRow) -> None:
 
 
 def _contradicts(theirs: LaneSegment, ours: LaneSegment) -> bool:
-    """Return whether the label of `ours` is false for another lane. A past change can be one column apart."""
+    """Return whether the label of `ours` is false for another lane. Past changes can be off by one column."""
     if theirs.state.mark is ours.state.mark is SpecialLaneState.RUNNING:  # Guests get a label without their nodes.
         return False
     overlap = min(ours.end, theirs.end) - max(ours.start, theirs.start)

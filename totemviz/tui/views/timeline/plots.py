@@ -301,7 +301,7 @@ class TokenPlot:
         _annotate(surface, y, allowed, labels, self._tone if timeout_ns else Tone.DIM)
 
     def _list_labels_with_nodes(self, timeout_ns: int, column: int) -> tuple[str, ...]:
-        """Return the labels for one of several token timeouts. The shortest also names a longest that has no line."""
+        """Return the labels for one of several token timeouts. They include the longest timeout if it isn't drawn."""
         groups, name = self._nodes_by_timeout[column], self._surface.data.format_range
         values = {each_ns: f"{each_ns / SECOND:g} s on {name(nodes)}" for each_ns, nodes in groups.items()}
         limit = f"{timeout_ns / SECOND:g} s"
