@@ -546,3 +546,11 @@ def test_a_flapping_nic_is_not_a_fault_of_the_peers_that_notice_it() -> None:
         each for each in index_world(session.world).data.facts.changes if each.key.component is Component.NETWORK
     )
     assert {each.key.owner for each in changes if each.fact.status is Status.KNET_LINK_DOWN} == {3}
+
+
+def test_a_rejoin_after_a_repair_is_not_merged_with_one_before_it() -> None:
+    faults = "partition nodes=2 at=14s", "fail_switch duration=20s at=24s", "heal nodes=2 at=33s"
+    session = create_simulation(*build_scenario(ClusterOptions(fault=faults, seed=9)))
+    session.advance(50 * SECOND)
+    rejoins = [step for step in index_world(session.world).steps if step.kind == "rejoined"]
+    assert [step.time_ns > 44 * SECOND for step in rejoins if 3 in step.nodes] == [True]

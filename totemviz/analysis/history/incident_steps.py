@@ -366,7 +366,7 @@ class StepChain:
             return True  # Reports within the same second can be out of order, and so can their causes.
         added = set(nodes) - set(step.nodes)
         later = takewhile(lambda other: other is not step, reversed(self.steps))
-        is_in_order = not added or all(added.isdisjoint(other.nodes) for other in later)
+        is_in_order = not added or not any(_must_precede(other, step.kind, added) for other in later)
         return is_in_order and _collect_origins(causes) == _collect_origins(step.causes)
 
     def add_on_node(self, kind: str, event: ev.Event, causes: list[IncidentStep] | None = None) -> IncidentStep:
@@ -544,6 +544,12 @@ def _find_source_of_loss(step: IncidentStep) -> IncidentStep:
     while step.causes and step.kind in _SYMPTOMS_OF_LOSS:
         step = step.causes[0]
     return step
+
+
+def _must_precede(step: IncidentStep, kind: str, nodes: set[int]) -> bool:
+    """Return whether a step must stay ahead of a later event of a kind on some nodes. A repair precedes a recovery."""
+    is_repair = step.kind in _REPAIRS or step.kind == "links_restored"
+    return not nodes.isdisjoint(step.nodes) or (is_repair and not step.nodes and kind in _FAULTS_BY_RECOVERY)
 
 
 def _can_join(step: IncidentStep, nodes: list[int], time_ns: int) -> bool:
