@@ -494,7 +494,7 @@ def test_summary_names_a_shutdown_even_if_the_node_is_part_of_a_later_failure(tm
     world = simulate(4, 140, reboot, crash, has_ha=True, seed=1)
     headline = open_logs(world, tmp_path).build_report().headline
     assert "pve1 lost quorum" in headline
-    assert "Earlier, at 22:13:50, pve1 shut down cleanly." in headline
+    assert "At 22:14:16, pve1 shut down cleanly." in headline  # This is when its corosync stopped.
 
 
 @pytest.mark.slow
