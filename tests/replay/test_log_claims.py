@@ -567,3 +567,8 @@ def test_capture_with_an_undone_write_does_not_say_that_no_write_is_lost() -> No
         text = "\n".join(map(canvas.get_text, range(canvas.height)))
         assert "? same files" in text
         assert ("writes are lost" in text) == is_shown
+
+
+def test_advice_for_a_lost_link_allows_for_a_reset_of_the_peer() -> None:
+    report = render(diagnose("00:00 pve1 corosync[5]: [KNET  ] host: host: 2 has no active links", *ISOLATION[3:]))
+    assert "fenced, reset, or shut down" in report
