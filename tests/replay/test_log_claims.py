@@ -569,6 +569,39 @@ def test_capture_with_an_undone_write_does_not_say_that_no_write_is_lost() -> No
         assert ("writes are lost" in text) == is_shown
 
 
+def list_group(time: str, node: int, *members: int) -> str:
+    listed = ", ".join(f"{member}/{member}002" for member in members)
+    return f"{time} pve{node} pmxcfs[{node}002]: [dcdb] notice: members: {listed}"
+
+
+FULL_GROUP = (
+    *(f"00:00 pve{node} pmxcfs[{node}002]: [status] notice: node has quorum" for node in (1, 2, 3)),
+    *(list_group("00:00", node, 1, 2, 3) for node in (1, 2, 3)),
+)
+GROUP_WITHOUT_3 = (*FULL_GROUP, list_group("00:30", 1, 1, 2), list_group("00:30", 2, 1, 2))
+
+
+@pytest.mark.parametrize("component", [Component.COROSYNC, Component.QUORUM])
+def test_node_that_leaves_the_pmxcfs_group_becomes_unknown(component: Component) -> None:
+    time_s, status = list_statuses(FactKey(3, component), *GROUP_WITHOUT_3)[-1]
+    assert status is Status.UNKNOWN and 20 < time_s < 30
+
+
+def test_node_that_leaves_the_pmxcfs_group_gets_its_own_lanes() -> None:
+    lanes = draw_lanes(replay(*GROUP_WITHOUT_3))
+    assert "pve1, pve2" in lanes and "3 nodes" not in lanes, lanes
+
+
+def test_late_member_list_of_a_stalled_node_does_not_outdate_the_other_nodes() -> None:
+    lines = (*GROUP_WITHOUT_3, list_group("00:40", 3, 3), *(list_group("00:40", node, 1, 2, 3) for node in (1, 2, 3)))
+    assert list_statuses(FactKey(1, Component.QUORUM), *lines) == [(0, Status.QUORATE)]
+
+
+def test_summary_names_a_node_that_leaves_the_pmxcfs_group() -> None:
+    summary = summarize_incident(diagnose(*GROUP_WITHOUT_3))
+    assert "At 10:00:30, pmxcfs on pve1 stopped listing pve3" in summary and "no failure" not in summary
+
+
 def test_advice_for_a_lost_link_allows_for_a_reset_of_the_peer() -> None:
     report = render(diagnose("00:00 pve1 corosync[5]: [KNET  ] host: host: 2 has no active links", *ISOLATION[3:]))
     assert "fenced, reset, or shut down" in report

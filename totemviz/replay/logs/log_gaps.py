@@ -2,6 +2,7 @@
 
 A healthy node logs nothing for days, so a pause alone proves nothing. Lines are missing if a state outlasts its
 deadline, if a membership change doesn't start from the previous membership, or if corosync starts twice in a row.
+They are also missing if pmxcfs on another node stops listing a node, and no log shows what happened to that node.
 """
 
 from __future__ import annotations
@@ -10,10 +11,11 @@ from collections import defaultdict
 from collections.abc import Iterator
 from itertools import pairwise
 
-from totemviz.corosync.effects import DaemonExited
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, RESET_AFTER_EXPIRY_S
 from totemviz.logcatalog.matcher import COROSYNC
-from totemviz.replay.logs.events_from_lines import DraftEvent
+from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
+from totemviz.replay.logs.group_departures import find_group_departures
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
@@ -24,6 +26,8 @@ _REBOOT_NS = 120 * SECOND
 """How long a fenced node is assumed to stay offline if no log shows its boot."""
 _RESTARTS = (ev.NodeBooted, ev.NodeFenced, ev.NodePoweredOff)
 _COROSYNC_CHANGES = (StateEntered, DaemonExited, ev.ProcessStarted, *_RESTARTS)
+_SIGNS_OF_LIFE = (QuorumChanged, StateEntered)
+_ENDS = (DaemonExited, ev.NodeSilent, *_RESTARTS)
 _LRM_CHANGES = (ev.LrmStateChanged, ev.WatchdogExpired, *_RESTARTS)
 
 
@@ -38,6 +42,22 @@ def find_log_gaps(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iter
         deadlines_ns = (*_iter_missed_deadlines(own, drafts[-1], max_forming_ns), *_iter_missed_boots(own, drafts[-1]))
         for time_ns in {*deadlines_ns, *_iter_missed_changes(own)}:
             yield DraftEvent(time_ns, len(drafts), node, ev.LogInterrupted(), inferred=True)
+
+
+def find_unlogged_departures(events: LogEvents, timeouts_ms: dict[str, int]) -> Iterator[DraftEvent]:
+    """Yield a `LogInterrupted` event for each node that still seems to be running when it leaves the pmxcfs group.
+
+    The other nodes notice a failure only after the timeouts, so the gap begins that much earlier, but after the node's
+    last line.
+    """
+    delay_ns = (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS
+    for node, entry in find_group_departures(events.history):
+        left_ns = events.locate(entry)[0]
+        own = [draft for draft in events.drafts if draft.node == node and draft.time_ns <= left_ns]
+        changes = [draft for draft in own if isinstance(draft.body, (*_SIGNS_OF_LIFE, *_ENDS))]
+        if changes and isinstance(max(changes, key=lambda draft: draft.order).body, _SIGNS_OF_LIFE):
+            time_ns = min(left_ns, max(left_ns - delay_ns, max(draft.time_ns for draft in own) + SECOND))
+            yield DraftEvent(time_ns, len(events.drafts), node, ev.LogInterrupted(), inferred=True)
 
 
 def _iter_missed_deadlines(own: list[DraftEvent], last: DraftEvent, max_forming_ns: int) -> Iterator[int]:

@@ -202,6 +202,12 @@ class LaneRows:
         guests = sorted(str(key.owner) for key in rows if key.component is Component.GUEST)
         logged = data.logged_nodes if data.source is TimelineSource.LOG else set()
         self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, data.added_ns, logged)
+        if logged and not any(group.shapes for group in self._node_groups):
+            # A shared row would hide either that one node has become unknown, or that the other nodes haven't.
+            rows = {key: LaneRow([key], sample_lane(data.lanes[key], edges_ns), key.component) for key in rows}
+            ends = {node: _find_end_of_knowledge(rows.get(FactKey(node, Component.COROSYNC))) for node in logged}
+            cohorts = {node: (data.added_ns.get(node), ends.get(node)) for node in data.names}
+            self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, cohorts, logged)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows, {})
 
     def put_threatened_first(self) -> None:
@@ -361,16 +367,23 @@ def _is_noteworthy(row: LaneRow, has_log: bool) -> bool:
     return row.has_problem or (has_log and row.name == Component.HOST and LaneSeverity.UNKNOWN in severities[1:-1])
 
 
+def _find_end_of_knowledge(row: LaneRow | None) -> int | None:
+    """Return the first column in which a known state gives way to an unknown one, or None."""
+    later = () if row is None else row.spans[1:]
+    return next((span.start for span in later if span.state.severity is LaneSeverity.UNKNOWN), None)
+
+
 def _group_owners(
     owners: list[int | str],
     components: tuple[Component, ...],
     rows: dict[FactKey, LaneRow],
-    added_ns: Mapping[Any, int],
+    cohorts: Mapping[Any, object],
     logged_nodes: Container[object] = (),
 ) -> list[_Group]:
     """Group nodes or guests by the appearance of their problems, in the order in which the problems began.
 
-    A node that was added later shares no rows with the others, because its lanes are empty until then.
+    Only nodes with equal values in `cohorts` share rows. For example, the lanes of a node that was added later are
+    empty until then.
     """
     groups: list[_Group] = []
     for owner in owners:
@@ -382,7 +395,7 @@ def _group_owners(
         shapes = {
             component: _get_shape(row) for component, row in own.items() if _is_noteworthy(row, owner in logged_nodes)
         }
-        peers = (group for group in groups if added_ns.get(group.owners[0]) == added_ns.get(owner))
+        peers = (group for group in groups if cohorts.get(group.owners[0]) == cohorts.get(owner))
         group = next((group for group in peers if _look_alike(group.shapes, shapes)), None)
         if group is None:
             groups.append(_Group(shapes, [owner], own))

@@ -1,0 +1,65 @@
+"""Detection of the nodes that drop out of the `members:` lines of pmxcfs where no corosync log shows what happened.
+
+Such a line doesn't show whether the node, its network, corosync, or only pmxcfs has stopped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import NamedTuple
+
+from totemviz.logcatalog.matcher import PMXCFS, catalog
+from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
+from totemviz.units import SECOND
+
+_SAME_CHANGE_NS = 2 * SECOND
+
+
+class GroupDeparture(NamedTuple):
+    """The ID of a node, and the first line that no longer lists it."""
+
+    node: int
+    entry: LogEntry
+
+
+def find_group_departures(history: LogHistory) -> list[GroupDeparture]:
+    """Return, in time order, the departures that neither a corosync log nor the node's own member list covers."""
+    if history.logs.captured_ns is not None:
+        return []
+    node_ids = assign_node_ids(history)
+    hosts = [host for host in history.hosts if host.name in node_ids]  # The QNetd host has no ID.
+    lists = {node_ids[host.name]: [*_iter_member_lists(host)] for host in hosts}
+    witnesses = {node_ids[host.name] for host in hosts if host.rings}
+    found = [
+        GroupDeparture(node, entry)
+        for observer, own in lists.items()
+        for (earlier, before), (entry, after) in pairwise(own)
+        if earlier.pid == entry.pid and observer in after and not after & witnesses
+        for node in sorted(before - after)
+        if not _has_noticed(lists.get(node, []), observer, entry.time_ns)
+    ]
+    departures, latest_ns = [], dict[int, int]()
+    for departure in sorted(found, key=lambda each: each.entry.time_ns):
+        if departure.entry.time_ns - latest_ns.get(departure.node, NO_TIME) > _SAME_CHANGE_NS:
+            departures.append(departure)
+        latest_ns[departure.node] = departure.entry.time_ns
+    return departures
+
+
+def _iter_member_lists(host: HostLog) -> Iterator[tuple[LogEntry, set[int]]]:
+    for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
+        members = [member.partition("/") for member in entry.values[0].split(", ")]
+        is_intact = all(node.isdecimal() and pid.isdecimal() for node, _, pid in members)
+        if is_intact and entry.process == PMXCFS and entry.tag == "dcdb" and entry.time_ns != NO_TIME:
+            yield entry, {int(node) for node, _, _ in members}
+
+
+def _has_noticed(lists: list[tuple[LogEntry, set[int]]], observer: int, time_ns: int) -> bool:
+    """Return whether a node's own log shows that it continued without the observer."""
+    earlier = [(entry, members) for entry, members in lists if entry.time_ns <= time_ns + _SAME_CHANGE_NS]
+    # A stalled observer reports the separation late, just before it rejoins.
+    old = [members for entry, members in earlier if entry.time_ns < time_ns - _SAME_CHANGE_NS]
+    return any(observer not in members for _, members in earlier[max(0, len(old) - 1) :])
