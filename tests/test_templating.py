@@ -49,7 +49,7 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
         *((BODY_BY_KIND[kind], table["template"]) for kind, table in read_toml("narration/event_text.toml").items()),
         *(
             (statements[name], source)
-            for file in ("statements", "token_statements", "write_statements")
+            for file in ("statements", "token_statements", "watchdog_statements", "write_statements")
             for name, table in read_toml(f"narration/{file}.toml").items()
             for source in (table["template"], *table.get("details", ()))
         ),
@@ -61,7 +61,7 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
     for subject, source in templates:
         variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node"}
         if subject in EVENT_TEXTS:
-            variables -= {"packet", "is_current", "is_inferred"}  # `describe_event` supplies them.
+            variables -= {"packet", "is_current", "is_inferred", "is_duplicate"}  # `describe_event` supplies them.
         if subject is MessagesMulticast:
             variables -= {"content", "nodeid"}  # `TokenStageCompleted` supplies them.
         assert variables <= set(dir(subject)), subject
