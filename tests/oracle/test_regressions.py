@@ -300,6 +300,7 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         ),
         check_node_lanes,
     ),
+    "the majority confirms a removal late": (make_random_run(195019)._replace(duration_s=90), check_card_words),
     "only one of two removed nodes rejoins": (make_random_run(90008)._replace(duration_s=190), check_last_recovery),
     "the links of a rebooted node come up after its startup": (
         make_run(

@@ -156,7 +156,7 @@ class DepartureSteps:
             if _is_unconfirmed(step) and event.time_ns - step.time_ns < SECOND and set(step.nodes) <= steps.keys()
         }
         for step in confirmed:
-            step.custom_type = None
+            step.custom_type, step.spread_ns = None, max(step.spread_ns, event.time_ns - step.time_ns)
         return [node for node, step in steps.items() if step not in confirmed]
 
     def _pop_outvoted_minorities(self, body: totem.MembershipInstalled) -> dict[int, IncidentStep]:
