@@ -82,8 +82,8 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
 """For each clause, the conditions of which one must hold for every node in its first list `N`, and how many seconds
 before and after the stated time."""
 CLUSTER_CLAIMS: dict[str, tuple[str, float, float]] = {
-    "the (cluster split into partitions|membership split in two)": (CUT, DETECTION_S, 0),
-    "the membership split while some corosync links were failing": (f"{CUT}, {SILENT}", DETECTION_S, 0),
+    "the (cluster split into partitions|two halves of the cluster lost contact with each other)": (CUT, DETECTION_S, 0),
+    "some corosync links were failing, and the membership then split": (f"{CUT}, {SILENT}", DETECTION_S, 0),
     "half of the members dropped out of the cluster": ("is removed", 0, DETECTION_S),
     "(N had no working corosync link to (N|another node.*)|a link to N .*|all corosync links between .*)": (
         _NO_LINK,

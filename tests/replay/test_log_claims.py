@@ -605,3 +605,20 @@ def test_summary_names_a_node_that_leaves_the_pmxcfs_group() -> None:
 def test_advice_for_a_lost_link_allows_for_a_reset_of_the_peer() -> None:
     report = render(diagnose("00:00 pve1 corosync[5]: [KNET  ] host: host: 2 has no active links", *ISOLATION[3:]))
     assert "fenced, reset, or shut down" in report
+
+
+def test_even_split_is_dated_as_a_loss_of_contact_and_not_as_a_membership_change() -> None:
+    timeouts = "token timed out (3000ms), waiting 3600ms for consensus."
+    lines = [
+        f"{time} pve{node} corosync[5]: {text}"
+        for node, members, gone in ((1, "1 3", "2 4"), (2, "2 4", "1 3"))
+        for time, text in (
+            ("00:00", "[QUORUM] Members[4]: 1 2 3 4"),
+            ("00:26", f"[TOTEM ] A processor failed, forming new configuration: {timeouts}"),
+            ("00:30", f"[TOTEM ] A new membership ({node}.15) was formed. Members left: {gone}"),
+            ("00:30", f"[TOTEM ] Failed to receive the leave message. failed: {gone}"),
+            ("00:30", f"[QUORUM] Members[2]: {members}"),
+        )
+    ]
+    summary = summarize_incident(diagnose(*lines))
+    assert "At about 10:00:23, the two halves of the cluster lost contact with each other." in summary, summary
