@@ -209,6 +209,9 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
 
 def _is_true_of_guests(run: ExportedRun, clause: str, guests: list[str]) -> bool | None:
     """Return whether the targets and the downtimes in a clause are those of its guests."""
+    if lost := re.search(rf"went down with ({_NODE_LIST})", clause):
+        has_failed = all(run.holds(node, DEAD, 0, inf) for node in _parse_nodes(lost[1]))
+        return has_failed and all(run.holds(guest, GUEST_DOWN, 0, inf) for guest in guests)
     stated = re.search(rf"(?:down for|running again after) ((?:up to |about )*){_DURATION}(?: to {_DURATION})?", clause)
     if stated is None and not re.search("HA (reassigned|restarted)|started again on", clause):
         return None

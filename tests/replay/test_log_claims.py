@@ -622,3 +622,22 @@ def test_even_split_is_dated_as_a_loss_of_contact_and_not_as_a_membership_change
     ]
     summary = summarize_incident(diagnose(*lines))
     assert "At about 10:00:23, the two halves of the cluster lost contact with each other." in summary, summary
+
+
+GUEST_ON_FENCED_NODE = (
+    "00:00 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'request_start' to 'started'  (node = pve2)",
+    "01:00 pve2 watchdog-mux[3]: client watchdog expired - disable watchdog updates",
+    "01:11 pve2 kernel: softdog: Initiating system reboot",
+    f"03:00 {SYNCED}",
+)
+
+
+def test_guest_of_a_fenced_node_is_reported_although_no_later_line_mentions_it() -> None:
+    summary = summarize_incident(diagnose(*GUEST_ON_FENCED_NODE))
+    assert "vm:105 went down with pve2, and these logs show no later start." in summary, summary
+
+
+@pytest.mark.parametrize("state", ["request_stop", "migrate"])
+def test_guest_that_might_have_left_a_node_does_not_go_down_with_it(state: str) -> None:
+    change = f"00:30 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'started' to '{state}'"
+    assert "vm:105" not in summarize_incident(diagnose(GUEST_ON_FENCED_NODE[0], change, *GUEST_ON_FENCED_NODE[1:]))

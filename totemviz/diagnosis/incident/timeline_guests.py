@@ -15,8 +15,9 @@ from totemviz.logcatalog.matcher import catalog
 from totemviz.pmxcfs.effects import LockExpired
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
-from totemviz.replay.logs.guest_outage_types import OutageCause
+from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
 from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, find_guest_outages
+from totemviz.replay.logs.node_history import LogHistory
 from totemviz.state.cluster_data import START_FAILED_FINDING
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -90,6 +91,11 @@ def _add_possible_recoveries(events: LogEvents) -> None:
     """Stop claiming that a guest is down once HA might have recovered it, if no log shows what became of the guest."""
     outages = find_guest_outages(events.history)
     drafts = sorted(events.drafts, key=BY_ORDER)
+    unreported = {outage.guest: outage for outage in outages if outage.is_unreported}
+    for guest, outage in unreported.items():
+        time_ns, node = outage.since_ns + _EARLIEST_RECOVERY_NS, events.find_node_id(outage.original_node)
+        if node != ev.UNKNOWN and time_ns < drafts[-1].time_ns and not _would_show_start(events.history, outage):
+            events.add_at(time_ns, len(events.drafts), node, ev.GuestStopped(guest, "recoverable"))
     running: dict[str, int] = {}
     for draft in drafts:
         if isinstance(draft.body, ev.GuestStarted):
@@ -101,8 +107,18 @@ def _add_possible_recoveries(events: LogEvents) -> None:
             for guest in [guest for guest, node in running.items() if node == draft.node]:
                 del running[guest]
                 is_followed = any(each.guest == guest and each.evidence[-1].time_ns > draft.time_ns for each in outages)
-                if not is_followed and time_ns < drafts[-1].time_ns:
+                if not (is_followed or guest in unreported) and time_ns < drafts[-1].time_ns:
                     events.add_at(time_ns, draft.position, draft.node, ev.GuestStopped(guest, "recoverable"))
+
+
+def _would_show_start(history: LogHistory, outage: GuestOutage) -> bool:
+    """Return whether the logs include every possible HA master and, if the guest's node came back, that node's LRM."""
+    crm_nodes = {host.name for host in history.hosts if any(line.process == "pve-ha-crm" for line in host.entries)}
+    host = history.find_host(outage.original_node)
+    if host is None or not history.ids or not history.resolve_names(history.ids) <= crm_nodes:
+        return False
+    has_lrm = any(line.process == "pve-ha-lrm" for line in host.entries.iter_since(outage.since_ns))
+    return has_lrm or history.find_rejoin(host.name, outage.since_ns) is None
 
 
 def _link_failed_starts(events: LogEvents) -> None:

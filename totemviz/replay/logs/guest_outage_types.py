@@ -54,6 +54,11 @@ class GuestOutage(msgspec.Struct):
     new_master: bool = False
 
     @property
+    def is_unreported(self) -> bool:
+        """Whether no line mentions the guest after its node went down."""
+        return self.until_ns == NO_TIME and all(entry.time_ns < self.since_ns for entry in self.evidence)
+
+    @property
     def duration_ns(self) -> int:
         """The longest possible duration of the outage. It is meaningful only if `until_ns` is known."""
         return self.until_ns - self.since_ns

@@ -111,7 +111,8 @@ class _GuestOutageTracker:
 
     def iter_outages(self, lines: list[LogEntry]) -> Iterator[GuestOutage]:
         """Yield the outages that the log entries about this guest show."""
-        for entry in sorted(lines, key=lambda entry: entry.time_ns):
+        lines = sorted(lines, key=lambda entry: entry.time_ns)
+        for entry in lines:
             template = entry.template
             if template in catalog.GUEST_STATE:
                 self._handle_state_change(entry)
@@ -131,8 +132,25 @@ class _GuestOutageTracker:
                 self._outage, self._last_running_ns, self._last_started_ns = None, entry.time_ns, entry.time_ns
             elif template in catalog.GUEST_STARTED:
                 self._last_running_ns = self._last_started_ns = entry.time_ns
-        if self._outage is not None:
-            yield self._outage
+        if outage := self._outage or self._find_unreported_outage(lines[-1]):
+            yield outage
+
+    def _find_unreported_outage(self, last: LogEntry) -> GuestOutage | None:
+        """Return the outage of a guest that was running at its `last` line, if a watchdog reset its node later.
+
+        HA logs nothing about such a guest until it fences the node or starts the guest again. A node's silence isn't
+        enough, because the node might only be isolated or paused.
+        """
+        is_running = last.template in catalog.GUEST_STARTED or (
+            last.template in catalog.GUEST_STATE and last.values[2] == "started"
+        )
+        host = self._history.find_host(self._node)
+        if host is None or not (is_running and self._would_show_move(self._node)):
+            return None
+        for reset in find_watchdog_resets(host):
+            if reset.time_ns > last.time_ns and is_reset_confirmed(self._history, host, reset):
+                return GuestOutage(self._guest, self._node, reset.time_ns, True, OutageCause.NODE, [last])
+        return None
 
     def _handle_state_change(self, entry: LogEntry) -> None:
         """Process a change of the guest's HA state. A requested stop isn't an outage."""

@@ -290,6 +290,7 @@ def detect_guest_downtime(history: LogHistory) -> Iterator[Finding]:
             outage.cause,
             outage.is_start_certain,
             is_open,
+            outage.is_unreported,
             (outage.cause is OutageCause.CRASHED or _was_in_error_state(outage)) and outage.guest,
         )
         group = latest_group.get(key, [])
@@ -362,6 +363,8 @@ def _might_have_stopped_earlier(history: LogHistory, outage: GuestOutage) -> boo
 
 def _classify_outage(history: LogHistory, outage: GuestOutage) -> str:
     """Return the case of `guests_off` for an outage, based on its cause and whether it has ended."""
+    if outage.is_unreported:
+        return "unreported"
     if outage.until_ns == NO_TIME:
         is_abandoned = _has_evidence(outage, *catalog.GUEST_IN_ERROR, *catalog.NO_RECOVERY_NODE)
         return "not_restarted" if is_abandoned else "ongoing"
