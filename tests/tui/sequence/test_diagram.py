@@ -167,6 +167,14 @@ def test_only_routine_rows_are_folded(name):
             assert row in shown
 
 
+def test_the_laps_of_two_rings_are_not_counted_together():
+    session = simulate(16, do.CutLinks(at=at(3), nodes=(2,)))
+    builder = RowBuilder(ClusterState())
+    builder.add_events(session.timeline)
+    folds = [row for row in fold_rows(builder.rows, Detail.ESSENTIAL) if row.kind is RowKind.FOLD]
+    assert "more hops" in folds[-1].text
+
+
 def test_idle_laps_are_counted():
     story = Story()
     story.rotate(20)

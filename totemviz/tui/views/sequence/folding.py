@@ -52,13 +52,22 @@ def _fold_run(run: list[Row]) -> Iterator[Row]:
         yield from _summarize(rows) if is_hidden else rows
 
 
+def _is_one_ring(tokens: list[Row]) -> bool:
+    """Return whether the hops of tokens form exactly one cycle. After a split, each ring has its own laps."""
+    successors = {row.event.node: row.targets[0] for row in tokens}
+    node, visited = tokens[0].event.node, set()
+    while node in successors and node not in visited:
+        visited.add(node)
+        node = successors[node]
+    return node == tokens[0].event.node and visited == successors.keys()
+
+
 def _summarize(rows: list[Row]) -> Iterator[Row]:
     """Yield a line for each kind of packet among hidden rows."""
     texts = []
     if tokens := [row for row in rows if row.kind is RowKind.TOKEN]:
         laps = min(Counter(row.event.node for row in tokens).values())
-        has_whole_laps = {row.event.node for row in tokens} == {row.targets[0] for row in tokens}
-        text = format_count(laps, "more lap") if has_whole_laps else format_count(len(tokens), "more hop")
+        text = format_count(laps, "more lap") if _is_one_ring(tokens) else format_count(len(tokens), "more hop")
         if all(row.is_resent for row in tokens):
             text = format_count(len(tokens), "more attempt")
         fields = {(row.labels[0][0], row.labels[1][0]) for row in tokens}
