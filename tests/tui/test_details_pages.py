@@ -139,3 +139,10 @@ def test_a_log_line_is_not_attributed_to_the_step_before_it():
     rows = LogPage().describe_highlighted(line, RenderContext(session, session.cursor_time_ns), 200, 20)
     assert rows
     assert not any("Cause" in text for row in rows for text, _ in row)
+
+
+def test_the_node_page_shows_no_cpg_groups_until_it_has_read_all_events(monkeypatch):
+    session, page = simulate(6, do.KillProcess(at=at(4), node=3, process="pmxcfs")), NodePage()
+    page._relevant_events.sync(session.timeline, session.timeline.position_at(at(3)))
+    monkeypatch.setattr(page._relevant_events, "sync", lambda timeline: True)
+    assert "C/" not in str(page.list_lines(RenderContext(session, session.now_ns, selected_node=1), 80))

@@ -88,6 +88,8 @@ class NodePage(TextPage):
 
     def _list_recent_events(self, context: RenderContext, nodeid: int) -> list[Event]:
         """Return the node's recent events of the `RELEVANT_EVENT_TYPES`, oldest first."""
+        if not self._relevant_events.has_scanned(context.position):
+            return []  # The events that have been indexed so far might be outdated.
         rows = range(self._relevant_events.find_row(context.position), -1, -1)
         events = (context.timeline[self._relevant_events.get_event_id(row)] for row in rows[:LOOK_BACK_EVENTS])
         return [event for event in events if event.node == nodeid][::-1]
