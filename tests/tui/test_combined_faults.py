@@ -554,3 +554,19 @@ def test_a_rejoin_after_a_repair_is_not_merged_with_one_before_it() -> None:
     session.advance(50 * SECOND)
     rejoins = [step for step in index_world(session.world).steps if step.kind == "rejoined"]
     assert [step.time_ns > 44 * SECOND for step in rejoins if 3 in step.nodes] == [True]
+
+
+def test_a_warning_after_a_partial_repair_is_not_blamed_on_quorum_alone() -> None:
+    faults = "partition nodes=1 at=11s", "partition nodes=4 at=26s", "heal nodes=1 at=43s"
+    session = create_simulation(*build_scenario(ClusterOptions(nodes=4, fault=faults, seed=77)))
+    session.advance(70 * SECOND)
+    event_id = find_last_event(session.world.timeline, "watchdog_warned", node=1)
+    assert "A has quorum, but " in explain_event(session.world.timeline, event_id)[-1]
+
+
+def test_a_timeout_after_a_freeze_is_not_dated_by_that_of_another_node() -> None:
+    faults = "loss nodes=5 percent=55 at=10s", "pause node=2 process=host duration=25s at=24s"
+    session = create_simulation(*build_scenario(ClusterOptions(nodes=5, fault=faults, seed=31)))
+    session.advance(50 * SECOND)
+    steps = (step for step in index_world(session.world).steps if step.kind == "token_timeout")
+    assert [step.detail for step in steps if 24 * SECOND < step.time_ns < 49 * SECOND] == ["on C"]

@@ -26,6 +26,7 @@ from totemviz.narration.formatting import (
 )
 from totemviz.pmxcfs.effects import ChangeCommitted, LockExpired
 from totemviz.state.cluster import ClusterState
+from totemviz.state.watchdog import FenceCause, explain_late_update
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
@@ -37,6 +38,13 @@ MIN_REPORTED_DELAY_NS = 100 * MS
 """Shortest delay between two steps that the text mentions."""
 MAX_LISTED_ACTIONS = 3
 """The maximum number of other actions that are listed between two steps. With more, only their count is shown."""
+
+_OTHER_OBSTACLES: dict[FenceCause | None, str] = {
+    FenceCause.DISCONNECTED: "its pmxcfs hasn't rejoined the CPG group",
+    FenceCause.NO_MEMBERSHIP: "is still forming a membership",
+    FenceCause.SYNCING: "its pmxcfs is still synchronizing",
+}
+"""What can keep a node with quorum from regaining its HA lock."""
 
 
 class ChainStep(msgspec.Struct, frozen=True):
@@ -245,8 +253,8 @@ def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> st
         where = "" if before.node == nodeid else f" on {format_node(state, before.node)}"
         return f"HA on {name} waits for {processes[-1]}{where} and can't renew its lock, so "
     node = state.nodes[nodeid] if state.is_simulated and isinstance(before.body, ev.LrmStateChanged) else None
-    if node is not None and node.quorate and node.is_pmxcfs_disconnected:
-        return f"{name} has quorum, but its pmxcfs hasn't rejoined the CPG group, so "
+    if node is not None and node.quorate and (cause := explain_late_update(node, state.time_ns)) in _OTHER_OBSTACLES:
+        return f"{name} has quorum, but {_OTHER_OBSTACLES[cause]}, so "
     return ""
 
 

@@ -6,7 +6,7 @@ from itertools import islice
 from operator import itemgetter
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource, TimeoutChange
-from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS, IncidentStep
+from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS, SPREAD_WINDOW_NS, IncidentStep
 from totemviz.analysis.history.repeated_multicasts import RepeatedMulticasts
 from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
@@ -228,7 +228,8 @@ class PlotBuilder:
         data = self._data
         if data.is_simulation and timeout.event_id == event.id and len(find_rings(data.facts.state, event.time_ns)) > 1:
             self._nodes_in_split[timeout] = set()
-        if (nodes := self._nodes_in_split.get(timeout)) is None:
+        # The card has the time of the first timeout, which isn't true for a node that times out much later.
+        if (nodes := self._nodes_in_split.get(timeout)) is None or event.time_ns - timeout.time_ns > SPREAD_WINDOW_NS:
             return
         nodes.add(event.node)
         timeout.detail = f"on {data.format_nodes(nodes)}"
