@@ -8,7 +8,7 @@ from totemviz.narration.forecast_text import EXPIRY_MARGIN_NS
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node, format_seconds
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Status, read_guest_fact, read_pmxcfs, read_watchdog_fact
+from totemviz.state.facts import Status, read_corosync, read_guest_fact, read_pmxcfs, read_watchdog_fact
 from totemviz.state.forecasts import Forecast
 from totemviz.state.guest_recovery import classify_guest, find_guest_nodes
 from totemviz.state.host_status import (
@@ -415,7 +415,14 @@ class HostLabels:
         if has_ended and not self._node.is_powered_off:
             return LayerLabels(create_label("pmxcfs_down", Tone.PROBLEM, "not running", "off"))
         problem = _PMXCFS_LABELS[find_pmxcfs_problem(self._state, self._node)]
-        return LayerLabels(problem or self._label_pmxcfs_finding(), memdb)
+        return LayerLabels(problem or self._label_pmxcfs_finding() or self._label_unheard_pmxcfs(), memdb)
+
+    def _label_unheard_pmxcfs(self) -> Label:
+        """Return the label for a pmxcfs that a capture can't show, because its corosync sends nothing."""
+        if self._state.is_from_logs or self._node.is_powered_off:
+            return NO_LABEL
+        is_silent = read_corosync(self._state, self._node, self._now_ns).status in (Status.SILENT, Status.STALLED)
+        return create_not_recorded_label(self._state) if is_silent or self._node.state == "DOWN" else NO_LABEL
 
     def _label_pmxcfs_finding(self) -> Label:
         """Return the label for a pmxcfs finding, only at the time of its event, because its duration is unknown."""

@@ -68,6 +68,8 @@ def _draw_header(card: Card) -> None:
         return
     if state.kind == "pmxcfs_applies":  # The version changes at this moment, so it has to stay visible.
         state = state._replace(wordings=memdb.wordings)
+    elif name and state.kind == "unrecorded":  # The value can't be understood without the name of its file.
+        state = state._replace(wordings=state.wordings[-1:])
     elif not state and memdb.kind == "memdb_version":
         has_room = len(f" pmxcfs {name} {memdb.wordings[0]} ") <= card.width
         state = (
