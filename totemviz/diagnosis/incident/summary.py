@@ -32,6 +32,7 @@ from totemviz.diagnosis.incident.templates import (
 from totemviz.diagnosis.incident.time_windows import (
     INCIDENT_S,
     REACTION_S,
+    RESTART_S,
     SAME_MOMENT_S,
     SERIES_S,
     SETTLING_S,
@@ -440,7 +441,8 @@ def _describe_group_departure(history: LogHistory) -> str:
     departures = [
         (name, entry)
         for node, entry in find_group_departures(history)
-        if (name := names.get(node, str(node))) not in stops or not stops[name].has_any_within(entry.time_ns, 30, 2)
+        if (name := names.get(node, str(node))) not in stops
+        or not stops[name].has_any_within(entry.time_ns, RESTART_S, SAME_MOMENT_S)
     ]
     if not departures:
         return ""
