@@ -1,7 +1,5 @@
 """Tests that the cards and lanes of logs say only what the lines prove about a state, a time, or a cause."""
 
-import re
-
 import pytest
 
 from tests.diagnosis.incident.test_claims import render
@@ -643,31 +641,3 @@ def test_guest_of_a_fenced_node_is_reported_although_no_later_line_mentions_it()
 def test_guest_that_might_have_left_a_node_does_not_go_down_with_it(state: str) -> None:
     change = f"00:30 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'started' to '{state}'"
     assert "vm:105" not in summarize_incident(diagnose(GUEST_ON_FENCED_NODE[0], change, *GUEST_ON_FENCED_NODE[1:]))
-
-
-PMXCFS_REFUSES = (
-    f"00:00 {SYNCED}",
-    *(
-        f"{time} pve1 pve-ha-lrm[8]: cluster file system update failed - ipcc_send_rec[1] failed: Connection refused"
-        for time in ("00:10", "00:30", "00:50")
-    ),
-)
-
-
-def test_pmxcfs_that_refuses_connections_is_drawn_as_not_running() -> None:
-    timeline = replay(*PMXCFS_REFUSES)
-    assert re.search(r"pmxcfs +not running", draw_cluster(timeline, 40))
-    assert re.search(r"pmxcfs .*≈ stopped", draw_lanes(timeline))
-
-
-@pytest.mark.parametrize(
-    "line",
-    [
-        "pmxcfs[9]: [dcdb] notice: all data is up to date",
-        "pve-ha-lrm[8]: status change lost_agent_lock => active",
-        "pve-ha-crm[7]: status change wait_for_quorum => slave",
-    ],
-)
-def test_pmxcfs_is_no_longer_stopped_when_a_line_shows_that_it_works(line: str) -> None:
-    statuses = list_statuses(FactKey(1, Component.PMXCFS), *PMXCFS_REFUSES, f"01:00 pve1 {line}", f"02:00 {SYNCED}")
-    assert statuses[-2:] == [(10, Status.STOPPED), (60, Status.UNKNOWN)]

@@ -309,8 +309,6 @@ def _describe_exit(state: ClusterState, reason: str) -> Fact:
 
 def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
     """Return the fact about pmxcfs on a node, without regard to the node's power."""
-    if node.pmxcfs_exit == "missing":
-        return Fact(Status.STOPPED, is_inferred=True)
     if node.pmxcfs_exit:
         return _describe_exit(state, node.pmxcfs_exit)
     if node.dcdb_mode == "ERROR":

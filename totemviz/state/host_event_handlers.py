@@ -34,7 +34,6 @@ from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
 _HA_LOCK_PREFIX = "priv/lock/ha_"
-_NOT_RUNNING = "isn't running"
 _MEMBER_STATES = ("online", "maintenance")
 _LOCK_BY_LRM_STATE = {"active": "held", "lost_agent_lock": "lost", "wait_for_agent_lock": "released"}
 
@@ -360,7 +359,6 @@ def on_lrm_state_changed(state: ClusterData, event: ev.Event, body: ev.LrmStateC
         node.ha_lock = _LOCK_BY_LRM_STATE.get(body.new, "")
         outdated_facts.apply_lrm_state(state, event, body)
     if body.new == "active":
-        node.forget_missing_pmxcfs()
         if state.ha_stack == "disarmed":  # A log can omit the command that has armed HA again.
             state.ha_stack = "armed"
         _infer_watchdog(state, event, "armed")
@@ -508,8 +506,6 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
                 peer.crm_state = "" if peer.crm_state == "master" else peer.crm_state
         node = state.get_or_add_node(event)
         node.crm_state, node.crm_since_ns = body.new, event.time_ns
-        if body.new in ("master", "slave"):
-            node.forget_missing_pmxcfs()
         if body.new == "master" and node.first_master_ns < 0:
             node.first_master_ns = event.time_ns
     elif body.subject == "node" and {body.old, body.new} & {*_MEMBER_STATES}:
@@ -561,10 +557,7 @@ def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemRep
     if body.finding == SYNC_HANG_FINDING:
         state.sync_hang_ns = event.time_ns
     if body.finding == PMXCFS_MISSING_FINDING and event.node in state.nodes:
-        node = state.nodes[event.node]
-        node.pmxcfs_alive, node.dcdb_mode = False, ""
-        if body.summary == _NOT_RUNNING:  # A pmxcfs that hasn't joined the cluster might be running.
-            node.pmxcfs_exit = node.pmxcfs_exit or "missing"
+        state.nodes[event.node].pmxcfs_alive, state.nodes[event.node].dcdb_mode = False, ""
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
     # A guest can keep running if it is frozen, can't migrate, or is in the error state.
     is_down = body.finding == START_FAILED_FINDING or guest.stop_reason or guest.problem or guest.is_being_recovered

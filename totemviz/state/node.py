@@ -146,10 +146,7 @@ class NodeSnapshot(msgspec.Struct):
     """
     pmxcfs_alive: bool = False
     pmxcfs_exit: str = ""
-    """How pmxcfs ended (`killed` or `stopped`), or "" if it is running or hasn't run since the last boot.
-
-    It is `missing` if only the diagnosis of a log shows that pmxcfs isn't running.
-    """
+    """How pmxcfs ended (`killed` or `stopped`), or "" if it is running or hasn't run since the last boot."""
     state: str = ""
     state_text: str = ""
     state_since_ns: int = 0
@@ -450,11 +447,6 @@ class NodeSnapshot(msgspec.Struct):
         self.pmxcfs_exit = "killed" if isinstance(body, ev.ProcessKilled) else "crashed" if body.signal else "stopped"
         self.dcdb_mode = ""
 
-    def forget_missing_pmxcfs(self) -> None:
-        """Forget a finding that pmxcfs isn't running, because it works again. A log can omit its start."""
-        if self.pmxcfs_exit == "missing":
-            self.pmxcfs_exit = ""
-
     def on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         """Record which processes are blocked, since when, and whether they wait for the disk."""
         file = self.fsync_file if body.disk and self.fsync_since_ns == event.time_ns else ""
@@ -601,7 +593,6 @@ class NodeSnapshot(msgspec.Struct):
     def on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         """Set `dcdb_mode` if the event is about the pmxcfs state machine that replicates /etc/pve. Ignore others."""
         if body.machine == "dcdb":
-            self.forget_missing_pmxcfs()
             self.dcdb_mode = body.mode
             self.has_joined_group |= body.mode != "START"
 
