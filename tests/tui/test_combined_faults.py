@@ -34,9 +34,12 @@ from totemviz.units import MS, SECOND
 pytestmark = pytest.mark.slow
 
 
-def simulate(until_s: int, *faults: str, nodes: int = 3, qdevice: bool = False) -> Simulation:
+def simulate(
+    until_s: int, *faults: str, nodes: int = 3, qdevice: bool = False, ha: bool | None = None, seed: int | None = None
+) -> Simulation:
     """Return a simulation at the time `until_s`. The faults have the syntax of `totemviz run --fault`."""
-    session = create_simulation(*build_scenario(ClusterOptions(nodes=nodes, qdevice=qdevice, fault=faults)))
+    options = ClusterOptions(nodes=nodes, qdevice=qdevice, ha=ha, seed=seed, fault=faults)
+    session = create_simulation(*build_scenario(options))
     session.advance(until_s * SECOND)
     return session
 
@@ -271,8 +274,7 @@ def test_headline_names_packet_loss(fault: str, expected: str, until_s: int) -> 
 def test_failed_write_is_blamed_on_quorum_and_not_on_a_node_that_was_removed_long_ago() -> None:
     pauses = "pause node=4 duration=25s at=3s", "pause node=5 duration=12s at=6s"
     faults = *pauses, "kill node=1 process=corosync at=12s", "write node=2 at=16s"
-    session = create_simulation(*build_scenario(ClusterOptions(nodes=5, ha=False, fault=faults)))
-    session.advance(22 * SECOND)
+    session = simulate(22, *faults, nodes=5, ha=False)
     headline = read_headline(session)
     assert "(EPERM). B has no quorum" in headline
     assert "can't get past" not in headline
@@ -513,8 +515,7 @@ def test_every_short_label_of_a_one_way_cut_keeps_its_direction_or_names_none() 
 def test_the_progress_of_a_surviving_write_is_not_shown_beside_a_lost_write() -> None:
     split = "partition nodes=3 at=5s", "expected_votes node=3 votes=1 at=14s"
     writes = "write node=3 content=memory:3 at=16s", "write node=1 content=memory:1 at=17s"
-    session = create_simulation(*build_scenario(ClusterOptions(ha=False, fault=(*split, *writes, "heal at=19s"))))
-    session.advance(26 * SECOND)
+    session = simulate(26, *split, *writes, "heal at=19s", ha=False)
     screen = read_cluster(session)
     assert "memory:3 is lost" in screen
     assert "applied" not in screen
@@ -522,15 +523,14 @@ def test_the_progress_of_a_surviving_write_is_not_shown_beside_a_lost_write() ->
 
 def test_a_brief_loss_of_quorum_is_not_the_only_reason_for_a_warning() -> None:
     faults = "kill node=2 process=pve-ha-lrm at=13s", "flap_link node=3 duration=35s downtime=8s interval=14s at=21s"
-    session = create_simulation(*build_scenario(ClusterOptions(fault=faults, seed=710)))
-    session.advance(67 * SECOND)
+    session = simulate(67, *faults, seed=710)
     event_id = find_last_event(session.world.timeline, "watchdog_warned", node=1)
     assert "A has quorum, but its pmxcfs hasn't rejoined" in explain_event(session.world.timeline, event_id)[-1]
 
 
 def test_an_update_stays_overdue_from_the_end_of_a_pause_until_ha_makes_it() -> None:
     faults = "edit_conf node=2 key=totem.token value=9000 at=12s", "pause node=3 duration=7s at=26s"
-    session = create_simulation(*build_scenario(ClusterOptions(fault=faults, seed=28)))
+    session = simulate(0, *faults, seed=28)
     is_overdue = []
     for step_s in (32.9, 3, 4):
         session.advance(int(step_s * SECOND))
@@ -540,8 +540,7 @@ def test_an_update_stays_overdue_from_the_end_of_a_pause_until_ha_makes_it() -> 
 
 def test_a_flapping_nic_is_not_a_fault_of_the_peers_that_notice_it() -> None:
     fault = "flap_link node=3 duration=20s interval=7s downtime=2900ms at=11s"
-    session = create_simulation(*build_scenario(ClusterOptions(nodes=4, fault=(fault,), seed=19)))
-    session.advance(26 * SECOND)
+    session = simulate(26, fault, nodes=4, seed=19)
     changes = (
         each for each in index_world(session.world).data.facts.changes if each.key.component is Component.NETWORK
     )
@@ -550,23 +549,20 @@ def test_a_flapping_nic_is_not_a_fault_of_the_peers_that_notice_it() -> None:
 
 def test_a_rejoin_after_a_repair_is_not_merged_with_one_before_it() -> None:
     faults = "partition nodes=2 at=14s", "fail_switch duration=20s at=24s", "heal nodes=2 at=33s"
-    session = create_simulation(*build_scenario(ClusterOptions(fault=faults, seed=9)))
-    session.advance(50 * SECOND)
+    session = simulate(50, *faults, seed=9)
     rejoins = [step for step in index_world(session.world).steps if step.kind == "rejoined"]
     assert [step.time_ns > 44 * SECOND for step in rejoins if 3 in step.nodes] == [True]
 
 
 def test_a_warning_after_a_partial_repair_is_not_blamed_on_quorum_alone() -> None:
     faults = "partition nodes=1 at=11s", "partition nodes=4 at=26s", "heal nodes=1 at=43s"
-    session = create_simulation(*build_scenario(ClusterOptions(nodes=4, fault=faults, seed=77)))
-    session.advance(70 * SECOND)
+    session = simulate(70, *faults, nodes=4, seed=77)
     event_id = find_last_event(session.world.timeline, "watchdog_warned", node=1)
     assert "A has quorum, but " in explain_event(session.world.timeline, event_id)[-1]
 
 
 def test_a_timeout_after_a_freeze_is_not_dated_by_that_of_another_node() -> None:
     faults = "loss nodes=5 percent=55 at=10s", "pause node=2 process=host duration=25s at=24s"
-    session = create_simulation(*build_scenario(ClusterOptions(nodes=5, fault=faults, seed=31)))
-    session.advance(50 * SECOND)
+    session = simulate(50, *faults, nodes=5, seed=31)
     steps = (step for step in index_world(session.world).steps if step.kind == "token_timeout")
     assert [step.detail for step in steps if 24 * SECOND < step.time_ns < 49 * SECOND] == ["on C"]
