@@ -77,6 +77,8 @@ class CausalIndex(IncrementalIndex):
         """Return the function that indexes the next event of a type in `INDEXED_EVENTS`, given the event and body."""
         if body_type in self._postponed_ids:
             postpone = self._postponed_ids[body_type].append
+            if body_type is ev.DatagramDropped:  # Most lost packets are join messages, which no rule looks up.
+                return lambda event, body: None if body.kind == "memb_join" else postpone(event.id)
             return lambda event, _: postpone(event.id)
         return self._add_nodes if body_type in (ev.RunStarted, ev.NodeAdded) else self._add_keys
 

@@ -34,6 +34,7 @@ class PlotBuilder:
         self._data = data
         self._submitted: dict[int, int] = {}
         self._queued: dict[int, int] = {}
+        self._total_queued = 0
         self._timed_out_ns: dict[int, int] = {}
         self._cycle_ns = 0
         """The time of the latest timeout that has no step, because it only continues a series of timeouts."""
@@ -42,6 +43,8 @@ class PlotBuilder:
         self._stalled: set[int] = set()
         self._unheard: set[int] = set()
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
+        self._lost_token_id = -1
+        """The ID of the latest event in which a lossy link dropped a token."""
         self._long_pauses_ns: dict[int, tuple[int, int]] = {}
         """The start and the end of each node's latest logged pause that was longer than the token timeout."""
         self._newcomers: set[int] = set()
@@ -134,6 +137,8 @@ class PlotBuilder:
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
         if body.reason == ev.RANDOM_LOSS_REASON:
             self._data.chain.count("packets_lost", event)
+            if body.kind in ("orf_token", "memb_commit_token"):
+                self._lost_token_id = event.id
         if body.kind == "orf_token":
             self._unheard.add(body.source)
 
@@ -144,10 +149,16 @@ class PlotBuilder:
             return
         self._data.tokens_resent.add(event.time_ns)
         # Nodes resend the token during every stall. That is a step of the story only if it replaces a lost packet.
+        if not (was_dropped or self._was_token_lost_before(event)):
+            return  # This saves the search for causes, which is slow.
         causes = self._data.chain.find_causes(event, can_add=False, max_steps=3)
         kind = causes[0].kind if causes else ""
         if kind == "packets_lost" or (kind in ("drop_token", "drop_packet") and was_dropped):
             self._data.chain.count("token_resent", event, causes)
+
+    def _was_token_lost_before(self, resend: ev.Event) -> bool:
+        """Return whether a lossy link dropped a token while the retransmit timer of a resend was running."""
+        return self._lost_token_id >= 0 and self._lost_token_id > self._data.graph.timeline[resend.cause].cause
 
     def _replaces_lost_token(self, release: ev.Event) -> bool:
         """Return whether the end of a hold makes up for a lost token, before the retransmit timer expires."""
@@ -191,8 +202,9 @@ class PlotBuilder:
             self._set_queue_depth(event, self._submitted[event.node] - body.numbers[-1])
 
     def _set_queue_depth(self, event: ev.Event, depth: int) -> None:
+        self._total_queued += depth - self._queued.get(event.node, 0)
         self._queued[event.node] = depth
-        self._data.queue_depth.add(event.time_ns, sum(self._queued.values()))
+        self._data.queue_depth.add(event.time_ns, self._total_queued)
 
     def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
         data = self._data
