@@ -11,6 +11,7 @@ from typing import Literal, TypeAlias
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.pmxcfs.daemon import VERIFY_INTERVAL_S
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
+from totemviz.replay.logs import timestamps
 from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
@@ -20,8 +21,8 @@ from totemviz.units import SECOND
 
 RESUME_S = 0.1
 """A paused corosync that runs again handles its waiting packets and timers."""
-SAME_MOMENT_S = 2
-"""Two lines about one event. Most timestamps have whole seconds, and a clock skew below 1.5 s isn't corrected."""
+SAME_MOMENT_S = timestamps.SAME_MOMENT_S
+"""Two lines about one event."""
 REACTION_S = 5
 """One program notices what another did, as when a driver reports a dead link or pmxcfs reports that corosync exited."""
 SETTLING_S = 10

@@ -13,9 +13,8 @@ from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
+from totemviz.replay.logs.timestamps import SAME_MOMENT_S
 from totemviz.units import SECOND
-
-_SAME_CHANGE_NS = 2 * SECOND
 
 
 class GroupDeparture(NamedTuple):
@@ -43,7 +42,7 @@ def find_group_departures(history: LogHistory) -> list[GroupDeparture]:
     ]
     departures, latest_ns = [], dict[int, int]()
     for departure in sorted(found, key=lambda each: each.entry.time_ns):
-        if departure.entry.time_ns - latest_ns.get(departure.node, NO_TIME) > _SAME_CHANGE_NS:
+        if departure.entry.time_ns - latest_ns.get(departure.node, NO_TIME) > SAME_MOMENT_S * SECOND:
             departures.append(departure)
         latest_ns[departure.node] = departure.entry.time_ns
     return departures
@@ -59,7 +58,7 @@ def _iter_member_lists(host: HostLog) -> Iterator[tuple[LogEntry, set[int]]]:
 
 def _has_noticed(lists: list[tuple[LogEntry, set[int]]], observer: int, time_ns: int) -> bool:
     """Return whether a node's own log shows that it continued without the observer."""
-    earlier = [(entry, members) for entry, members in lists if entry.time_ns <= time_ns + _SAME_CHANGE_NS]
+    earlier = [(entry, members) for entry, members in lists if entry.time_ns <= time_ns + SAME_MOMENT_S * SECOND]
     # A stalled observer reports the separation late, just before it rejoins.
-    old = [members for entry, members in earlier if entry.time_ns < time_ns - _SAME_CHANGE_NS]
+    old = [members for entry, members in earlier if entry.time_ns < time_ns - SAME_MOMENT_S * SECOND]
     return any(observer not in members for _, members in earlier[max(0, len(old) - 1) :])

@@ -18,6 +18,9 @@ from totemviz.units import SECOND
 NO_TIME = -1
 """The time of a line whose timestamp is missing or invalid."""
 
+SAME_MOMENT_S = 2
+"""The limit for two lines about one event. Most times are whole seconds, and a skew below 1.5 s isn't corrected."""
+
 _ZONE = r"(?:Z|[+-]\d\d:?\d\d)"
 TIMESTAMP_PATTERN = (
     rf"(?P<iso>\d{{4}}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)?(?: ?{_ZONE})?)"
