@@ -9,9 +9,6 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, Outcome
 from totemviz.units import SECOND
 
-EXPIRY_MARGIN_NS = SECOND
-"""watchdog-mux counts whole seconds, so an update isn't certain to be accepted in the last second before the expiry."""
-
 _IN_TIME = "in time"
 
 _CONDITIONS = {
@@ -97,10 +94,9 @@ def format_unless(
 
 def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
     """Return a phrase such as `within 30 s` if the condition must occur before the deadline, or else `in time`."""
-    lead_ns = min(forecast.lead_ns for forecast in forecasts)
+    lead_ns = min(forecast.safe_lead_ns for forecast in forecasts)
     if not lead_ns:
         return _IN_TIME
-    lead_ns += EXPIRY_MARGIN_NS
     if max(forecast.latest_ns for forecast in forecasts) - lead_ns - now_ns < SECOND:
         return "immediately"
     return f"within {format_time_left(forecasts, now_ns + lead_ns)}"

@@ -33,6 +33,9 @@ from totemviz.state.watchdog import (
 )
 from totemviz.units import MS, SECOND
 
+_EXPIRY_MARGIN_NS = SECOND
+"""watchdog-mux counts whole seconds, so an update isn't certain to be accepted in the last second before the expiry."""
+
 FORMING_NS = SECOND
 """The time that is allowed for forming a membership and counting its votes, after the timeouts have expired."""
 
@@ -126,6 +129,15 @@ class Forecast(NamedTuple):
     def latest_ns(self) -> int:
         """The latest virtual time at which the deadline can be."""
         return self.due_ns + self.slack_ns
+
+    @property
+    def safe_lead_ns(self) -> int:
+        """How long before the deadline an update of the watchdog is still certain to count, or 0 if `lead_ns` is."""
+        return self.lead_ns + _EXPIRY_MARGIN_NS if self.lead_ns else 0
+
+    def get_time_to_update_ns(self, now_ns: int) -> int:
+        """Return for how much longer an update of the watchdog is certain to count, or 0 if that time has passed."""
+        return max(0, self.due_ns - self.safe_lead_ns - now_ns)
 
 
 _CONDITION_BY_CAUSE = {

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from totemviz.narration.forecast_text import EXPIRY_MARGIN_NS
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node, format_seconds
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
@@ -283,7 +282,7 @@ class HostLabels:
         if self._early_repair is None:
             wordings = [f"fences {name} in {left}", f"fence in {left}"]
         elif self._early_repair.lead_ns:
-            left = format_seconds(max(0, left_ns - self._early_repair.lead_ns - EXPIRY_MARGIN_NS))
+            left = format_seconds(self._early_repair.get_time_to_update_ns(self._now_ns))
             wordings = [f"expires in {left}"]
         else:
             wordings = [f"{name} has {left} left"]
