@@ -27,6 +27,7 @@ from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.wire import DcdbMessageType
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.token import is_duplicate_token
 from totemviz.state.votes import count_votes
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -111,8 +112,7 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
 
 def _brings_duplicate_token(arrival: ev.Event, timeline: Timeline) -> bool:
     """Return whether a node ignores the packet that it has just received, because it is a duplicate token."""
-    reaction = timeline[arrival.id + 1].body if arrival.id + 1 < len(timeline) else None
-    return isinstance(reaction, totem.TokenIgnored) and reaction.reason == "duplicate"
+    return arrival.id + 1 < len(timeline) and is_duplicate_token(timeline[arrival.id + 1].body)
 
 
 def _is_current(body: ev.Body, state: ClusterState) -> bool:

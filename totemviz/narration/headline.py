@@ -30,6 +30,7 @@ from totemviz.narration.statements import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
 from totemviz.state.guest_recovery import RecoveryObstacle
+from totemviz.state.token import is_duplicate_token
 from totemviz.state.watchdog import FenceCause
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
@@ -203,7 +204,7 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics
     # Logs have few events, and nothing is known about the time between them, so each milestone is worth a headline.
     is_logged_milestone = state.is_from_logs and is_milestone(event) and not isinstance(body, _WITHOUT_HEADLINE)
     is_transfer = topics.sync and is_state_transfer(body)
-    is_duplicate = state.is_simulated and isinstance(body, totem.TokenIgnored) and body.reason == "duplicate"
+    is_duplicate = state.is_simulated and is_duplicate_token(body)
     if (is_headline_event(event) or is_logged_milestone or is_transfer or is_duplicate) and not has_own_statement:
         return [EventOccurred(event)]
     return [EventOccurred(cause)] if (cause := state.find_scripted_cause(event)) else []

@@ -73,3 +73,8 @@ class InFlightPacket(msgspec.Struct, frozen=True, gc=False):
     send_event_id: int
     kind: str
     since_ns: int
+
+
+def is_duplicate_token(body: object) -> bool:
+    """Return whether an event's body says that a node has ignored a token because it had already seen it."""
+    return isinstance(body, totem.TokenIgnored) and body.reason == "duplicate"

@@ -24,6 +24,7 @@ from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.svg.sequence_diagram import SequenceDiagramFigure
 from totemviz.tui.views.details.events_page import compile_event_filter
 from totemviz.tui.views.sequence.folding import Detail, fold_rows
@@ -131,7 +132,7 @@ def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new
     canceled = next(row for row in hops if row.event.node == 1 and row.event.time_ns > write.at)
     assert events[canceled.event.cause].body.reason == "hold canceled"
     copies = [row for row in hops if row.event.body.data == canceled.event.body.data]
-    assert [row.note and row.note[0] for row in copies] == [None, "A resends the token."]
+    assert [row.note and row.note[0] for row in copies] == [None, "B ignores A's resend."]
 
 
 @pytest.mark.parametrize("model", HostModel)
@@ -293,3 +294,13 @@ def test_a_duplicate_token_is_shown_as_ignored(delay_ns):
     assert any("a duplicate token reaches B" in line for line in narrate_timeline(session.timeline))
     session.cursor.move_to(max(event.id for event in session.timeline if isinstance(event.body, totem.TokenIgnored)))
     assert render_headline(session.cursor.state).startswith("B discards a duplicate token.")
+
+
+def test_only_the_resend_that_replaces_a_lost_token_looks_like_a_hop():
+    rows = list_rows(simulate(6, do.DropToken(at=Duration(5 * SECOND))))
+    resends = [row for row in rows if row.is_resent and not row.is_routine and row.event.time_ns > 5 * SECOND]
+    assert [(row.note[0], row.tone) for row in resends] == [
+        ("C ignores B's resend.", Tone.DIM),
+        ("A ignores C's resend.", Tone.DIM),
+        ("A resends the token.", Tone.TOKEN),
+    ]

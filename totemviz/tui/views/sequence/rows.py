@@ -25,6 +25,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.kept_copies import find_message_at_stake
 from totemviz.state.multicasts import NO_ARU
+from totemviz.state.token import is_duplicate_token
 from totemviz.state.watched_line import read_watched_value
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
@@ -127,6 +128,14 @@ def has_arrived(outcome: Event | None) -> bool:
     return outcome is not None and type(outcome.body) is not ev.DatagramDropped
 
 
+class _Arrival(NamedTuple):
+    """The event in which a node read the packet of a row, and whether it had read the same packet before."""
+
+    row: Row
+    event_id: int
+    is_repeated: bool
+
+
 class RowBuilder:
     """Turns consecutive events into `rows`.
 
@@ -143,7 +152,7 @@ class RowBuilder:
         self._latest_shown_seqs: dict[totem.RingId, int] = {}
         self._visit_notes: dict[int, Span] = {}
         self._resend_event_id = -1
-        self._latest_arrival: tuple[Row, Event] | None = None
+        self._latest_arrival: _Arrival | None = None
         self._has_shown_duplicate = False
         self._resent_token_seqs: dict[int, int] = {}
         self._sent_tokens: dict[int, wire.Token] = {}
@@ -168,7 +177,7 @@ class RowBuilder:
             elif type(body) is totem.TokenReceived:
                 self._visit_notes.pop(event.node, None)
                 self._note_discard(event.node)
-            elif type(body) is totem.TokenIgnored and body.reason == "duplicate":
+            elif is_duplicate_token(body):
                 self._add_ignored_token(event)
             elif type(body) is totem.RetransmitChecked:
                 self._note_gap(event.node, body)
@@ -347,24 +356,28 @@ class RowBuilder:
                 row.is_background = row.is_routine = False
 
     def _add_arrival(self, row: Row, event: Event, body: ev.DatagramReceived) -> None:
-        is_duplicate = event.node in row.readers
+        is_repeated = event.node in row.readers
         row.readers.add(event.node)
         is_late = event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS
-        self._latest_arrival = (row, event) if is_duplicate or is_late else None
-        if is_late and not is_duplicate:
+        self._latest_arrival = _Arrival(row, event.id, is_repeated)
+        if is_late and not is_repeated:
             self._add_event(event, (f"receives {PACKET_LABELS[body.kind]} late", Tone.TEXT))
         elif is_late and row.kind is not RowKind.TOKEN:
             self._add_event(event, (f"receives a duplicate of {PACKET_LABELS[body.kind]}", Tone.DIM))
 
     def _add_ignored_token(self, event: Event) -> None:
-        """Show that a node ignores a token that the network has duplicated or delayed. Repetitions are folded."""
-        if self._latest_arrival is None or self._latest_arrival[1].id != event.cause:
+        """Show that a node ignores a token that was resent, duplicated, or delayed. Repetitions are folded."""
+        if self._latest_arrival is None or self._latest_arrival.event_id != event.cause:
             return
-        row = self._latest_arrival[0]
+        row, _, is_repeated = self._latest_arrival
+        name = format_node(self._state, event.node)
         if event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS:
             self._add_event(event, ("ignores a duplicate token", Tone.DIM))
+        elif row.is_resent and not is_repeated:
+            row.tone = Tone.DIM
+            row.note = f"{name} ignores {format_node(self._state, row.event.node)}'s resend.", Tone.DIM
         elif row.note is None:
-            row.note = f"{format_node(self._state, event.node)} ignores a duplicate.", Tone.DIM
+            row.note = f"{name} ignores a duplicate.", Tone.DIM
             row.is_routine &= self._has_shown_duplicate
             self._has_shown_duplicate = True
 
