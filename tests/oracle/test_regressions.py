@@ -25,7 +25,7 @@ from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_drawn_lanes, check_guest_lanes, check_node_lanes, check_sound_network
 from tests.oracle.checks.outcome import check_outcome
 from tests.oracle.checks.ring_sentences import check_ring_sentences
-from tests.oracle.checks.sequence import check_sequence_notes
+from tests.oracle.checks.sequence import check_sequence_notes, find_false_rows
 from tests.oracle.checks.state import check_nodes_and_processes, check_quorum
 from tests.oracle.checks.strip import check_token_plot
 from tests.oracle.runner import find_mismatches, take_samples
@@ -328,6 +328,12 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         make_busy_run(123006)._replace(duration_s=8, step_share=0),
         check_sequence_notes,
     ),
+    "a node that has left recovery requests old messages again": (
+        make_random_run(196002)._replace(duration_s=85, step_share=0),
+        check_sequence_notes,
+    ),
+    "a resent token adds no lap": (make_random_run(196007)._replace(duration_s=63, step_share=0), find_false_rows),
+    "two rings have no common laps": (make_run(18, (5, "Isolate", 2))._replace(step_share=0), find_false_rows),
     "pvecm expected adds no votes to the QDevice": (
         make_run(8, (6, "Run pvecm", 2, "5"), nodes=2, has_qdevice=True),
         check_labels_are_true,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 from tests.oracle.actual import Actual
 from tests.oracle.sample import Sample, sometimes
-from totemviz.narration.formatting import format_duration
+from totemviz.narration.formatting import format_duration, format_round_duration
 from totemviz.totem.effects import TotemTimer
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.tui.drawing.context import RenderContext
@@ -37,8 +37,20 @@ def has_members(node: Actual, text: str) -> bool:
     return parse_nodes(text) == {*node.ring.members}
 
 
+def shows_votes(node: Actual, text: str) -> bool:
+    """Return whether the votes and the quorum are votequorum's. They are provisional during a membership change."""
+    votes = node.host.daemon.votequorum if node.is_operational else None
+    if votes is None or votes._syncing:
+        return True
+    total, needed = re.search(r"(\d+) votes?, (\w+) needed", text).groups()
+    is_sum = " = " not in text or parse_nodes(text.partition(" = ")[0]) == {*node.ring.members}
+    return is_sum and int(total) == votes.total_votes and needed in (str(votes.quorum), "half", "all")
+
+
 def shows_quorum(node: Actual, text: str) -> bool:
     if "✓" in text or "✖" in text:
+        if not shows_votes(node, text):
+            return False
         return ("✓" in text) in node.quorum_verdicts and ("read-only" not in text or node.host.pmxcfs is not None)
     return text == ("none without corosync" if node.ring is None else "unknown")
 
@@ -56,9 +68,47 @@ def shows_lrm(node: Actual, text: str) -> bool:
     return is_state and ("counting" not in text or is_counting)
 
 
+def shows_groups(node: Actual, text: str) -> bool:
+    """Return whether each listed CPG group has the processes that corosync knows. A sync changes them in steps."""
+    if node.ring is None or node.host.pmxcfs is None:
+        return False
+    if not node.is_operational or node.host.daemon.votequorum._syncing or node.is_blocked("pmxcfs"):
+        return True
+    processes = node.host.daemon.cpg.processes
+    return all(
+        {*members.split()}
+        == {f"{chr(64 + each.nodeid)}/{each.pid}" for each in processes if each.group.rstrip(b"\0") == group.encode()}
+        for group, members in re.findall(r"(\w+): ((?:\w/\d+ ?)+)", text)
+    )
+
+
+def shows_messages(node: Actual, text: str) -> bool:
+    if not node.is_operational or text.startswith("aru ?"):
+        return True
+    aru, highest = map(int, re.findall(r"\d+", text))
+    members = [Actual(node.world, nodeid) for nodeid in node.ring.members]
+    if all(member.is_operational and member.ring.ring_id == node.ring.ring_id for member in members):
+        return (aru, highest) == (node.ring.aru, max(member.ring.high_seq_received for member in members))
+    # A member that has left the ring can have sent a message that no other member has.
+    return aru == node.ring.aru and highest >= node.ring.high_seq_received
+
+
+def shows_clock(node: Actual, text: str) -> bool:
+    step_ns = node.host.processes.clock.step_ns
+    return text == f"is {format_round_duration(abs(step_ns))} {'ahead' if step_ns > 0 else 'behind'}"
+
+
 def shows_disk(node: Actual, text: str) -> bool:
     name, _, fault = text.partition(", ")
     has_fault = node.is_disk_hung or node.is_disk_busy or bool(node.disk_faults)
+    device = node.host.disk.device
+    ends_ns = {
+        "stalled": device.stalled_until_ns,
+        "under heavy load": max(device.backup_until_ns, device.guests_until_ns),
+    }
+    state, _, left = fault.partition(" for another ")
+    if left and left != format_duration(ends_ns[state] - node.world.now_ns):
+        return False
     return name == node.host.disk.profile.name and bool(fault) == has_fault
 
 
@@ -81,9 +131,9 @@ COROSYNC_FIELDS: dict[str, Callable[[Actual, str], bool]] = {
     "proc set": lambda node, text: parse_nodes(text) == {*node.ring.proc},
     "fail set": lambda node, text: parse_nodes(text) == {*node.ring.failed},
     "send queue": lambda node, text: text[0] in "0?" or node.has_queued_messages or not node.is_operational,
-    "messages": lambda node, text: not node.is_operational or text.startswith((f"aru {node.ring.aru},", "aru ?")),
+    "messages": shows_messages,
     "quorum": shows_quorum,
-    "CPG groups": lambda node, _: node.ring is not None and node.host.pmxcfs is not None,
+    "CPG groups": shows_groups,
     **{timer.value: shows_timer(timer) for timer in TotemTimer},
 }
 """The fields that can't be checked while corosync is blocked, because it is then ahead of its events."""
@@ -97,7 +147,7 @@ FIELDS: dict[str, Callable[[Actual, str], bool]] = {
     ),
     "/etc/pve": shows_files,
     "LRM": shows_lrm,
-    "wall clock": lambda node, text: ("ahead" in text) == (node.host.processes.clock.step_ns > 0),
+    "wall clock": shows_clock,
     "disk": shows_disk,
     "fsync": lambda node, text: "waiting" not in text or node.is_blocked("pmxcfs") or node.is_blocked("corosync"),
     "fsync history": lambda node, _: node.is_powered,
@@ -117,7 +167,9 @@ def find_false_fields(sample: Sample, nodeid: int = 1) -> Iterator[str]:
     lines = page.list_lines(RenderContext(sample.session, sample.now_ns, selected_node=nodeid), 120)
     rows = ["".join(text for text, _ in line) for line in lines[1:]]
     fields = [(row[: LABEL_WIDTH + 1].strip(), row[LABEL_WIDTH + 1 :]) for row in rows]
-    for name, text in fields:
+    groups = " ".join(text for _, text in fields if text.startswith("pve_"))  # Each group has its own line.
+    for name, line in fields:
+        text = groups if name == "CPG groups" else line
         can_check = name and not (name in COROSYNC_FIELDS and node.is_blocked("corosync"))
         if can_check and not (name in FIELDS and FIELDS[name](node, text)):
             yield f"the Node page of node {nodeid} says “{name}: {text}”"

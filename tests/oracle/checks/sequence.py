@@ -1,8 +1,9 @@
-"""Checks the notes of the Sequence view against the bytes of the packets. A note without an entry is a mismatch."""
+"""Checks the Sequence view against the bytes of the packets. A note or a fold without an entry is a mismatch."""
 
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
@@ -13,9 +14,13 @@ from totemviz.state.cluster import ClusterState
 from totemviz.totem import wire
 from totemviz.totem.effects import StateEntered, TokenIgnored
 from totemviz.trace import events as ev
-from totemviz.tui.views.sequence.rows import RowBuilder, RowKind
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.sequence.folding import Detail, fold_rows
+from totemviz.tui.views.sequence.rows import Row, RowBuilder, RowKind
+from totemviz.tui.views.sequence.view import SequenceDiagramView
 
 MAX_EVENTS = 40_000
+NO_ARU = 0xFFFFFFFF
 
 
 class Traffic(NamedTuple):
@@ -44,6 +49,11 @@ NOTES: dict[str, Callable[[Traffic, int, Any, int], bool]] = {
     "resends the token": lambda traffic, nodeid, token, _: token in traffic.sent[nodeid],
     "ignores a duplicate": lambda traffic, nodeid, token, _: (
         (nodeid, token.ring_id, token.token_seq) in traffic.ignored
+    ),
+    "ignores [A-P]'s resend": lambda traffic, nodeid, token, _: (
+        token in traffic.sent[token.nodeid]
+        and token.target == nodeid
+        and (nodeid, token.ring_id, token.token_seq) in traffic.ignored
     ),
     "raises aru": lambda traffic, nodeid, token, _: token.aru > traffic.find_received_token(nodeid, token).aru,
     "lowers aru": lambda traffic, nodeid, token, _: token.aru < traffic.find_received_token(nodeid, token).aru,
@@ -90,8 +100,11 @@ def check_sequence_notes(sample: Sample) -> Iterator[str]:
         elif isinstance(event.body, ev.DatagramReceived):
             packet = packets[event.body.sent]
             # A node that is still in recovery files an ordinary message under the old ring, so it has to request it.
-            is_ordinary = isinstance(packet, wire.Mcast) and packet.encapsulated != wire.ENCAPSULATED
-            if not (is_ordinary and states.get(event.node) == "RECOVERY"):
+            # A node that has left recovery does the same with an encapsulated message.
+            is_old = isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED
+            if not isinstance(packet, wire.Mcast) or states.get(event.node) != (
+                "OPERATIONAL" if is_old else "RECOVERY"
+            ):
                 traffic.received[event.node].append(packet)
         elif isinstance(event.body, ev.DatagramSent):
             row, packet = rows[event.id], packets.setdefault(event.id, wire.decode(event.body.data))
@@ -102,3 +115,88 @@ def check_sequence_notes(sample: Sample) -> Iterator[str]:
             ):
                 yield f"the label “{row.text}” at {event.time_ns} ns is false"
             traffic.sent[event.node].append(packet)
+
+
+def parse_seqs(text: str) -> list[int]:
+    """Return the numbers in a text such as `39 and 41–44`."""
+    ranges = re.findall(r"(\d+)(?:–(\d+))?", text)
+    return [seq for first, last in ranges for seq in range(int(first), int(last or first) + 1)]
+
+
+def shows_packet(row: Row, packet: Any) -> bool:
+    """Return whether the arrow of a row has the ends and the numbers of a packet."""
+    texts = [text for text, _ in row.labels]
+    match packet:
+        case wire.Token():
+            aru = [] if packet.aru == NO_ARU else [packet.aru]
+            is_routed = (row.event.node, row.targets) == (packet.nodeid, (packet.target,))
+            return is_routed and [*map(parse_seqs, texts)] == [[packet.seq], aru, [seq for _, seq in packet.rtr]]
+        case wire.Join():
+            return [*map(parse_sets, texts[1:])] == [{*packet.proc}, {*packet.failed}]
+        case wire.Mcast() if packet.encapsulated == wire.ENCAPSULATED:  # The row has the number in the old ring.
+            return texts[0].startswith((f"{wire.decode(packet.payload).seq} ", f"{packet.seq} "))
+        case wire.Mcast():
+            return texts[0].startswith(f"{packet.seq} ")
+    return True
+
+
+def parse_sets(label: str) -> set[int]:
+    return parse_nodes(re.sub(r"(?<=[A-P])(?=[A-P])", " ", label))
+
+
+def count_tokens(unit: str, tokens: list[wire.Token], earlier: list[Any]) -> int:
+    """Return the number of laps, hops, or attempts among tokens, or -1 if the unit doesn't fit them."""
+    seen = {(token.ring_id, token.token_seq) for token in earlier if isinstance(token, wire.Token)}
+    new = {(token.ring_id, token.token_seq) for token in tokens} - seen
+    if unit != "lap":
+        return -1 if unit == "attempt" and new else len(tokens)
+    nodeids = {token.target for token in tokens}
+    is_one_ring = len({token.ring_id for token in tokens}) == 1 and nodeids == {token.nodeid for token in tokens}
+    return len(new) // len(nodeids) if is_one_ring else -1
+
+
+def is_fold_true(text: str, earlier: list[Any], hidden: list[Any], written_paths: set[bytes]) -> bool:
+    """Return whether one line of a fold describes the packets that were sent between the rows around it."""
+    if match := re.fullmatch(r"(\d+) more (lap|hop|attempt)s?(?: with seq (\d+), aru (\d+|–))?", text):
+        tokens = [packet for packet in hidden if isinstance(packet, wire.Token)]
+        fields = {(str(token.seq), "–" if token.aru == NO_ARU else str(token.aru)) for token in tokens}
+        is_count = int(match[1]) == count_tokens(match[2], tokens, earlier)
+        return is_count and (not match[3] or fields == {match.group(3, 4)})
+    if match := re.fullmatch(r"(\d+) more join messages? with unchanged sets", text):
+        joins = [packet for packet in hidden if isinstance(packet, wire.Join)]
+        sets = {(join.system_from, frozenset(join.proc), frozenset(join.failed)) for join in joins}
+        return int(match[1]) == len(joins) and len(sets) == len({join.system_from for join in joins})
+    if match := re.fullmatch(r"(.+) (?:is a|are) hidden HA or status messages?", text):
+        messages = [packet for packet in hidden if isinstance(packet, wire.Mcast)]
+        rings = {message.ring_id for message in messages}
+        seqs = [[message.seq for message in messages if message.ring_id == ring_id] for ring_id in rings]
+        has_write = any(path in message.payload for message in messages for path in written_paths)
+        return parse_seqs(match[1]) in seqs and not has_write
+    return False
+
+
+@sometimes(0.01)
+def check_sequence_rows(sample: Sample) -> Iterator[str]:
+    return find_false_rows(sample)
+
+
+def find_false_rows(sample: Sample) -> Iterator[str]:
+    """Check the arrows and the folds that the view has around the cursor."""
+    builder = SequenceDiagramView()._build_rows(RenderContext(sample.session, sample.now_ns))
+    if not builder.rows:
+        return
+    events = sample.session.timeline.iter_range(builder.rows[0].event.id, builder.end)
+    packets = {event.id: wire.decode(event.body.data) for event in events if isinstance(event.body, ev.DatagramSent)}
+    for row in builder.rows:
+        if row.kind is not RowKind.EVENT and not shows_packet(row, packets[row.event.id]):
+            yield f"the label “{row.text}” at {row.event.time_ns} ns doesn't match {packets[row.event.id]}"
+    writes = (event.body for event in sample.list_events(ev.WriteStarted) if event.body.write > 0)
+    paths = {write.path.encode() for write in writes if "ha/" not in write.path}  # HA writes these files too.
+    ids, sent, end = [*packets], [*packets.values()], builder.end
+    for row in reversed(fold_rows(builder.rows, Detail.ESSENTIAL)):
+        if row.kind is not RowKind.FOLD:
+            end = row.event.id
+            continue
+        first = bisect_left(ids, row.event.id)
+        if not is_fold_true(row.text, sent[:first], sent[first : bisect_left(ids, end)], paths):
+            yield f"the fold “{row.text}” at {row.event.time_ns} ns is false"

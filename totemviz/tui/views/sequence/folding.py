@@ -66,8 +66,9 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
     """Yield a line for each kind of packet among hidden rows."""
     texts = []
     if tokens := [row for row in rows if row.kind is RowKind.TOKEN]:
-        laps = min(Counter(row.event.node for row in tokens).values())
-        text = format_count(laps, "more lap") if _is_one_ring(tokens) else format_count(len(tokens), "more hop")
+        hops = Counter(row.event.node for row in tokens if not row.is_resent)
+        laps = min(hops[row.event.node] for row in tokens) if _is_one_ring(tokens) else 0
+        text = format_count(laps, "more lap") if laps else format_count(len(tokens), "more hop")
         if all(row.is_resent for row in tokens):
             text = format_count(len(tokens), "more attempt")
         fields = {(row.labels[0][0], row.labels[1][0]) for row in tokens}
