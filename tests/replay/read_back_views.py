@@ -76,6 +76,7 @@ _LANES = {
     (Component.COROSYNC, Status.BLOCKED): PAUSED,
     (Component.COROSYNC, Status.SILENT): f"{SILENT}, {STOPPED}",
     (Component.PMXCFS, Status.RUNNING): "is off: False",
+    (Component.PMXCFS, Status.NOT_RUNNING): "pmxcfs killed, pmxcfs crashed, pmxcfs stopped",
     (Component.QUORUM, Status.QUORATE): "quorate: True",
     (Component.QUORUM, Status.QUORUM_PENDING): "quorate: True",  # The clients still have the previous status.
     (Component.QUORUM, Status.NO_QUORUM): NO_QUORUM,

@@ -28,7 +28,7 @@ LANE_WORDS = {
     Component.PMXCFS: {
         "": {"", "running", "fenced", "offline"},
         "pmxcfs_error": {"failed"},
-        "pmxcfs_down": {"stopped", "crashed"},
+        "pmxcfs_down": {"not running", "stopped", "crashed"},
         "pmxcfs_blocked": {"blocked"},
         "pmxcfs_read_only": {"", "running"},  # The quorum lane shows this.
         "pmxcfs_reported": {"", "running"},  # A card shows this.

@@ -81,6 +81,7 @@ class Status(StrEnum):
     DISK_FAILS = auto()
     # Daemons
     RUNNING = auto()
+    NOT_RUNNING = auto()
     STOPPED = auto()
     KILLED = auto()
     CRASHED = auto()
@@ -309,6 +310,8 @@ def _describe_exit(state: ClusterState, reason: str) -> Fact:
 
 def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
     """Return the fact about pmxcfs on a node, without regard to the node's power."""
+    if node.pmxcfs_exit == "missing":
+        return Fact(Status.NOT_RUNNING)
     if node.pmxcfs_exit:
         return _describe_exit(state, node.pmxcfs_exit)
     if node.dcdb_mode == "ERROR":

@@ -101,6 +101,7 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
     node = state.get_or_add_node(event)
     forget_ha(node)
     forget_corosync(state, node)
+    node.forget_missing_pmxcfs()
     if node.state not in ("", "DOWN", "SILENT") and not node.is_inferred:
         forget_witnessed(state, node, event.time_ns)
         forget_membership(state, node, event.time_ns)

@@ -117,6 +117,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         "quorum_lost": _add_quorum_loss,
         "guest_failed": add_guest_failure,
         "write_lost": _add_lost_write,
+        "pmxcfs_missing": _add_missing_pmxcfs,
     }
     ranks = {kind: rank for rank, kind in enumerate(handlers)}
     findings = [finding for finding in diagnosis.events if not finding.is_current]
@@ -218,6 +219,23 @@ def _add_out_of_memory(episodes: EpisodeBuilder, finding: Finding) -> None:
     for process in (COROSYNC, PMXCFS):
         if entry := next((entry for entry in finding.evidence if f"({process})" in entry.text), None):
             _add_end_of_daemon(episodes, finding, entry, ev.ProcessKilled(process))
+
+
+def _add_missing_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Add the card for a pmxcfs that doesn't work. If it isn't running, its next line shows that it has started."""
+    episodes.add_card(finding)
+    host = episodes.history.find_host(finding.writer)
+    if host is None or finding.case == "not_a_member":
+        return
+    lines = (line for line in host.entries.iter_since(finding.time_ns) if line.process == PMXCFS)
+    answer = next(lines, None)
+    if answer is not None and answer.time_ns <= finding.time_ns:
+        return  # The line can be from the old process or from a new one.
+    for card in episodes.by_finding.get(finding, ()):
+        card.body = replace(card.body, is_daemon_down=True)
+        if answer is not None and not episodes.events.find_stated([answer], ev.ProcessStarted):
+            time_ns, position = episodes.events.locate(answer)
+            episodes.events.add_at(time_ns, position - 0.25, card.node, ev.ProcessStarted(PMXCFS, answer.pid))
 
 
 def _add_outdated_config(episodes: EpisodeBuilder, finding: Finding) -> None:

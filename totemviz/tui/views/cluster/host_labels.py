@@ -410,8 +410,8 @@ class HostLabels:
             wordings = [*self._add_duration(stall.since_ns, "blocked"), "blocked"]
             silence = create_label("pmxcfs_silent", Tone.PROBLEM, "sends nothing (inferred)", "≈ sends nothing")
             return LayerLabels(create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=True), memdb, silence)
-        has_ended = read_pmxcfs(self._state, self._node).status in (Status.STOPPED, Status.CRASHED)
-        if has_ended and not self._node.is_powered_off:
+        status = read_pmxcfs(self._state, self._node).status
+        if status in (Status.NOT_RUNNING, Status.STOPPED, Status.CRASHED) and not self._node.is_powered_off:
             return LayerLabels(create_label("pmxcfs_down", Tone.PROBLEM, "not running", "off"))
         problem = _PMXCFS_LABELS[find_pmxcfs_problem(self._state, self._node)]
         return LayerLabels(problem or self._label_pmxcfs_finding() or self._label_unheard_pmxcfs(), memdb)
