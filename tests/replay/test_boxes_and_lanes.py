@@ -29,6 +29,7 @@ LANE_WORDS = {
         "": {"", "running", "fenced", "offline"},
         "pmxcfs_error": {"failed"},
         "pmxcfs_down": {"not running", "stopped", "crashed"},
+        "pmxcfs_left": {"left its CPG group"},
         "pmxcfs_blocked": {"blocked"},
         "pmxcfs_read_only": {"", "running"},  # The quorum lane shows this.
         "pmxcfs_reported": {"", "running"},  # A card shows this.

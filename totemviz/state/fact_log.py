@@ -68,6 +68,7 @@ SLOW_EVENTS = frozenset(
             ev.CaptureEnded,
             ev.MembershipImplied,
             ev.LogInterrupted,
+            ev.PmxcfsGroupChanged,
         ),
         ev.QnetdConnectionsChanged,
         *(ev.RulesSwitchedOff, ev.TimeoutsChanged, ev.Intervened, ev.ClockSet, ev.ProblemReported),

@@ -96,6 +96,7 @@ class Status(StrEnum):
     SILENT = auto()
     CONNECTING = auto()
     DISCONNECTED = auto()
+    LEFT_GROUP = auto()
     RESYNCING = auto()
     FAILED = auto()
     # Quorum
@@ -316,6 +317,8 @@ def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
         return _describe_exit(state, node.pmxcfs_exit)
     if node.dcdb_mode == "ERROR":
         return Fact(Status.FAILED)
+    if node.dcdb_mode == "LEFT":
+        return Fact(Status.LEFT_GROUP)
     if (wait := node.waits.get("pmxcfs")) is not None:
         return _describe_wait(state, "pmxcfs", wait)
     if state.is_simulated and node.dcdb_mode in ("START", "LEAVE"):

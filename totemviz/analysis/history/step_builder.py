@@ -221,6 +221,8 @@ class StepBuilder:
         chain, daemon, new = self._chain, change.key.component, change.fact.status
         if new is Status.FAILED:
             self._chain.add_on_node("pmxcfs_failed", event)
+        elif new is Status.LEFT_GROUP:
+            self._chain.add_on_node("pmxcfs_left", event)
         elif new is Status.STALLED and isinstance(event.body, ev.ProcessResumed):
             began_ns = max(0, event.time_ns - event.body.blocked_ns)
             stalls = (step for step in chain.steps if step.kind == "node_stalled" and event.node in step.nodes)

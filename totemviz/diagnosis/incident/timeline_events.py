@@ -225,7 +225,7 @@ def _add_missing_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add the card for a pmxcfs that doesn't work. If it isn't running, its next line shows that it has started."""
     episodes.add_card(finding)
     host = episodes.history.find_host(finding.writer)
-    if host is None or finding.case == "not_a_member":
+    if host is None or finding.case in ("not_a_member", "left_group"):
         return
     lines = (line for line in host.entries.iter_since(finding.time_ns) if line.process == PMXCFS)
     answer = next(lines, None)

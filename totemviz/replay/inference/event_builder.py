@@ -155,7 +155,7 @@ class EventBuilder:
         """The Unix time by which each node that is alone in its ring must be heard again."""
         self.pmxcfs = PmxcfsObserver()
         self._scanned_events: list[tuple[int, int, Body]] = []
-        """The (Unix time, node, body) of the pmxcfs blocks, reloads, and restarts to be added, in time order."""
+        """The (Unix time, node, body) of the changes of pmxcfs, reloads, and restarts to be added, in time order."""
         self._last_reload_ns = 0
 
     def update_identities(self, cluster: NodeIdentities) -> None:
@@ -284,6 +284,7 @@ class EventBuilder:
             traffic.facts, self._nodes, self.pending.epoch_ns, known_ns
         )
         self._scanned_events += map(_convert_pmxcfs_block, self.pmxcfs.scan(messages))
+        self._scanned_events += self.pmxcfs.pop_group_changes()
         self._scanned_events += self._find_reloads(messages)
         self._scanned_events.sort(key=itemgetter(0))
         self._quorum.scan(messages)

@@ -23,6 +23,7 @@ from totemviz.trace.events import (
     HostLinkChanged,
     NodeAdded,
     NodeSilent,
+    PmxcfsGroupChanged,
     ProcessBlocked,
     ProcessStarted,
     QdeviceVoted,
@@ -33,7 +34,7 @@ from totemviz.trace.timeline import CompressedTimeline
 
 _NOTABLE_TYPES = frozenset(
     {RunStarted, NodeAdded, ProcessStarted, ProcessBlocked, MembershipInstalled, NodeSilent, CaptureGap}
-    | {QuorumChanged, QdeviceVoted, HostLinkChanged, StateEntered, TimeoutsChanged, DaemonExited}
+    | {QuorumChanged, QdeviceVoted, HostLinkChanged, StateEntered, TimeoutsChanged, DaemonExited, PmxcfsGroupChanged}
 )
 """The types of the events that can be notable. `_is_notable` decides for each event of these types."""
 

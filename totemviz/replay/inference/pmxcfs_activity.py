@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from totemviz.corosync.wire import ProcLeave
+from totemviz.corosync.wire import PREFIX_SERVICES, CpgMcast, ProcJoin, ProcLeave
 from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.pmxcfs.wire import (
     DCDB_GROUP,
@@ -32,6 +32,7 @@ from totemviz.totem import wire
 from totemviz.totem.effects import RingId
 from totemviz.totem.seq import seq_lte
 from totemviz.totem.totempg import decode_packet
+from totemviz.trace.events import PmxcfsGroupChanged
 from totemviz.trace.multicast_dissector import iter_dcdb_messages, iter_file_changes, iter_service_messages
 from totemviz.units import SECOND
 
@@ -39,8 +40,11 @@ MAX_STATUS_INTERVAL_NS = 15 * SECOND
 """The longest normal time between two status messages of a node. pvestatd and the LRM run every 10 seconds."""
 MIN_BLOCK_NS = 25 * SECOND
 """The silence after which pmxcfs counts as blocked, because it has missed two rounds."""
+MIN_ABSENCE_NS = 5 * SECOND
+"""pmxcfs leaves its group for less than this time when it restarts or resynchronizes, or before corosync stops."""
 
 _DCDB_GROUP_BYTES, _STATUS_GROUP_BYTES = DCDB_GROUP.encode(), STATUS_GROUP.encode()
+_LEAVE_PREFIX = PREFIX_SERVICES + ProcLeave.message_id.to_bytes(4, "little")
 _STATUS_TRAFFIC = re.compile(_STATUS_GROUP_BYTES + rb"|/lrm_status|priv/lock/ha_")
 _ROUTINE_PATH = re.compile(r"priv/lock/|ha/(?:manager_status|crm_commands)|nodes/[^/]+/lrm_status|.*\.tmp\.\d+$")
 """The locks, the status files of the HA services, and the temporary files that are renamed when they are complete."""
@@ -141,6 +145,10 @@ class PmxcfsObserver:
         self.writes: list[CapturedWrite] = []
         self.syncs: list[CapturedSync] = []
         self.blocks: list[PmxcfsBlockedPeriod] = []
+        self._group_changes: list[tuple[int, int, PmxcfsGroupChanged]] = []
+        self._outside_group: set[int] = set()
+        self._recent_leaves_ns: dict[int, int] = {}
+        """The time of each leave message that isn't reported, because pmxcfs might return or corosync might stop."""
         self._rings: defaultdict[RingId, dict[int, _Sender]] = defaultdict(dict)
         self._status_ns: dict[RingId, int] = {}
         self._writes_by_ring: defaultdict[RingId, dict[int, list[CapturedWrite]]] = defaultdict(dict)
@@ -167,7 +175,14 @@ class PmxcfsObserver:
                     yield from self._read_multicast(time_ns, data)
             elif data[3] == wire.COMMIT_TOKEN and data[0] != knet.VERSION and time_ns > self._scanned_until_ns:
                 self._read_commit_token(time_ns, data)
+            elif self._recent_leaves_ns and data[3] == wire.ORF_TOKEN and data[0] != knet.VERSION:
+                self._confirm_leaves(time_ns)
         self._scanned_until_ns = max([self._scanned_until_ns, *messages.times_ns[-1:]])
+
+    def pop_group_changes(self) -> list[tuple[int, int, PmxcfsGroupChanged]]:
+        """Return and forget the (Unix time, node, body) of each time that a pmxcfs left its group or returned to it."""
+        changes, self._group_changes = self._group_changes, []
+        return changes
 
     def _read_multicast(self, time_ns: int, data: bytes) -> Iterator[PmxcfsBlockedPeriod]:
         message = wire.decode(data)
@@ -191,6 +206,7 @@ class PmxcfsObserver:
         sender.last, sender.last_ns = message, time_ns
         if is_for_dcdb:
             self._record_updates(time_ns, message)
+            self._record_group_changes(time_ns, message)
         if sender.block is not None:
             sender.block.until_ns, sender.block.has_resumed = time_ns, True
             yield sender.block
@@ -238,6 +254,7 @@ class PmxcfsObserver:
         token = wire.decode(data)
         if not isinstance(token, wire.CommitToken) or wire.EMPTY_ENTRY in token.entries:
             return
+        self._recent_leaves_ns = {node: ns for node, ns in self._recent_leaves_ns.items() if node in token.addr}
         for ring_id in dict.fromkeys(entry.ring_id for entry in token.entries):
             members = zip(token.addr, token.entries, strict=False)
             arus = {node: entry.aru for node, entry in members if entry.ring_id == ring_id}
@@ -250,6 +267,29 @@ class PmxcfsObserver:
         write.settled_ns, arus = self._final_arus.get(ring_id, (0, {}))
         write.missed_by = tuple(node for node, aru in arus.items() if not seq_lte(write.seq, aru))
         write.survivors = tuple(arus) if write.missed_by else ()
+
+    def _record_group_changes(self, time_ns: int, message: wire.Mcast) -> None:
+        """Note a leave message of pmxcfs, or its return. Any message to the group implies a join."""
+        node = message.system_from
+        is_outside = node in self._outside_group or node in self._recent_leaves_ns
+        for body in iter_service_messages(message) if is_outside or _LEAVE_PREFIX in message.payload else ():
+            if not isinstance(body, ProcLeave | ProcJoin | CpgMcast) or body.group.rstrip(b"\0") != _DCDB_GROUP_BYTES:
+                continue
+            if isinstance(body, ProcLeave):
+                self._recent_leaves_ns[node] = time_ns
+                continue
+            self._recent_leaves_ns.pop(node, None)
+            if node in self._outside_group:
+                self._outside_group.remove(node)
+                self._group_changes.append((time_ns, node, PmxcfsGroupChanged(is_member=True)))
+
+    def _confirm_leaves(self, token_ns: int) -> None:
+        """Report each pmxcfs that is still outside its group when a token shows that the ring has kept working."""
+        for node, left_ns in [*self._recent_leaves_ns.items()]:
+            if MIN_ABSENCE_NS <= token_ns - left_ns <= MIN_BLOCK_NS:
+                self._group_changes.append((left_ns, node, PmxcfsGroupChanged(is_member=False)))
+                self._outside_group.add(node)
+                del self._recent_leaves_ns[node]
 
     def _record_updates(self, time_ns: int, message: wire.Mcast) -> None:
         for body in iter_dcdb_messages(message):

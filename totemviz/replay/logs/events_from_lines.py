@@ -16,7 +16,15 @@ from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
-from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, CAPTURE_GAP, CAPTURE_ONLY_TEMPLATES, NO_TIME, LogEntry
+from totemviz.replay.logs import (
+    BOOT_MARKER,
+    BOOT_TEMPLATES,
+    CAPTURE_GAP,
+    CAPTURE_ONLY_TEMPLATES,
+    NO_TIME,
+    PMXCFS_LEFT,
+    LogEntry,
+)
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.false_signs import ALREADY_RUNNING_STATUS
 from totemviz.replay.logs.membership_changes import RingChange
@@ -119,7 +127,7 @@ class LogEvents:
             now_ns = max(now_ns, entry.time_ns)
             time_ns = max(now_ns, boot_times_ns.get(id(entry), NO_TIME))
             self._places[id(entry)] = time_ns, position
-            if entry.template in (*CAPTURE_ONLY_TEMPLATES, CAPTURE_GAP):
+            if entry.template in (*CAPTURE_ONLY_TEMPLATES, CAPTURE_GAP, PMXCFS_LEFT):
                 continue  # No daemon logs these entries.
             node, is_captured = self.node_ids.get(entry.node, ev.WORLD), entry.channel == CAPTURE_CHANNEL
             drafts = self._by_entry[id(entry)] = [

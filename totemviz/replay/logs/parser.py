@@ -149,6 +149,8 @@ TOKEN_DELAYED = "(the token wasn't passed on from this node)"
 Its values are the kind of silence, the possible holders, the duration in milliseconds, and the milliseconds until the
 silence ended.
 """
+PMXCFS_LEFT = "(pmxcfs left its group while the token kept passing)"
+"""The template of a pmxcfs that a capture shows outside its CPG group. The node's own log would be more specific."""
 PMXCFS_SILENT = "(pmxcfs sent nothing while the token kept passing)"
 """The template of a blocked pmxcfs in a capture. Its values are the milliseconds, and "1" if it resumed or else ""."""
 FILE_WRITTEN, FILE_DELETED = "(a file was written)", "(a file was deleted)"

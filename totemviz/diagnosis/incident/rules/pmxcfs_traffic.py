@@ -13,6 +13,7 @@ from totemviz.replay.logs import (
     FILE_DELETED,
     FILE_WRITTEN,
     FILES_SYNCED,
+    PMXCFS_LEFT,
     PMXCFS_SILENT,
     WRITE_LOST,
     WRITE_RECOVERED,
@@ -42,6 +43,13 @@ def detect_silent_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Finding
         yield make_finding(
             [host.name], [entry], "silent", is_resolved=is_fatal, duration=duration_ms, has_resumed=has_resumed
         )
+
+
+@register_host_rule("pmxcfs_missing")
+def detect_pmxcfs_outside_group(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect in a capture that pmxcfs left its CPG group while corosync kept running."""
+    for entry in host.iter_entries(PMXCFS_LEFT):
+        yield make_finding([host.name], [entry], "left_group")
 
 
 class _Sync(NamedTuple):

@@ -413,6 +413,8 @@ class HostLabels:
         status = read_pmxcfs(self._state, self._node).status
         if status in (Status.NOT_RUNNING, Status.STOPPED, Status.CRASHED) and not self._node.is_powered_off:
             return LayerLabels(create_label("pmxcfs_down", Tone.PROBLEM, "not running", "off"))
+        if status is Status.LEFT_GROUP:
+            return LayerLabels(create_label("pmxcfs_left", Tone.PROBLEM, "left its CPG group", "left CPG", "left"))
         problem = _PMXCFS_LABELS[find_pmxcfs_problem(self._state, self._node)]
         return LayerLabels(problem or self._label_pmxcfs_finding() or self._label_unheard_pmxcfs(), memdb)
 
