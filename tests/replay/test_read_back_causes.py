@@ -88,6 +88,8 @@ def test_isolation_ends_when_a_link_returns() -> None:
         (194013, {"gap": (1, 2, 4, 5, 6)}),  # The lines about the return of a node and its links are missing.
         (194021, {"gap": (2, 3, 4, 5, 6)}),  # One log ends before the link to a new node comes up.
         (194025, {"whole seconds": (2,)}),  # Two nodes without quorum get the files of a third one.
+        (194025, {"window per node": (2,)}),  # The same, but the log begins after the node's start.
+        (194028, {"window": (1,)}),  # A node loses quorum long after its pmxcfs has died.
     ],
 )
 def test_misleading_excerpt_has_no_false_claim(seed: int, excerpts: dict[str, tuple[int, ...]]) -> None:

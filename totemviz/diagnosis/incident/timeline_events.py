@@ -520,13 +520,27 @@ def _check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
         root = draft.cause
         if root is None or isinstance(root.body, ev.WatchdogWarned):
             continue
+        stopped_ns = draft.time_ns - round((draft.body.silent_s - HA_ROUND_S - REACTION_S) * SECOND)
+        if isinstance(root.body, QuorumChanged) and root.time_ns > stopped_ns:  # The updates had already stopped.
+            root = draft.cause = _find_missing_pmxcfs(episodes, draft) or root
         while root.cause is not None and root.cause.order < root.order:
             root = root.cause
-        late_s = draft.body.silent_s - (draft.time_ns - root.time_ns) / SECOND - HA_ROUND_S - REACTION_S
+        late_s = (root.time_ns - stopped_ns) / SECOND
         if late_s > 0 and isinstance(root.body, ev.ProblemReported | ev.NodeSilent):
             root.body = replace(root.body, might_be_older=True)
         elif late_s > get_failure_detection_s(episodes.history) and not root.is_captured:
             draft.cause = None
+
+
+def _find_missing_pmxcfs(episodes: EpisodeBuilder, effect: DraftEvent) -> DraftEvent | None:
+    """Return the card which says that pmxcfs isn't running on the node of an event, unless it has started since."""
+    for card in episodes.by_kind["pmxcfs_missing"]:
+        if card.node == effect.node and card.order < effect.order and getattr(card.body, "is_daemon_down", False):
+            later = (draft for draft in episodes.events.drafts if card.order < draft.order < effect.order)
+            bodies = (draft.body for draft in later if draft.node == card.node)
+            if not any(isinstance(body, ev.ProcessStarted) and body.process == PMXCFS for body in bodies):
+                return card
+    return None
 
 
 def _check_causes_of_lock_takeovers(episodes: EpisodeBuilder) -> None:

@@ -123,7 +123,7 @@ def _has_returning_leader(history: LogHistory, sync: _Sync) -> bool:
     own_side, other_side = _split_by_side(history, sync.leader, sync.lines[0])
     started = {host.name for host in history.hosts if host.is_starting(sync.time_ns, BOOT_S)}
     # Nodes in the same partition have the same files, and a minority partition can't have changed any files.
-    waiting = {host.name for host in history.hosts if host.name in started and _was_waiting(host, sync.time_ns)}
+    waiting = {host.name for host in history.hosts if _was_waiting(host, sync.time_ns)}
     if not other_side <= sync.outdated or 2 * len(other_side - waiting) < len(history.ids):
         return False
     if len(own_side) != len(other_side):
@@ -132,8 +132,10 @@ def _has_returning_leader(history: LogHistory, sync: _Sync) -> bool:
 
 
 def _was_waiting(host: HostLog, time_ns: int) -> bool:
-    """Return whether a node that has just started gained quorum only with its membership at `time_ns`."""
+    """Return whether a node that has just started or been alone gained quorum only with its latest membership."""
     rings = host.rings.find_within(time_ns, BOOT_S, 0)
+    if not (host.is_starting(time_ns, BOOT_S) or any(ring.size == 1 for ring in rings)):
+        return False
     return bool(rings and rings[-1].quorate) and not any(ring.quorate for ring in rings[:-1])
 
 
