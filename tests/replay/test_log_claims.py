@@ -641,3 +641,33 @@ def test_guest_of_a_fenced_node_is_reported_although_no_later_line_mentions_it()
 def test_guest_that_might_have_left_a_node_does_not_go_down_with_it(state: str) -> None:
     change = f"00:30 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'started' to '{state}'"
     assert "vm:105" not in summarize_incident(diagnose(GUEST_ON_FENCED_NODE[0], change, *GUEST_ON_FENCED_NODE[1:]))
+
+
+GUEST_ON_SILENT_NODE = (
+    "00:00 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'request_start' to 'started'  (node = pve2)",
+    "00:00 pve1 pmxcfs[9]: [dcdb] notice: members: 1/9, 2/9, 3/9",
+    "00:00 pve2 pve-ha-lrm[8]: status change wait_for_agent_lock => active",
+    "01:00 pve1 corosync[5]:   [TOTEM ] A new membership (1.8) was formed. Members left: 2",
+    "01:00 pve1 corosync[5]:   [TOTEM ] Failed to receive the leave message. failed: 2",
+    "01:00 pve1 corosync[5]:   [QUORUM] Members[2]: 1 3",
+    f"01:30 {SYNCED}",
+)
+
+
+def test_guest_of_a_silent_node_might_be_down_before_ha_logs_it() -> None:
+    timeline = replay(*GUEST_ON_SILENT_NODE)
+    assert "might be down" in draw_lanes(timeline)
+    assert "? VM 105 might be down" in draw_cluster(timeline, 80, width=160)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "00:30 pve1 pve-ha-crm[7]: service 'vm:105': state changed from 'started' to 'request_stop'",
+        "01:20 pve1 corosync[5]:   [TOTEM ] A new membership (1.c) was formed. Members joined: 2",
+        "01:25 pve2 pmxcfs[9]: [dcdb] notice: all data is up to date",
+    ],
+)
+def test_guest_is_not_in_doubt_if_it_was_stopped_or_its_node_is_alive(line: str) -> None:
+    lines = sorted((*GUEST_ON_SILENT_NODE, line), key=lambda each: each[:5])
+    assert "might be down" not in draw_lanes(replay(*lines))

@@ -133,6 +133,14 @@ def find_guest_nodes(state: ClusterState, guest: GuestSnapshot) -> tuple[int, ..
     return guest.runs_on or (guest.home if guest.has_moved else _find_last_known_home(state, guest),)
 
 
+def find_unreachable_guests(state: ClusterState, nodeid: int) -> list[GuestSnapshot]:
+    """Return the guests that might be down because, according to logs, the node that ran them no longer responds."""
+    guests = (
+        guest for guest in state.guests.values() if (guest.previous_node, guest.stop_reason) == (nodeid, "unreachable")
+    )
+    return [guest for guest in guests if guest.down_since_ns >= 0 and not guest.is_being_recovered]
+
+
 def _find_last_known_home(state: ClusterState, guest: GuestSnapshot) -> int:
     # In logs, a crash gets the earliest possible timestamp, so only a failed start proves that the guest is down.
     if state.is_from_logs and (guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)):

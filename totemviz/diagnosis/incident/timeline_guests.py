@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.diagnosis.incident.finding import Finding
-from totemviz.diagnosis.incident.time_windows import HA_LOCK_S, HA_ROUND_S, INCIDENT_S, WATCHDOG_S
+from totemviz.diagnosis.incident.time_windows import HA_LOCK_S, HA_ROUND_S, INCIDENT_S, REACTION_S, WATCHDOG_S
 from totemviz.diagnosis.incident.timeline_episodes import (
     BY_ORDER,
     EpisodeBuilder,
@@ -16,9 +16,10 @@ from totemviz.pmxcfs.effects import LockExpired
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
-from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, find_guest_outages
+from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, find_guest_outages, find_last_placements
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.state.cluster_data import START_FAILED_FINDING
+from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -42,6 +43,7 @@ def add_guest_events(episodes: EpisodeBuilder) -> None:
     Call this after the failures and the boots of the nodes have been added.
     """
     _add_guest_outages(episodes)
+    _add_guests_of_silent_nodes(episodes)
     _add_possible_recoveries(episodes.events)
     _link_failed_starts(episodes.events)
 
@@ -85,6 +87,32 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
         for start in starts if outage.cause is OutageCause.NODE else ():
             during = select_draft_events_between(boots, outage.since_ns, start.time_ns)
             start.cause = next((boot for boot in reversed(during) if boot.node == start.node), None)
+
+
+def _add_guests_of_silent_nodes(episodes: EpisodeBuilder) -> None:
+    """Add that a guest might be down if the logs end before its silent node returns or HA reacts."""
+    history, events = episodes.history, episodes.events
+    if not any(history.iter_entries(*catalog.GUEST_STATE, *catalog.HA_NODE_STATE)):
+        return  # Without the HA master's log, a guest might have moved unnoticed.
+    for name, line in find_last_placements(history):
+        guest, node, host = line.values[0], events.find_node_id(name), history.find_host(name)
+        onset = episodes.onsets[node][-1] if episodes.onsets[node] else None
+        if onset is None or onset.time_ns <= line.time_ns or not _is_final_silence(events, onset, node):
+            continue
+        is_alive = host is not None and host.entries[-1].time_ns > onset.time_ns + REACTION_S * SECOND
+        is_shown = any(each.guest == guest and each.until_ns == NO_TIME for each in find_guest_outages(history))
+        if not (is_alive or is_shown):
+            events.add_at(
+                onset.time_ns, onset.position + 0.1, node, ev.GuestStopped(guest, "unreachable")
+            ).cause = onset
+
+
+def _is_final_silence(events: LogEvents, onset: DraftEvent, node: int) -> bool:
+    """Return whether an event is an unexplained silence after which a node doesn't join a membership again."""
+    if not isinstance(onset.body, ev.NodeSilent) or onset.body.silence_kind != "gone":
+        return False
+    later = (draft.body for draft in events.drafts if draft.order > onset.order)
+    return not any(isinstance(body, MembershipInstalled) and node in body.joined for body in later)
 
 
 def _add_possible_recoveries(events: LogEvents) -> None:

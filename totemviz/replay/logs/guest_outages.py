@@ -94,6 +94,16 @@ def find_guest_outages(history: LogHistory) -> list[GuestOutage]:
     return history.outages
 
 
+def find_last_placements(history: LogHistory) -> Iterator[tuple[str, LogEntry]]:
+    """Yield (node name, line) for each guest whose last line says that it is started on a node."""
+    entries = sorted(history.iter_entries(*_GUEST_TEMPLATES), key=lambda entry: (entry.time_ns, entry.line))
+    for last in {entry.values[0]: entry for entry in entries if entry.time_ns != NO_TIME}.values():
+        if last.template in catalog.GUEST_STARTED:
+            yield last.node, last
+        elif last.template in catalog.GUEST_STATE and last.values[2] == "started":
+            yield from ((name, last) for name in _NODE_NAME_PATTERN.findall(last.text))
+
+
 class _GuestOutageTracker:
     """A state machine that finds the outages in the log entries about one guest."""
 

@@ -9,7 +9,7 @@ from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync, read_guest_fact, read_pmxcfs, read_watchdog_fact
 from totemviz.state.forecasts import Forecast
-from totemviz.state.guest_recovery import classify_guest, find_guest_nodes
+from totemviz.state.guest_recovery import classify_guest, find_guest_nodes, find_unreachable_guests
 from totemviz.state.host_status import (
     Durability,
     PmxcfsProblem,
@@ -194,6 +194,11 @@ class HostLabels:
         guests = [guest for guest in state.guests.values() if self._nodeid in find_guest_nodes(state, guest)]
         if state.is_simulated:
             return self._label_known_guests(guests)
+        if not guests and (unreachable := find_unreachable_guests(state, self._nodeid)):
+            long = "  ".join(f"? {format_guest(guest.name)}" for guest in unreachable)
+            short = " ".join(f"?{guest.vmid}" for guest in unreachable)
+            wordings = f"{long} might be down", f"{long} down?", f"{short} down?", short, f"{len(unreachable)} down?"
+            return _mark_as_incomplete(create_label("guests_unreachable", Tone.PROBLEM, *wordings))
         return _mark_as_incomplete(self._label_known_guests(guests)) if guests else create_not_recorded_label(state)
 
     def _label_known_guests(self, guests: list[GuestSnapshot]) -> Label:
