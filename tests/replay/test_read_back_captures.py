@@ -55,6 +55,13 @@ RUNS = {
         "stop_services node=1 at=5s",
         "restart node=1 at=15s",
     ),
+    "commit that is abandoned": (
+        4,
+        [(4,)],
+        "stall_disk node=4 duration=16s at=3s",
+        "stop_services node=3 at=5s",
+        "write node=1 at=20s",
+    ),
     "restart during a gather": (4, [(1,)], "power_loss node=4 at=4s", "restart_service node=3 process=corosync at=5s"),
     "crash after a flap": (
         3,

@@ -496,6 +496,7 @@ class NodeObserver:
             self._has_started = True
             self._add_before(event, ProcessStarted("corosync", UNKNOWN))
         self._add_missed_single_node_ring(RingId(self.nodeid, join.ring_seq), event)
+        self._is_quick_commit = False  # The node has abandoned that commit.
         reason, cause = self._infer_gather_reason(join, event)
         self._state, self._last_join, self._is_join_reported, self._visit = GATHER, lists, True, None
         ring = self._ring
