@@ -305,6 +305,12 @@ def was_clock_set_back_after_update(claim: Claim) -> bool:
     return was_clock_set_back(claim) and any(each.is_watched and each.fed_at_ns <= clock._set_ns for each in daemons)
 
 
+def has_stopped_renewing(claim: Claim) -> bool:
+    """Return whether the LRM has missed two rounds since its last update, which was the stated time ago, if any."""
+    age_s = (claim.sample.now_ns - claim.node.host.ha._daemons[LRM].fed_at_ns) // SECOND
+    return age_s >= 20 and claim.seconds in (-1, age_s)
+
+
 def find_last_corosync_start(claim: Claim) -> ev.Event:
     starts = claim.sample.list_events(ev.ProcessStarted)
     return [event for event in starts if (event.node, event.body.process) == (claim.node.nodeid, "corosync")][-1]
@@ -439,6 +445,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         was_clock_set_back(claim)
         and any(node.is_ha_master and was_clock_set_back(claim._replace(node=node)) for node in claim.quorate)
     ),
+    "The LRM on <nodes> hasn't renewed its HA lock for <seconds>": has_stopped_renewing,
+    "The LRMs on <nodes> have stopped renewing their HA locks": has_stopped_renewing,
     "The watchdog's last update now appears more recent than it is": was_clock_set_back_after_update,
     "<nodes> won't be fenced, because (?:its watchdog isn't|their watchdogs aren't) armed": lambda claim: (
         "idle" in claim.node.watchdog_states

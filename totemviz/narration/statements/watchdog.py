@@ -10,6 +10,7 @@ from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, forecast_fencing
 from totemviz.state.guest_recovery import find_master
+from totemviz.state.host_status import is_lock_overdue
 from totemviz.state.votes import does_quorum_depend_on
 from totemviz.state.watchdog import (
     CAUSES_WITH_RENEWED_LOCK,
@@ -120,10 +121,12 @@ class ClocksSetBack(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` use HA, and that their clocks were set back.
 
     `master` is the ID of the HA master if its CRM might sleep for that reason, which stops HA on all nodes.
+    `overdue_locks` has a (node ID, age in nanoseconds) pair for each of their HA locks that is no longer renewed.
     """
 
     nodes: tuple[int, ...]
     master: int | None = None
+    overdue_locks: tuple[tuple[int, int], ...] = ()
 
 
 class NodesFenced(Statement, frozen=True):
@@ -215,11 +218,17 @@ def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[ClocksS
     nodes = state.nodes.items()
     if nodeids := tuple(nodeid for nodeid, node in nodes if node.lrm_state and now_ns < node.clock_catches_up_ns):
         master = find_master([node for _, node in nodes if node.quorate])
+        holders = (node for nodeid, node in nodes if nodeid in nodeids and node.ha_lock == "held")
+        overdue = tuple(
+            (node.info.nodeid, now_ns - node.ha_lock_renewed_ns)
+            for node in holders
+            if node.ha_lock_renewed_ns >= 0 and is_lock_overdue(node, None, now_ns)
+        )
         # If a node became the master after the clock change, it schedules its rounds with the new time.
         if master and master.info.nodeid in nodeids and master.crm_since_ns <= master.clock_set_back_ns:
-            yield ClocksSetBack(nodeids, master.info.nodeid)
+            yield ClocksSetBack(nodeids, master.info.nodeid, overdue)
         else:
-            yield ClocksSetBack(nodeids)
+            yield ClocksSetBack(nodeids, None, overdue)
 
 
 def report_broken_watchdogs(state: ClusterState) -> Iterator[WatchdogsBroken]:

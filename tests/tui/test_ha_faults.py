@@ -1,0 +1,30 @@
+"""Tests that the views name what is wrong with HA, and warn only of what can still happen."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.oracle.runner import find_mismatches
+from tests.oracle.runs import make_run
+from tests.tui.test_combined_faults import read_headline, simulate
+from totemviz.units import SECOND
+
+pytestmark = pytest.mark.slow
+
+
+def list_mismatches(duration_s: int, *faults: str) -> list[str]:
+    """Return what the oracle finds in a run whose faults are 5 s apart."""
+    steps = ((5 * number, "Run any", 1, f"action={fault}") for number, fault in enumerate(faults, 1))
+    return [str(mismatch) for mismatch in find_mismatches(make_run(duration_s, *steps))]
+
+
+@pytest.mark.parametrize(("node", "name"), [(1, "A"), (2, "B")])
+def test_headline_reports_that_an_lrm_sleeps_after_its_clock_was_set_back(node: int, name: str) -> None:
+    session = simulate(12, f"skew_clock node={node} offset=-3h at=10s")
+    assert "renewed" not in read_headline(session)
+    session.advance(30 * SECOND)
+    assert f"The LRM on {name} hasn't renewed its HA lock for " in read_headline(session)
+
+
+def test_views_match_clocks_that_were_set_back() -> None:
+    assert list_mismatches(40, "skew_clock node=2 offset=-3h", "skew_clock node=3 offset=-3h") == []
