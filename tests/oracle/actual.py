@@ -10,6 +10,7 @@ import apsw
 from totemviz.ha.file_formats import MANAGER_STATUS_PATH, ManagerStatus, decode_json
 from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.sim.host.host import Host
+from totemviz.sim.interventions import KillProcess
 from totemviz.sim.net.links import Link
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.world import World
@@ -47,6 +48,12 @@ class Actual(NamedTuple):
 
     def is_blocked(self, process: str) -> bool:
         return self.host.processes.is_alive(process) and self.host.processes.threads[process].blocked
+
+    def was_killed(self, process: str) -> bool:
+        """Return whether a process isn't running although the host has power, and the user has killed it."""
+        kills = (each.intervention for each in self.world.applied if isinstance(each.intervention, KillProcess))
+        is_missing = self.is_powered and not self.host.processes.is_alive(process)
+        return is_missing and any((kill.node, kill.process) == (self.nodeid, process) for kill in kills)
 
     def measure_block_ns(self, process: str) -> int:
         """Return how long a process has been blocked, or 0 if it isn't."""

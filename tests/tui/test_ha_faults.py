@@ -6,7 +6,7 @@ import pytest
 
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import make_run
-from tests.tui.test_combined_faults import read_headline, simulate
+from tests.tui.test_combined_faults import read_cluster, read_headline, simulate
 from totemviz.units import SECOND
 
 pytestmark = pytest.mark.slow
@@ -28,3 +28,25 @@ def test_headline_reports_that_an_lrm_sleeps_after_its_clock_was_set_back(node: 
 
 def test_views_match_clocks_that_were_set_back() -> None:
     assert list_mismatches(40, "skew_clock node=2 offset=-3h", "skew_clock node=3 offset=-3h") == []
+
+
+@pytest.mark.parametrize(
+    ("faults", "sentence", "label"),
+    [
+        (["kill process=pve-ha-lrm"], "now. pve-ha-lrm on B was killed.", "the LRM was killed"),
+        (["kill process=watchdog-mux"], "now. watchdog-mux on B was killed.", "watchdog-mux was killed"),
+        (["break_watchdog", "kill process=pve-ha-lrm"], "pve-ha-lrm on B was killed, so HA", "the LRM was killed"),
+        (["pause process=pve-ha-lrm duration=30s"], "pve-ha-lrm on B is paused, so HA", "the LRM is paused"),
+    ],
+)
+def test_killed_or_paused_ha_daemon_is_named(faults: list[str], sentence: str, label: str) -> None:
+    session = simulate(12, *(f"{fault} node=2 at=10s" for fault in faults))
+    assert sentence in read_headline(session)
+    assert label in read_cluster(session)
+    assert list_mismatches(30, *(f"{fault} node=2" for fault in faults)) == []
+
+
+@pytest.mark.parametrize("repair", [(), ("break_watchdog node=2 at=5s", "restart node=2 at=12s")])
+def test_killed_ha_daemon_is_forgotten_after_a_reset_or_a_start(repair: tuple[str, ...]) -> None:
+    session = simulate(25, "kill node=2 process=pve-ha-lrm at=10s", *repair)
+    assert "killed" not in read_headline(session) + read_cluster(session)

@@ -310,6 +310,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *down,
         *(recovered if down else ()),
         *watchdog.report_unarmed_watchdogs(state, now_ns),
+        *watchdog.report_halted_ha_daemons(state, now_ns),
         *guests.report_migrations(state),
         *(each for each in broken if not each.lack_locks),
         *(() if is_fence_delayed else clocks),

@@ -21,6 +21,7 @@ from totemviz.state.cluster_data import (
 )
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import (
+    HA_DAEMONS,
     MAX_STARTUP_NS,
     MIGRATING_STATES,
     STATES_THAT_KEEP_STOPPED,
@@ -146,7 +147,7 @@ def on_process_resumed(state: ClusterData, event: ev.Event, body: ev.ProcessResu
 
 
 def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKilled) -> None:
-    """Mark corosync or pmxcfs on the event's node as stopped and no longer blocked. Other processes are ignored.
+    """Mark corosync or pmxcfs on the event's node as stopped and no longer blocked, or an HA daemon as killed.
 
     If corosync had the token, the token is marked as lost.
     """
@@ -158,6 +159,8 @@ def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKille
         node.on_pmxcfs_exited(event, body)
     elif body.process == "corosync":
         _mark_corosync_down(state, event, "killed")
+    elif body.process in HA_DAEMONS and state.is_simulated and not node.is_powered_off:
+        node.killed_ha_daemons += (body.process,)
 
 
 def on_daemon_exited(state: ClusterData, event: ev.Event, body: corosync.DaemonExited) -> None:
@@ -336,7 +339,7 @@ def _stop_host(state: ClusterData, event: ev.Event) -> None:
 def _reset_ha(state: ClusterData, node: NodeSnapshot) -> None:
     """Record that no HA daemon has run on a node since it was powered on. A recording might not show their start."""
     node.lrm_state, node.crm_state, node.ha_lock = "", "", "released" if state.is_simulated else ""
-    node.expiry_reason = ""
+    node.expiry_reason, node.killed_ha_daemons = "", ()
     if not node.is_watchdog_broken:
         node.watchdog = ev.WatchdogChanged("idle") if state.is_simulated else None
 

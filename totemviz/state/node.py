@@ -205,6 +205,8 @@ class NodeSnapshot(msgspec.Struct):
     overdue_reset_ns: int = -1
     is_watchdog_inferred: bool = False
     expiry_reason: str = ""
+    killed_ha_daemons: tuple[str, ...] = ()
+    """The simulated HA daemons that were killed since the last boot, and haven't started again."""
     ha_lock: str = ""
     ha_lock_renewed_ns: int = -1
     """When the node's HA lock was last renewed, or -1 if it has no lock or the lock has expired."""
@@ -402,6 +404,7 @@ class NodeSnapshot(msgspec.Struct):
         self.is_powered_off = False
         self.restarting = {name: downtime_ns for name, downtime_ns in self.restarting.items() if name != body.process}
         self.starts_ns = {name: start_ns for name, start_ns in self.starts_ns.items() if name != body.process}
+        self.killed_ha_daemons = tuple(name for name in self.killed_ha_daemons if name != body.process)
         if body.process == "pmxcfs":
             self.pmxcfs_alive, self.pmxcfs_exit, self.dcdb_mode, self.has_joined_group = True, "", "", False
         elif body.process == "corosync":

@@ -12,7 +12,7 @@ import msgspec
 
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import RESET_AFTER_UPDATE_S
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import HA_DAEMONS, NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, find_process_stall
 from totemviz.trace.events import WatchdogChanged
 from totemviz.units import SECOND
@@ -244,6 +244,19 @@ def find_next_watchdog_change_ns(node: NodeSnapshot, now_ns: int) -> int | None:
             report.lrm_reset_ns - URGENT_NS + 1,
         )
     return min([time_ns for time_ns in times_ns if time_ns > now_ns], default=None)
+
+
+def list_paused_ha_daemons(node: NodeSnapshot, now_ns: int) -> tuple[str, ...]:
+    """Return the simulated HA daemons that are paused beyond the virtual time `now_ns`, unless the host is frozen."""
+    paused = {name for name, wait in node.waits.items() if wait.until_ns > now_ns}
+    return () if node.is_frozen else tuple(sorted(paused & HA_DAEMONS - {*node.killed_ha_daemons}))
+
+
+def list_fatal_kills(node: NodeSnapshot) -> tuple[str, ...]:
+    """Return the killed HA daemons of a node if its watchdog will reset it because a daemon has died."""
+    has_expired = node.watchdog is not None and node.watchdog.state == "expired"
+    is_fatal = node.expiry_reason == "crash" or ("watchdog-mux" in node.killed_ha_daemons and not node.expiry_reason)
+    return node.killed_ha_daemons if has_expired and is_fatal else ()
 
 
 def is_waiting_for_hung_disk(node: NodeSnapshot, now_ns: int) -> bool:

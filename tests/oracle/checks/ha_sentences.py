@@ -54,6 +54,7 @@ class Claim(NamedTuple):
     seconds: int
     low_s: int = -1
     """The lower end of a range that ends at `seconds`, or -1."""
+    daemons: tuple[str, ...] = ()
 
     @property
     def quorate(self) -> list[Actual]:
@@ -354,6 +355,8 @@ def is_general(_: Claim) -> bool:
 
 
 _NO_RENEWAL = r"(?P<no_renewal>, so (?:\w can't renew its HA lock|they can't renew their HA locks))?"
+_DAEMONS = f"(?P<daemons>(?:(?: and )?(?:{LRM}|{CRM}|{MUX}))+)"
+_NO_LRM = "(?:, so HA can't start or stop guests there)?"
 _REST = "(?: for another <seconds>)?"
 
 SENTENCES: dict[str, Callable[[Claim], Any]] = {
@@ -391,6 +394,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         )
         for name in (*_SERVICES, "At least one service")
     },
+    f"{_DAEMONS} on <nodes> (?:was|were) killed{_NO_LRM}": lambda claim: all(map(claim.node.was_killed, claim.daemons)),
+    f"{_DAEMONS} on <nodes> <is> paused{_NO_LRM}": lambda claim: all(
+        is_paused(claim.node, daemon) for daemon in claim.daemons
+    ),
     f"The CRM on <nodes> is paused{_REST}, so it has stopped updating the watchdog": lambda claim: (
         is_paused(claim.node, CRM) and claim.node.host.ha._daemons[CRM].is_watched and ends_pause_in_time(claim)
     ),
@@ -427,6 +434,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The clock on <nodes> jumped ahead, so the last update seemed to be more than 60 s old": did_clock_cause_expiry,
     "An HA daemon on <nodes> exited without disarming the watchdog": lambda claim: (
         not get_last_expiry(claim).body.silent_s
+    ),
+    "The watchdog wasn't disarmed first": lambda claim: any(
+        node.host.ha.watchdog._certain_reset_ns >= 0 for node in claim.sample.actual.values()
     ),
     "<nodes> no longer has HA-managed guests, but its LRM disarms the watchdog only after 10 idle minutes": (
         is_lrm_idle_but_armed
@@ -588,7 +598,7 @@ def is_sentence_true(sentence: str, statement: Statement, sample: Sample) -> boo
             listed = [guest if isinstance(guest, str) else guest[0] for guest in getattr(statement, "guests", ("",))]
             seconds, low_s = (int(words.get(key) or -1) for key in ("seconds", "low"))
             claims = (
-                Claim(sample, sample.actual[node], guest, seconds, low_s)
+                Claim(sample, sample.actual[node], guest, seconds, low_s, (*words.get("daemons", "").split(" and "),))
                 for node in nodeids
                 for guest in named or listed
             )

@@ -411,6 +411,10 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
         and shown.node.is_blocked("pve-ha-crm" if "CRM" in shown.text else "watchdog-mux")
         and (shown.node.is_frozen or "✕ node frozen" not in shown.label.wordings)
     ),
+    "feed_lrm_paused": lambda shown: shown.node.host.processes.threads["pve-ha-lrm"].paused,
+    "feed_killed": lambda shown: shown.node.was_killed(
+        {"LRM": "pve-ha-lrm", "CRM": "pve-ha-crm"}.get(shown.text.split()[2], "watchdog-mux")
+    ),
     "feed_clock": lambda shown: (
         "counting" in shown.node.watchdog_states and shown.node.host.processes.clock.step_ns > 0
     ),

@@ -18,6 +18,8 @@ from totemviz.state.watchdog import (
     FenceCause,
     WatchdogState,
     explain_late_update,
+    list_fatal_kills,
+    list_paused_ha_daemons,
     read_watchdog,
 )
 from totemviz.units import SECOND
@@ -43,12 +45,14 @@ class FencingPredicted(Statement, frozen=True):
         causes: Pairs of a reason for the missing updates, and the IDs of the nodes to which it applies.
         now_ns: The current virtual time.
         costs_quorum: Whether the other nodes can't keep their quorum without these.
+        killed: The HA daemons that were killed on the first forecast's node, if that is why it will be reset.
     """
 
     forecasts: tuple[Forecast, ...]
     causes: tuple[tuple[FenceCause, tuple[int, ...]], ...]
     now_ns: int
     costs_quorum: bool = False
+    killed: tuple[str, ...] = ()
 
     @property
     def nodes(self) -> tuple[int, ...]:
@@ -117,6 +121,14 @@ class WatchdogsBroken(Statement, frozen=True):
     lack_locks: bool
 
 
+class HaDaemonsHalted(Statement, frozen=True):
+    """A statement that the HA `daemons` on the node with the ID `node` were killed or, if `are_paused`, are paused."""
+
+    node: int
+    daemons: tuple[str, ...]
+    are_paused: bool
+
+
 class ClocksSetBack(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` use HA, and that their clocks were set back.
 
@@ -161,7 +173,8 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
         is_unexplained = has_ring_problem and state.is_simulated and is_vague
         is_brief = is_crowded or is_unexplained or (group[0].unless in final and group != tuple(forecasts))
         costs_quorum = does_quorum_depend_on(state, [each.node for each in group if not each.is_repair_early])
-        yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, is_brief=is_brief)
+        killed = list_fatal_kills(state.nodes[group[0].node])
+        yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, killed, is_brief=is_brief)
     managed = [guest for guest in state.guests.values() if guest.state != "ignored"]
     ha_nodes = {nodeid for guest in managed for nodeid in (guest.home, *guest.runs_on)}
     for forecast in forecasts if state.guests and state.is_simulated else ():
@@ -211,6 +224,16 @@ def report_disarmed_ha(state: ClusterState, now_ns: int) -> Iterator[HaDisarmed]
         in_use = WatchdogState.ARMED, WatchdogState.COUNTING, WatchdogState.EXPIRED
         armed = (nodeid for nodeid, node in state.nodes.items() if read_watchdog(node, now_ns).state in in_use)
         yield HaDisarmed(state.ha_stack == "disarmed", tuple(armed))
+
+
+def report_halted_ha_daemons(state: ClusterState, now_ns: int) -> Iterator[HaDaemonsHalted]:
+    """Yield statements about the killed and the paused HA daemons of the nodes that have no warning about fencing."""
+    warned = {forecast.node for forecast in forecast_fencing(state, now_ns)}
+    for nodeid in sorted(state.nodes.keys() - warned):
+        if killed := state.nodes[nodeid].killed_ha_daemons:
+            yield HaDaemonsHalted(nodeid, killed, are_paused=False)
+        if paused := list_paused_ha_daemons(state.nodes[nodeid], now_ns):
+            yield HaDaemonsHalted(nodeid, paused, are_paused=True)
 
 
 def report_clocks_set_back(state: ClusterState, now_ns: int) -> Iterator[ClocksSetBack]:

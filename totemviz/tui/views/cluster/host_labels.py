@@ -24,7 +24,15 @@ from totemviz.state.host_status import (
 )
 from totemviz.state.node import GuestSnapshot, NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall, list_disk_users
-from totemviz.state.watchdog import FULL_COUNTDOWN_NS, FenceCause, WatchdogState, explain_late_update, read_watchdog
+from totemviz.state.watchdog import (
+    FULL_COUNTDOWN_NS,
+    FenceCause,
+    WatchdogState,
+    explain_late_update,
+    list_fatal_kills,
+    list_paused_ha_daemons,
+    read_watchdog,
+)
 from totemviz.state.watched_line import WatchedLine
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.trace.events import ProblemReported
@@ -63,6 +71,12 @@ _FEED_LABELS = {
     FenceCause.MUX_PAUSED: create_label("feed_paused", Tone.PROBLEM, "✕ watchdog-mux is paused", "✕ mux paused"),
     FenceCause.CRM_LATE: create_label("feed_waits", Tone.PROBLEM, "✕ the CRM is late", "✕ CRM is late"),
     FenceCause.CRM_PAUSED: create_label("feed_paused", Tone.PROBLEM, "✕ the CRM is paused", "✕ CRM paused"),
+}
+
+_KILL_LABELS = {
+    "pve-ha-crm": create_label("feed_killed", Tone.PROBLEM, "✕ the CRM was killed", "✕ CRM killed"),
+    "pve-ha-lrm": create_label("feed_killed", Tone.PROBLEM, "✕ the LRM was killed", "✕ LRM killed"),
+    "watchdog-mux": create_label("feed_killed", Tone.PROBLEM, "✕ watchdog-mux was killed", "✕ mux killed"),
 }
 
 _PMXCFS_LABELS = {
@@ -294,7 +308,13 @@ class HostLabels:
         return create_label("watchdog_fences", Tone.PROBLEM, *wordings, f"{left} left", left, value=left_ns)
 
     def label_feed(self) -> Label:
-        """Return the label for the line from the watchdog to the HA lock, or `NO_LABEL` if the watchdog is idle."""
+        """Return the label for the line from the watchdog to the HA lock, or `NO_LABEL` if the line isn't in use."""
+        killed = list_fatal_kills(self._node) or {*self._node.killed_ha_daemons} - {"pve-ha-crm"}
+        if killed and self._threat in (None, FenceCause.EXPIRED):
+            return _KILL_LABELS[max(killed)]
+        is_lrm_paused = "pve-ha-lrm" in list_paused_ha_daemons(self._node, self._now_ns)
+        if is_lrm_paused and self._threat in (None, FenceCause.PAUSED):
+            return create_label("feed_lrm_paused", Tone.PROBLEM, "✕ the LRM is paused", "✕ LRM paused")
         if self._threat in _FEED_LABELS:
             return _FEED_LABELS[self._threat]
         if self._threat:

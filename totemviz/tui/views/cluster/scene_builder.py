@@ -135,7 +135,7 @@ class _SceneBuilder:
             if any(guest.state in ("freeze", "ignored") for guest in guests):
                 return True
         labels = node.status, node.guests, node.watchdog, node.lock, node.pmxcfs.state, node.corosync.state
-        return any(label.tone is Tone.PROBLEM for label in labels)
+        return any(label.tone is Tone.PROBLEM for label in (*labels, node.feed))
 
     def _is_disk_notable(self, node: NodeScene) -> bool:
         """Return whether a disk is slow, busy, or faulty, or can delay the token."""
