@@ -50,3 +50,14 @@ def test_killed_or_paused_ha_daemon_is_named(faults: list[str], sentence: str, l
 def test_killed_ha_daemon_is_forgotten_after_a_reset_or_a_start(repair: tuple[str, ...]) -> None:
     session = simulate(25, "kill node=2 process=pve-ha-lrm at=10s", *repair)
     assert "killed" not in read_headline(session) + read_cluster(session)
+
+
+@pytest.mark.parametrize(("kind", "name"), [("qemu", "VM 333"), ("lxc", "CT 333")])
+def test_new_guest_is_listed_once_on_the_node_that_owns_it(kind: str, name: str) -> None:
+    faults = (f"create_guest node={node} vmid=333 kind={kind} at={node + 3}s" for node in (2, 3))
+    path = f"nodes/pve2/{'lxc' if kind == 'lxc' else 'qemu-server'}/333.conf"
+    session = simulate(8, *faults, f"delete node=2 path={path} at=9s")
+    assert f"● VM 120  ○ {name}" in read_cluster(session)
+    assert read_cluster(session).count(name) == 1
+    session.advance(2 * SECOND)
+    assert name not in read_cluster(session)

@@ -104,6 +104,8 @@ class ClusterData:
         self.latest_membership: totem.MembershipInstalled | None = None
         self.files = FileTracker()
         self.guests: dict[str, GuestSnapshot] = {}
+        self.created_guests: tuple[str, ...] = ()
+        """The service IDs of the guests that the user has tried to create. Use `guest_recovery.list_node_guests`."""
         self.last_event: ev.Event | None = None
         self.last_notable_event: ev.Event | None = None
         """In logs, the latest event that isn't merely a log line or a routine report."""

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S
+from totemviz.ha.file_formats import get_guest_config_path
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.cluster import ClusterState
@@ -139,6 +140,18 @@ def find_unreachable_guests(state: ClusterState, nodeid: int) -> list[GuestSnaps
         guest for guest in state.guests.values() if (guest.previous_node, guest.stop_reason) == (nodeid, "unreachable")
     )
     return [guest for guest in guests if guest.down_since_ns >= 0 and not guest.is_being_recovered]
+
+
+def list_node_guests(state: ClusterState, nodeid: int) -> list[GuestSnapshot]:
+    """Return the guests that run on a node or belong to it.
+
+    No event places a new guest, so it belongs to the node that has its configuration according to that node's /etc/pve.
+    """
+    guests = [guest for guest in state.guests.values() if nodeid in find_guest_nodes(state, guest)]
+    replica, node_name = state.files.replicas.get(nodeid), state.nodes[nodeid].info.name
+    unplaced = (name for name in state.created_guests if name not in state.guests or not state.guests[name].home)
+    owned = (name for name in unplaced if replica and get_guest_config_path(name, node_name) in replica.entries)
+    return [*guests, *(GuestSnapshot(name, nodeid) for name in owned if all(name != each.name for each in guests))]
 
 
 def _find_last_known_home(state: ClusterState, guest: GuestSnapshot) -> int:

@@ -236,6 +236,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     state.last_intervention, state.refused_command = event, None
     state.is_ha_overridden |= body.action in ("ha_manager", "restart_service")
     _record_network_outage(state, event, body)
+    _record_guest_creation(state, body)
     if body.action == "power_loss":
         node = state.get_or_add_node(event)
         _mark_powered_off(state, node)
@@ -257,6 +258,12 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     elif body.action == "pause" and body.arguments.get("process") == "host":  # A freeze extends all current pauses.
         node = state.get_or_add_node(event)
         node.schedule_pause_end(node.waits, event.time_ns + body.arguments["duration"])
+
+
+def _record_guest_creation(state: ClusterData, body: ev.Intervened) -> None:
+    if body.action == "create_guest" and body.arguments:
+        name = f"{'ct' if body.arguments['kind'] == 'lxc' else 'vm'}:{body.arguments['vmid']}"
+        state.created_guests = tuple(sorted({*state.created_guests, name}))
 
 
 def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:

@@ -9,7 +9,7 @@ from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync, read_guest_fact, read_pmxcfs, read_watchdog_fact
 from totemviz.state.forecasts import Forecast
-from totemviz.state.guest_recovery import classify_guest, find_guest_nodes, find_unreachable_guests
+from totemviz.state.guest_recovery import classify_guest, find_unreachable_guests, list_node_guests
 from totemviz.state.host_status import (
     Durability,
     PmxcfsProblem,
@@ -199,13 +199,13 @@ class HostLabels:
         return [f"{text} {format_countdown(elapsed_ns)}" for text in texts if elapsed_ns > 0]
 
     def label_guests(self) -> Label:
-        """Return the label that lists the HA-managed guests that run on the node or belong to it, or says "none".
+        """Return the label that lists the guests that run on the node or belong to it, or says "none".
 
         A guest that runs on two nodes, is down unexpectedly, or is about to be moved is listed last, with its status.
         A recording shows only the guests that something happened to, so its lists are marked as incomplete.
         """
         state = self._state
-        guests = [guest for guest in state.guests.values() if self._nodeid in find_guest_nodes(state, guest)]
+        guests = list_node_guests(state, self._nodeid)
         if state.is_simulated:
             return self._label_known_guests(guests)
         if not guests and (unreachable := find_unreachable_guests(state, self._nodeid)):
