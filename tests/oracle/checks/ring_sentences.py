@@ -494,6 +494,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
         lambda node: node.host.daemon.votequorum.us.flags & NodeFlag.QDEVICE_CAST_VOTE
     ),
     "@ still (?:has|have) enough votes": has_enough_votes,
+    "Changes become durable there only when Linux flushes the page cache": lambda sample, *_: any(
+        "lies" in node.disk_faults for node in sample.actual.values()
+    ),
     "Without the QDevice, @ will lose quorum if a node fails": each(
         lambda node: (
             not (
