@@ -6,7 +6,7 @@ import pytest
 
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import make_run
-from tests.tui.test_combined_faults import read_cluster, read_headline, simulate
+from tests.tui.test_combined_faults import read_cluster, read_headline, read_timeline, simulate
 from totemviz.units import SECOND
 
 pytestmark = pytest.mark.slow
@@ -66,3 +66,10 @@ def test_new_guest_is_listed_once_on_the_node_that_owns_it(kind: str, name: str)
 def test_headline_says_how_a_write_becomes_safe_on_a_disk_that_ignores_fsync() -> None:
     assert "durable there only when Linux flushes" in read_headline(simulate(7, "disk_fault node=2 fault=lies at=5s"))
     assert list_mismatches(50, "disk_fault node=2 fault=lies", "write node=1") == []
+
+
+@pytest.mark.parametrize(("directory", "words"), [("pve", "in corosync.conf"), ("corosync", "in local corosync.conf")])
+def test_card_distinguishes_a_local_edit_of_corosync_conf(directory: str, words: str) -> None:
+    edit = f"edit_conf node=2 key=totem.token value=5000 file=/etc/{directory}/corosync.conf"
+    assert f"{words} on B" in read_timeline(simulate(7, f"{edit} at=5s"))
+    assert list_mismatches(10, edit) == []
