@@ -7,7 +7,8 @@ import pytest
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import make_run
 from tests.tui.test_combined_faults import read_cluster, read_headline, read_timeline, simulate
-from totemviz.units import SECOND
+from totemviz.state.forecasts import forecast_quorum_loss
+from totemviz.units import MS, SECOND
 
 pytestmark = pytest.mark.slow
 
@@ -73,3 +74,26 @@ def test_card_distinguishes_a_local_edit_of_corosync_conf(directory: str, words:
     edit = f"edit_conf node=2 key=totem.token value=5000 file=/etc/{directory}/corosync.conf"
     assert f"{words} on B" in read_timeline(simulate(7, f"{edit} at=5s"))
     assert list_mismatches(10, edit) == []
+
+
+@pytest.mark.parametrize(
+    ("fault", "is_forecast"),
+    [
+        ("flap_link node=3 downtime=100ms", False),
+        ("fail_switch duration=500ms", False),
+        ("flap_link node=3 downtime=8s", True),
+    ],
+)
+def test_brief_outage_of_the_network_has_no_forecast(fault: str, is_forecast: bool) -> None:
+    session = simulate(5, f"{fault} at=5s")
+    session.advance(50 * MS)
+    assert bool(forecast_quorum_loss(session.cursor.state, session.cursor_time_ns)) == is_forecast
+
+
+@pytest.mark.parametrize(("duration", "is_early"), [("5s", True), ("12s", False)])
+def test_short_pause_of_watchdog_mux_is_not_said_to_fence_the_node(duration: str, is_early: bool) -> None:
+    pause = f"pause node=2 process=watchdog-mux duration={duration}"
+    session = simulate(12, f"{pause} at=10s")
+    assert ("the pause ends before the deadline" in read_headline(session)) == is_early
+    assert ("fences B" in read_cluster(session)) != is_early
+    assert list_mismatches(25, pause) == []

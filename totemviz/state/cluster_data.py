@@ -74,6 +74,10 @@ class ClusterData:
         """The virtual time at which each simulated NIC stops flapping, by node ID."""
         self.switch_down_until_ns: dict[int, int] = {}
         """The virtual time at which each simulated switch port works again, by node ID, or 0 for the whole switch."""
+        self.outage_lengths_ns: dict[int, int] = {}
+        """How long each flapping NIC or failed switch stays down, by the ID of its `Intervened` event."""
+        self.cut_lengths_ns: dict[tuple[int, int], int] = {}
+        """How long the latest cut of each link is scheduled to last, or 0 if it has no scheduled end."""
         self.is_script_modified = False
         """Whether the run has both scripted and user interventions."""
         self.sync_hang_ns: int | None = None

@@ -24,6 +24,7 @@ from totemviz.state.votes import (
     has_partial_cut,
 )
 from totemviz.state.watchdog import (
+    URGENT_NS,
     FenceCause,
     Watchdog,
     WatchdogState,
@@ -38,6 +39,9 @@ _EXPIRY_MARGIN_NS = SECOND
 
 FORMING_NS = SECOND
 """The time that is allowed for forming a membership and counting its votes, after the timeouts have expired."""
+
+_MUX_MARGIN_NS = 100 * MS
+"""The time that is allowed for watchdog-mux to ping the watchdog after a pause."""
 
 
 class Outcome(StrEnum):
@@ -249,11 +253,15 @@ def _allow_for_disarming(node: NodeSnapshot, reset: Forecast) -> Forecast:
 
 
 def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int) -> bool:
-    """Return whether the cluster's only fault is scheduled to end at least a round of HA before a watchdog expires."""
+    """Return whether the cluster's only fault is scheduled to end early enough for the watchdog to get an update."""
     node = state.nodes[forecast.node]
     needed_ns = (RESET_AFTER_EXPIRY_S + ROUND_S) * SECOND
     if node.state != "OPERATIONAL" or "corosync" in node.waits:  # The node must rejoin the membership first.
         needed_ns += sum(state.get_timeout_ms(forecast.node, key) for key in ("token", "consensus")) * MS
+    if node.watchdog is not None and node.watchdog.state == "paused" and "corosync" not in node.waits:
+        # watchdog-mux pings the device as soon as it continues, provided that its clients have been on time.
+        is_on_time = node.ha_lock == "released" or forecast.repair_ns - node.ha_lock_renewed_ns < URGENT_NS
+        needed_ns = _MUX_MARGIN_NS if is_on_time else needed_ns
     if not now_ns <= forecast.repair_ns < forecast.due_ns - needed_ns:
         return False
     has_bad_link = any(link.cut for link in state.links.values()) or has_degraded_link(state, {*state.nodes})
@@ -299,7 +307,7 @@ def forecast_quorum_loss(state: ClusterState, now_ns: int) -> list[Forecast]:
 
     There are none for a recording, which doesn't show a failure before corosync notices it.
     """
-    if not state.is_simulated or "token_timeout" in state.missing_rules:
+    if not state.is_simulated or "token_timeout" in state.missing_rules or _is_outage_brief(state):
         return []
     if state.qdevice is None and any(
         node.quorate and node.state == "OPERATIONAL" and node.quorum_ring_id not in (None, node.ring_id)
@@ -318,6 +326,17 @@ def forecast_quorum_loss(state: ClusterState, now_ns: int) -> list[Forecast]:
             condition = Condition.NETWORK_RECOVERS if unreachable and running == reachable else Condition.NODE_RETURNS
             forecasts.append(Forecast(Outcome.QUORUM_LOST, nodeid, due_ns, condition))
     return forecasts
+
+
+def _is_outage_brief(state: ClusterState) -> bool:
+    """Return whether the only fault is an outage of the network that is scheduled to end well before a token timeout.
+
+    knet takes time to use a link again, so only a third of the timeout counts.
+    """
+    lengths_ns = [state.cut_lengths_ns[pair] for pair, link in state.links.items() if link.cut]
+    if not lengths_ns or not all(lengths_ns) or any(node.state != "OPERATIONAL" for node in state.nodes.values()):
+        return False
+    return all(3 * max(lengths_ns) <= node.token_ms * MS for node in state.nodes.values())
 
 
 def forecast_fencing_after(state: ClusterState, quorum_loss: Forecast, now_ns: int) -> Forecast | None:

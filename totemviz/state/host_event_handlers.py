@@ -274,6 +274,7 @@ def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Interve
         ends_ns = state.flapping_until_ns if body.action == "flap_link" else state.switch_down_until_ns
         nodeid = body.arguments.get("node", 0)
         ends_ns[nodeid] = max(ends_ns.get(nodeid, 0), event.time_ns + body.arguments["duration"])
+        state.outage_lengths_ns[event.id] = body.arguments.get("downtime", body.arguments["duration"])
 
 
 def on_tool_answered(state: ClusterData, event: ev.Event, body: ev.ToolAnswered) -> None:
@@ -603,6 +604,7 @@ def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -
     previous = state.links.get((body.source, body.target))
     if body.cut != (previous is not None and previous.cut):
         state.links_changed_ns = event.time_ns
+        state.cut_lengths_ns[body.source, body.target] = state.outage_lengths_ns.get(event.cause, 0)
         if body.source and body.target and not body.cut:
             state.link_restored_ns = event.time_ns
     state.links[body.source, body.target] = body

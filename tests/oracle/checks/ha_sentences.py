@@ -233,7 +233,9 @@ def is_before_expiry(claim: Claim, end_ns: float) -> bool:
 
 def ends_pause_before_expiry(claim: Claim) -> bool:
     threads = claim.node.host.processes.threads.values()
-    return is_before_expiry(claim, max(thread.paused_until_ns for thread in threads if thread.paused))
+    end_ns = max(thread.paused_until_ns for thread in threads if thread.paused)
+    misses_ping = is_paused(claim.node, MUX) and end_ns >= claim.node.host.ha.watchdog._pinged_ns + 10 * SECOND
+    return is_before_expiry(claim, end_ns) and not misses_ping
 
 
 def ends_stall_before_expiry(claim: Claim) -> bool:
