@@ -67,7 +67,7 @@ def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
             {60: "C no longer has HA-managed guests, but its LRM disarms", 150: "or move the configuration"},
         ),
         ("set vm:130 --state stopped", {150: "", 200: ""}),
-        ("crm-command disarm-ha ignore", {150: "so no other node starts it. Start C"}),
+        ("crm-command disarm-ha ignore", {150: "No other node starts the guest. Start C"}),
         ("crm-command disarm-ha freeze", {150: "on C (state “freeze”) until HA is active there"}),
     ],
 )

@@ -97,3 +97,10 @@ def test_short_pause_of_watchdog_mux_is_not_said_to_fence_the_node(duration: str
     assert ("the pause ends before the deadline" in read_headline(session)) == is_early
     assert ("fences B" in read_cluster(session)) != is_early
     assert list_mismatches(25, pause) == []
+
+
+def test_sentence_about_a_downtime_says_that_the_guest_was_removed_from_ha() -> None:
+    faults = 'ha_manager node=1 command="remove vm:120"', "power_loss node=2"
+    session = simulate(40, f"{faults[0]} at=5s", f"{faults[1]} at=20s")
+    assert "VM 120 has been down for 20 s, and HA isn't managing it. No other node" in read_headline(session)
+    assert list_mismatches(30, *faults) == []

@@ -511,6 +511,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA isn't managing <guests>, so (?:no other node starts|start) (?:it|them).*": lambda claim: (
         "ignored" in claim.ha_states
     ),
+    "HA isn't managing it|No other node starts the guest|Start the guest manually(?: when . has quorum)?": (
+        lambda claim: "ignored" in claim.ha_states
+    ),
     "Start <nodes>, or move the configuration to a quorate node that can access the disks": lambda claim: (
         not claim.node.is_powered
     ),
@@ -615,6 +618,7 @@ def check_ha_sentences_are_true(sample: Sample) -> Iterator[str]:
     for statement in (each for each in sample.statements if isinstance(each, STATEMENT_TYPES)):
         text = statement.render(sample.state)
         text = re.sub(r"(?<= s), and (\w+ \d+) for ", r". \1 has been down for ", text)
+        text = text.replace(", and HA isn't managing", ". HA isn't managing")
         for sentence in text.removesuffix(".").split(". "):
             if not (is_true := is_sentence_true(sentence, statement, sample)):
                 yield f"“{sentence}” {'has no check' if is_true is None else 'is false'}"

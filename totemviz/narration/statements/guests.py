@@ -47,12 +47,14 @@ class GuestsDown(Statement, frozen=True):
         first_ns: The virtual time at which the first of these guests stopped.
         last_ns: The virtual time at which the last of these guests stopped.
         now_ns: The current virtual time.
+        is_unmanaged: Whether there is only one guest, which stays down because HA isn't managing it.
     """
 
     guests: tuple[str, ...]
     first_ns: int
     last_ns: int
     now_ns: int
+    is_unmanaged: bool = False
 
 
 class GuestsWaiting(Statement, frozen=True):
@@ -165,7 +167,8 @@ def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     if stop_times := {name: state.guests[name].down_since_ns for name in waits}:
         first_ns, last_ns = min(stop_times.values()), max(stop_times.values())
         ordered = sorted(waits, key=lambda name: len(waits) == 2 and stop_times[name] - first_ns >= SECOND)
-        yield GuestsDown(tuple(ordered), first_ns, last_ns, now_ns)
+        is_unmanaged = [wait.obstacle for wait in waits.values()] == [RecoveryObstacle.UNMANAGED]
+        yield GuestsDown(tuple(ordered), first_ns, last_ns, now_ns, is_unmanaged)
     yield from _report_waits(state, waits, now_ns)
 
 
