@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from tests.analysis.histories import index_world
 from tests.oracle.runner import find_mismatches
 from tests.oracle.runs import make_run
 from tests.tui.test_combined_faults import read_cluster, read_headline, read_timeline, simulate
+from tests.tui.timeline.situations import show
+from tests.tui.timeline.test_pictures import get_text
 from totemviz.state.forecasts import forecast_quorum_loss
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
 
 pytestmark = pytest.mark.slow
@@ -104,3 +108,9 @@ def test_sentence_about_a_downtime_says_that_the_guest_was_removed_from_ha() -> 
     session = simulate(40, f"{faults[0]} at=5s", f"{faults[1]} at=20s")
     assert "VM 120 has been down for 20 s, and HA isn't managing it. No other node" in read_headline(session)
     assert list_mismatches(30, *faults) == []
+
+
+def test_token_plot_names_the_earlier_value_under_which_a_timeout_occurred() -> None:
+    session = simulate(100, "partition nodes=3 at=10s", "add_node at=28s", "heal at=45s", seed=36)
+    timeline = get_text(draw_timeline(show(index_world(session.world)), 100, 28).canvas)
+    assert "token timeout 3.25 s, earlier 3.125 s" in timeline

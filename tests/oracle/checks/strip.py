@@ -154,6 +154,12 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
     ),
     f"longest (?:token timeout |timeout |){_DURATION}{_USERS}": is_longest_timeout,
     f"(?:shortest(?: token timeout| timeout|)|token timeout|timeout|limit) {_DURATION}{_USERS}": is_timeout,
+    f", earlier {_DURATION}": lambda sample, words, period: any(
+        abs(timeout_ns - read_duration_ns(words)) < MS
+        for event in sample.list_events(ev.RunStarted, ev.TimeoutsChanged, MembershipInstalled)
+        if event.time_ns < period.start
+        for timeout_ns in list_token_timeouts_ns(sample, event.time_ns)
+    ),
     "no token while a membership forms|membership forms|forming": is_forming,
     f"(?:longest wait )?{_DURATION}(?: on ([A-P]))?": is_longest_wait,
 }

@@ -269,8 +269,12 @@ class TokenPlot:
         The text avoids other text, so call this after `draw` and after the numbers of the incident's steps are drawn.
         """
         peak = self._label_peak(self._verdicts)
+        unlabeled_ns = 0  # The value under which a timeout occurred, if its own period has no room for a label.
         for timeout_ns, columns in self._list_timeout_periods() if self._height > 1 else ():
-            self._label_timeout(timeout_ns, columns)
+            is_labeled = self._label_timeout(timeout_ns, columns, unlabeled_ns)
+            is_certain = not (self._is_shortest[columns.start] or self._is_assumed[columns.start])
+            if is_certain and _Wait.TIMED_OUT in self._verdicts[columns.start : columns.stop]:
+                unlabeled_ns = 0 if is_labeled else timeout_ns
         self._describe_calm_periods(self._verdicts, peak)
         self._label_forming_periods()
 
@@ -285,10 +289,13 @@ class TokenPlot:
             start = columns[0] + room.start + (len(room) - len(text)) // 2
             surface.put(start, y, text, Tone.HEAD, surface.shade(Tone.MEMBERSHIP, 0.4, start))
 
-    def _label_timeout(self, timeout_ns: int, columns: range) -> None:
+    def _label_timeout(self, timeout_ns: int, columns: range, earlier_ns: int) -> bool:
+        """Label a timeout's line, and return whether the label fits. It also names `earlier_ns`, unless that is 0."""
         surface = self._surface
         limit = f"{timeout_ns / SECOND:g} s"
         labels: tuple[str, ...] = (f"token timeout {limit}", f"timeout {limit}", f"limit {limit}")
+        if earlier_ns not in (0, timeout_ns):
+            labels = (*(f"{label}, earlier {earlier_ns / SECOND:g} s" for label in labels), *labels)
         if self._is_shortest[columns.start]:
             labels = self._list_labels_with_nodes(timeout_ns, columns.start)
         if self._is_assumed[columns.start]:
@@ -298,7 +305,7 @@ class TokenPlot:
             labels = (f"the token timeout is unknown {reason}", "timeout unknown", "timeout ?")
         allowed = [column in columns for column in range(surface.axis.width)]
         y = self._to_label_y(timeout_ns or self._scale_ns)
-        _annotate(surface, y, allowed, labels, self._tone if timeout_ns else Tone.DIM)
+        return _annotate(surface, y, allowed, labels, self._tone if timeout_ns else Tone.DIM)
 
     def _list_labels_with_nodes(self, timeout_ns: int, column: int) -> tuple[str, ...]:
         """Return the labels for one of several token timeouts. They include the longest timeout if it isn't drawn."""
