@@ -9,6 +9,7 @@ from tests.sim.runs import seconds
 from totemviz.analysis.causal_chain import explain_event
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.trace import events as ev
 from totemviz.units import MS, US, Duration
 
 START, LATER = seconds(3), seconds(4)
@@ -101,7 +102,7 @@ CONFIG, MOVED_CONFIG = "nodes/pve2/qemu-server/120.conf", "nodes/pve1/qemu-serve
 )
 def test_an_ha_error_is_traced_to_the_removal_of_the_guests_configuration(action, card):
     history = simulate(41, action, ha=HaSpec((2,)))
-    assert list_arrows(history) == [card, f"{card} > VM 120 HA error state"]
+    assert list_arrows(history) == [card, f"{card} > B LRM can't find VM 120", f"{card} > VM 120 HA error state"]
     for state in ("migrate", "error"):
         change = next(event for event in history.timeline if getattr(event.body, "new", "") == state)
         assert history.data.graph.trace_back(change.id)[-1][0].id == history.steps[0].event_id
@@ -122,7 +123,8 @@ def test_a_migration_is_not_traced_to_the_first_start_or_to_a_restored_configura
     away = do.RenameFile(at=seconds(12), node=1, path=CONFIG, to=MOVED_CONFIG)
     history = simulate(19, away, do.RenameFile(at=seconds(17.9), node=1, path=MOVED_CONFIG, to=CONFIG), ha=HaSpec((2,)))
     request = next(event for event in history.timeline if getattr(event.body, "new", "") == "migrate")
-    assert [cause.event_id for cause in history.data.graph.find_causes(request)] == [request.cause]
+    missed = next(event for event in history.timeline if isinstance(event.body, ev.GuestNotFound))
+    assert [cause.event_id for cause in history.data.graph.find_causes(request)] == [missed.id, request.cause]
 
 
 def test_the_deletion_of_another_file_has_no_action_card():

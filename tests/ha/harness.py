@@ -54,6 +54,9 @@ class HarnessProcess:
             self._dropped.add(text)
         self._world.log(level, self.now_s, f"{self.name}/{self.kind}", text)
 
+    def report_missing_guest(self, sid: str) -> None:
+        pass
+
     def report_ignored_command(self, command: str, reason: str) -> None:
         pass
 

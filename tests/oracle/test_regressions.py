@@ -614,3 +614,12 @@ def test_views_match_a_command_that_is_discarded_during_a_migration() -> None:
 def test_views_match_ha_that_does_not_fence(duration_s: int, first: str, second: str) -> None:
     run = make_run(duration_s, (5, "Run any", 1, f"action={first}"), (40, "Run any", 1, f"action={second}"))
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
+def test_views_match_a_guest_that_its_new_node_does_not_find() -> None:
+    migrate, stall = "action=migrate_guest vmid=120 target=5", "action=stall_disk duration=35s"
+    run = make_run(70, (13, "Run any", 2, migrate), (18, "Run any", 5, stall), nodes=5, seed=4660)
+    *_, sample = take_samples(run)
+    assert sample.list_events(ev.GuestNotFound)
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []

@@ -566,3 +566,10 @@ def test_a_timeout_after_a_freeze_is_not_dated_by_that_of_another_node() -> None
     session = simulate(50, *faults, nodes=5, seed=31)
     steps = (step for step in index_world(session.world).steps if step.kind == "token_timeout")
     assert [step.detail for step in steps if 24 * SECOND < step.time_ns < 49 * SECOND] == ["on C"]
+
+
+def test_a_move_after_a_failed_start_is_not_blamed_on_the_earlier_migration() -> None:
+    faults = "migrate_guest node=2 vmid=120 target=5 at=13s", "stall_disk node=5 duration=35s at=18s"
+    arrows = list_arrows(index_world(simulate(70, *faults, nodes=5, seed=4660).world))
+    assert "E pmxcfs blocked > E LRM can't find VM 120" in arrows
+    assert [arrow for arrow in arrows if arrow.endswith("to B")] == ["E LRM can't find VM 120 > VM 120 migrated to B"]

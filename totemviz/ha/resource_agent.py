@@ -53,6 +53,8 @@ def _execute(host: DaemonProcessApi, command: ServiceCommand, resource: HaResour
         return AgentExitCode.SUCCESS
     if resource.node != host.name:
         host.log("err", f"service '{sid}' not on this node")
+        if state == "started":
+            host.report_missing_guest(sid)
         return AgentExitCode.WRONG_NODE
     is_running: bool = yield GuestOperationCall("running", sid)
     if state == "started":

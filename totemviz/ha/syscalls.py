@@ -57,6 +57,9 @@ class DaemonProcessApi(Protocol):
     def report_ignored_command(self, command: str, reason: str) -> None:
         """Tell the simulator that the HA master has ignored a command. For the arguments, see `HaCommandIgnored`."""
 
+    def report_missing_guest(self, sid: str) -> None:
+        """Tell the simulator that the LRM was to run the guest `sid`, but didn't find it on its node."""
+
     def notify(self, subject: str) -> None:
         """Send a notification to the administrator, which is an email by default."""
 

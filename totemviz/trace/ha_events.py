@@ -138,6 +138,15 @@ class GuestStartFailed(Observation, frozen=True, gc=False, tag="guest_start_fail
     guest: str
 
 
+class GuestNotFound(Observation, frozen=True, gc=False, tag="guest_not_found"):
+    """The LRM on this node was to run a guest, but didn't see its configuration file here, and reported a failure.
+
+    `guest` is the HA service ID, such as `vm:100`. The guest might be running on this node anyway.
+    """
+
+    guest: str
+
+
 class GuestCopyChanged(Observation, frozen=True, gc=False, tag="guest_copy_changed"):
     """A manual migration started or stopped copying a guest from this node to another node.
 

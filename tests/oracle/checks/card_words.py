@@ -414,6 +414,7 @@ REPORTS: dict[str, Reporter] = {
     ],
     "GUESTS migration failure noticed": list_failed_migrations,
     "GUESTS start fails on NODES": reported(ev.GuestStartFailed),
+    "NODES LRM can't find GUESTS": reported(ev.GuestNotFound),
     "GUESTS crashed on NODES": reported(ev.GuestStopped, lambda body, _: body.reason == "crashed"),
     "command fails on NODES": reported(ev.ToolAnswered, lambda body, _: body.answer != "OK"),
     "HA master ignores the command": reported(ev.HaCommandIgnored),

@@ -26,7 +26,7 @@ from totemviz.units import SECOND
 
 _EXIT_EVENTS = (ev.ProcessKilled, pmxcfs.PmxcfsExited, corosync.DaemonExited)
 
-_GUEST_FAILURES = (ev.GuestStopped, ev.GuestStartFailed)
+_GUEST_FAILURES = (ev.GuestStopped, ev.GuestStartFailed, ev.GuestNotFound)
 
 _NODE_COMMAND = ("ha_manager", "")
 """The index key of the `ha-manager` commands that name no guest, such as those for maintenance mode."""
@@ -409,6 +409,8 @@ class HaRules(MembershipRules, WriteRules):
             return Cause(failure, "the guest can't start on its node")
         if body.old == "started" and (removal := self._find_removal_of_config(event, body.name)):
             return removal
+        if (missed := self._find_previous(ev.GuestNotFound, body.name, event)) > previous:
+            return Cause(missed, "the HA master reads the result")
         change = self._find_latest(ev.HaStateChanged, [AVAILABILITY_KEY], event, HA_DELAY_NS)
         # At the cluster's first start, the nodes come online before the HA master knows any guest.
         is_relevant = change >= 0 and self._find_previous(ev.HaStateChanged, body.name, self.timeline[change]) >= 0
@@ -487,6 +489,17 @@ class HaRules(MembershipRules, WriteRules):
     def _why_guest_start_failed(self, event: Event, body: ev.GuestStartFailed) -> Cause:
         """Attribute a failed start to the HA master's decision, or to the stop that the guest's node detected."""
         return Cause(self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.guest, event), "so HA starts it")
+
+    def _why_guest_not_found(self, event: Event, body: ev.GuestNotFound) -> Cause:
+        """Attribute a missing guest to the removal of its configuration, or to a block that has delayed its arrival."""
+        if removal := self._find_removal_of_config(event, body.guest):
+            return removal
+        request = self._find_previous(ev.HaStateChanged, body.guest, event)
+        placed = self._find_previous(ev.GuestStarted, body.guest, event)
+        blocked = self._find_ongoing_block("pmxcfs", event.node, self.timeline[request]) if request >= 0 else -1
+        if 0 <= blocked < placed:
+            return Cause(blocked, "its view of /etc/pve is outdated")
+        return Cause(request, "so HA starts it")
 
     def _why_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Cause:
         """Attribute a failed migration to a failure of its target since the request, or to its lack of quorum."""

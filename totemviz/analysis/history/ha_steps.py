@@ -33,6 +33,7 @@ class HaSteps:
             ev.HaStateChanged: self._on_ha_state_changed,
             ev.GuestStarted: self._on_guest_started,
             ev.GuestStartFailed: self._on_guest_start_failed,
+            ev.GuestNotFound: self._on_guest_not_found,
             ev.GuestMigrationFailed: self._on_migration_failed,
             ev.GuestStopped: self._on_guest_stopped,
         }
@@ -120,6 +121,9 @@ class HaSteps:
 
     def _on_guest_start_failed(self, event: ev.Event, body: ev.GuestStartFailed) -> None:
         self._chain.add_on_node("guest_start_failed", event).add_guest(event, body.guest)
+
+    def _on_guest_not_found(self, event: ev.Event, body: ev.GuestNotFound) -> None:
+        self._chain.add_on_node("guest_not_found", event).add_guest(event, body.guest)
 
     def _on_migration_failed(self, event: ev.Event, body: ev.GuestMigrationFailed) -> None:
         """Add a step whose causes are the fault on the target and whatever began the migration."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 from totemviz.ha import syscalls
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.totem.effects import Log, LogLevel
-from totemviz.trace.events import EventId, HaCommandIgnored
+from totemviz.trace.events import EventId, GuestNotFound, HaCommandIgnored
 
 if TYPE_CHECKING:
     from totemviz.ha.daemon_base import HaDaemon
@@ -98,6 +98,10 @@ class HaProcess:
     def report_ignored_command(self, command: str, reason: str) -> None:
         """Record that the HA master has ignored a command. For the arguments, see `HaCommandIgnored`."""
         self._processes.record(self.last_event, HaCommandIgnored(command, reason))
+
+    def report_missing_guest(self, sid: str) -> None:
+        """Record that the LRM was to run the guest `sid`, but didn't find it on its node."""
+        self._processes.record(self.last_event, GuestNotFound(sid))
 
     def notify(self, subject: str) -> None:
         """Ignore a notification, because email isn't simulated."""
