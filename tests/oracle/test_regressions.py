@@ -617,6 +617,13 @@ def test_views_match_ha_that_does_not_fence(duration_s: int, first: str, second:
 
 
 @pytest.mark.slow
+def test_views_match_a_creation_that_waits_for_a_storage_lock() -> None:
+    create = "action=create_guest storage=ceph vmid="
+    run = make_run(55, (5, "Run any", 2, f"{create}305 duration=15s"), (7, "Run any", 3, f"{create}306"))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
 def test_views_match_a_guest_that_its_new_node_does_not_find() -> None:
     migrate, stall = "action=migrate_guest vmid=120 target=5", "action=stall_disk duration=35s"
     run = make_run(70, (13, "Run any", 2, migrate), (18, "Run any", 5, stall), nodes=5, seed=4660)

@@ -573,3 +573,21 @@ def test_a_move_after_a_failed_start_is_not_blamed_on_the_earlier_migration() ->
     arrows = list_arrows(index_world(simulate(70, *faults, nodes=5, seed=4660).world))
     assert "E pmxcfs blocked > E LRM can't find VM 120" in arrows
     assert [arrow for arrow in arrows if arrow.endswith("to B")] == ["E LRM can't find VM 120 > VM 120 migrated to B"]
+
+
+def test_a_creation_that_waits_for_a_storage_lock_shows_no_ok() -> None:
+    first = "create_guest node=2 vmid=305 storage=ceph duration=8s at=9s"
+    session = simulate(10, first, "create_guest node=3 vmid=306 storage=ceph at=11s")
+    assert "VMID reserved" in read_cluster(session)
+    session.advance(6 * SECOND)
+    assert "waits for the storage lock" in read_cluster(session)
+    assert "✓ OK" not in read_cluster(session)
+    session.advance(3 * SECOND)
+    assert "storage lock" not in read_cluster(session)
+
+
+def test_the_cleanup_after_a_lock_timeout_shows_no_ok() -> None:
+    first = "create_guest node=2 vmid=305 storage=ceph duration=18s at=9s"
+    picture = read_cluster(simulate(22, first, "create_guest node=3 vmid=306 storage=ceph at=11s"))
+    assert "VMID released" in picture
+    assert "✓ OK" not in picture

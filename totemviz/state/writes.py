@@ -19,6 +19,9 @@ from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
+_RESERVED_CONFIG = b"lock: create\n"
+_STORAGE_LOCK_PREFIX = "priv/lock/storage-"
+
 REMOVING_OPERATIONS = ("delete", "rename")
 """The operations after which the path no longer exists."""
 
@@ -93,6 +96,8 @@ class WriteProgress(msgspec.Struct):
         result: The result, which is negative for an error number, or None if the call hasn't returned.
         changes: The operations so far, in order.
         content: The start of the bytes to write, or b"" if they aren't known in advance.
+        awaited_lock: The path of the storage lock that the command has been waiting for since this write, or "".
+        follows_reservation: Whether the previous write on the node reserved the VMID that `path` stands for.
     """
 
     write: int
@@ -104,6 +109,13 @@ class WriteProgress(msgspec.Struct):
     result: int | None = None
     changes: list[FileOperationProgress] = []
     content: bytes = b""
+    awaited_lock: str = ""
+    follows_reservation: bool = False
+
+    @property
+    def is_reservation(self) -> bool:
+        """Whether the write only reserves a VMID, which is the first step in creating a guest."""
+        return self.content == _RESERVED_CONFIG
 
     @property
     def failed(self) -> bool:
@@ -257,15 +269,26 @@ class WriteTracker:
         """Start tracking a write. Writes by HA, which have negative numbers, are ignored."""
         if body.write > 0:
             write = WriteProgress(body.write, event.node, body.path, body.size, event.time_ns, content=body.content)
+            previous = self._find_reservation(event.node)
+            write.follows_reservation = previous is not None and previous.path == body.path and not previous.failed
             self.writes[body.write] = write
             self._unshared_writes.add(body.write)
 
+    def _find_reservation(self, nodeid: int) -> WriteProgress | None:
+        """Return the latest write on a node if it reserves a VMID, and otherwise None."""
+        latest = next((write for write in reversed(self.writes.values()) if write.node == nodeid), None)
+        return latest if latest is not None and latest.is_reservation else None
+
     def on_system_call_made(self, event: ev.Event, body: ev.SystemCallMade) -> None:
-        """Add a client's system call to its write as a new operation. Calls that belong to HA's writes are ignored."""
+        """Add a client's system call to its write as a new operation, or record that it waits for a storage lock."""
         if body.write > 0:
             changes = self._get_mutable_write(body.write).changes
             self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)
             changes.append(FileOperationProgress(body.call_id, body.operation, body.path))
+        elif body.path.startswith(_STORAGE_LOCK_PREFIX) and body.operation != "delete":
+            latest = self._find_reservation(event.node)
+            if latest is not None:  # A waiting command sets the mtime to test for expiry.
+                self._get_mutable_write(latest.write).awaited_lock = body.path if body.operation == "mtime" else ""
 
     def on_fuse_called(self, event: ev.Event, body: pmxcfs.FuseCalled) -> None:
         """Rename a tracked `write` operation to `truncate` if pmxcfs received it without data. Ignore other calls."""

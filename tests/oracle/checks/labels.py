@@ -13,6 +13,7 @@ from tests.oracle.checks import data
 from tests.oracle.checks.ring_sentences import Span, can_reach, expires_in, list_active_links
 from tests.oracle.sample import Sample, also_mid_step
 from totemviz.pmxcfs.effects import ChangeApplied
+from totemviz.sim.host.pve_commands import acquire_lock
 from totemviz.sim.interventions import SkewClock
 from totemviz.state.writes import REMOVING_OPERATIONS, WriteProgress, WriteStage
 from totemviz.totem.effects import TotemTimer
@@ -199,6 +200,17 @@ def has_result(shown: Shown, *, succeeded: bool) -> bool:
     number, events = find_client_write(shown).write, shown.sample.list_events(WriteFinished)
     finished = next((event.body for event in reversed(events) if event.body.write == number), None)
     return finished is not None and (finished.result is not None and finished.result >= 0) == succeeded
+
+
+def awaits_lock(shown: Shown) -> bool:
+    """Return whether a command on the label's node is inside `acquire_lock`."""
+    for client in shown.node.world.clients._running:
+        program: Any = client.program if client.node == shown.node.nodeid and not client.by_daemon else None
+        while program is not None:
+            if program.gi_code is acquire_lock.__code__:
+                return True
+            program = program.gi_yieldfrom
+    return False
 
 
 def names_own_write(shown: Shown) -> bool:
@@ -431,6 +443,13 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "client_ok": lambda shown: (
         shown.node.is_powered and has_result(shown, succeeded=True) and names_no_other_file(shown)
     ),
+    "client_reserved": lambda shown: (
+        has_result(shown, succeeded=True) and find_client_write(shown).content == b"lock: create\n"
+    ),
+    "client_released": lambda shown: (
+        has_result(shown, succeeded=True) and shown.node.host.processes.read_file(find_client_write(shown).path) is None
+    ),
+    "client_awaits_lock": awaits_lock,
     "client_failed": lambda shown: has_result(shown, succeeded=False),
     "write_failed": has_failed,
     "fuse_reply": lambda shown: has_result(shown, succeeded=True) or has_result(shown, succeeded=False),

@@ -125,6 +125,15 @@ def _format_guests(guests: list[GuestSnapshot]) -> tuple[str, str]:
     return long, " ".join(f"{mark}{guest.vmid}" for mark, guest in marked)
 
 
+def _label_creation(write: WriteProgress) -> Label | None:
+    """Return the label for a successful write whose OK would wrongly suggest that a guest has been created, or None."""
+    if write.awaited_lock:
+        return create_label("client_awaits_lock", Tone.DATA, "waits for the storage lock", "waits for lock", "waits")
+    if write.follows_reservation and write.operation == "delete":
+        return create_label("client_released", Tone.DIM, "VMID released", "released")
+    return create_label("client_reserved", Tone.DIM, "VMID reserved", "reserved") if write.is_reservation else None
+
+
 class HostLabels:
     """Creates the Cluster view's labels for one node's guests, watchdog, HA lock, client, pmxcfs, and disk.
 
@@ -175,7 +184,8 @@ class HostLabels:
             return write  # The OK stays, because it is what makes the loss remarkable.
         if write.started_ns < self._node.booted_ns:
             return None
-        return write if write is self._write or not 0 <= write.finished_ns < self._now_ns - RESULT_VISIBLE_NS else None
+        is_over = 0 <= write.finished_ns < self._now_ns - RESULT_VISIBLE_NS and not write.awaited_lock
+        return write if write is self._write or not is_over else None
 
     @cached_property
     def _applied_change(self) -> FileOperationProgress | None:
@@ -363,6 +373,8 @@ class HostLabels:
             return LayerLabels(
                 create_label("client_failed", Tone.PROBLEM, f"✕ {error}", "✕ failed", solid=is_new), file
             )
+        if creation := _label_creation(write):
+            return LayerLabels(creation)
         is_outdated = self._threat or not can_write(self._node, self._now_ns)
         if is_outdated and not is_new:  # A green OK would suggest that another write would succeed too.
             age = format_seconds(self._now_ns - write.finished_ns)
