@@ -591,7 +591,14 @@ SENTENCES: dict[str, Callable[..., object]] = {
         sample.is_mid_step or find_stage_node(sample).has_queued_messages or not find_stage_node(sample).is_operational
     ),
     r"The \w+ isn't on any disk yet": lambda sample: not all(list_durable(sample)),
-    "The .* is now safe on every node": lambda sample: all(list_durable(sample)),
+    "The .* from @ is now safe on every node": lambda sample, named: (
+        all(list_durable(sample))
+        and any(
+            (event.node, event.body.write) == (named[0].nodeid, sample.state.write_step.write)
+            for event in sample.list_events(ev.WriteStarted)
+        )
+    ),
+    r"The \w+ is now safe on every node": lambda sample: all(list_durable(sample)),
     ".* on @ stays in RAM until Linux flushes it within #": is_flushed_in_time,
     "The name is already in use": was_name_in_use,
     "The write reached only a temporary file, so it didn't change (.*)": data.ended_before_rename,

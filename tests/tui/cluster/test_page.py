@@ -25,7 +25,7 @@ async def test_write_in_the_sandbox_is_visible_at_once_and_ends_with_a_safe_head
         assert any("110.conf" in line for line in user.lines[4:]), "the card names the file"
         assert "durable" in user.text
         await user.press(*["right"] * 33)
-        assert "The write to 110.conf is now safe on every node." in user.text
+        assert "The write to 110.conf from A is now safe on every node." in user.text
         assert [node.value.wordings[0] for node in user.simulator.views.current.cluster.scene.nodes.values()] == [
             "memory: 4096"
         ] * 3
