@@ -599,3 +599,9 @@ def test_a_safe_write_is_told_apart_from_a_lost_write_to_the_same_name() -> None
         *("write node=1 content=memory:111 count=3 at=28s", "heal at=40s"),
     )
     assert "100.conf from A is now safe" in read_headline(simulate(60, *faults, ha=False, seed=4658))
+
+
+@pytest.mark.parametrize(("added_s", "kept"), [(11, "pve2 pve3 pve4 pve5"), (40, "pve2 pve3 pve4")])
+def test_an_added_node_has_kept_quorum_only_if_it_joined_before_the_fault(added_s: int, kept: str) -> None:
+    session = simulate(60, f"add_node at={added_s}s", "power_loss node=1 at=30s", nodes=4, ha=False)
+    assert build_outcome(session).kept_quorum == tuple(kept.split())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from itertools import groupby, pairwise
+from itertools import groupby, pairwise, takewhile
 from operator import attrgetter
 from statistics import median_low
 
@@ -89,7 +89,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
             count.
         left: The nodes that left the membership with a leave message at some time, and were never removed.
         restarted: The nodes on which corosync stopped at some time, and is running again at the end.
-        kept_quorum: The original nodes that have had quorum without interruption since they first got it.
+        kept_quorum: The nodes that have had quorum without interruption since they first got it. An added node counts
+            only if it got quorum before any node lost it or left.
         without_quorum_s: The total time that a node was running without quorum, for each node that lost it.
         partitions: The members of each membership at the end. There are several if the cluster is split.
         forming: The nodes that are still forming a membership or counting its votes at the end. Until they finish,
@@ -309,9 +310,11 @@ def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tu
 
 
 def _list_kept_quorum(quorum_changes: list[FactChange], session: Simulation) -> tuple[str, ...]:
-    """Return the original nodes that have quorum, and whose quorum lane has never changed from that."""
+    """Return the nodes that have quorum, and whose quorum lane has never changed from that, except late additions."""
     interrupted = {change.key.owner for change in quorum_changes if change.old_fact.status is Status.QUORATE}
-    kept = {node.nodeid for node in session.history.data.start.nodes} - interrupted
+    before = takewhile(lambda change: change.old_fact.status is not Status.QUORATE, quorum_changes)
+    early = {change.key.owner for change in before if change.fact.status is Status.QUORATE}
+    kept = {*early, *(node.nodeid for node in session.history.data.start.nodes)} - interrupted
     nodes = sorted(session.cursor.state.nodes.items())
     return tuple(node.info.name for nodeid, node in nodes if node.quorate and nodeid in kept)
 
