@@ -183,6 +183,8 @@ def _are_offline(judge: Judge, said: node_statements.NodesOffline) -> bool:
     ago_s = said.ago_ns / SECOND
     if said.cause == "out":
         return judge.each(said.nodes, "is removed", ago_s if ago_s >= 0 else judge.time_s)
+    if said.cause == "vanished":
+        return judge.each(said.nodes, "quorum no_quorum", ago_s + DETECTION_S if ago_s >= 0 else judge.time_s)
     if said.cause == "left_cleanly" and 0 < ago_s < 1:  # The words give this time in milliseconds.
         left_s = judge.time_s - ago_s
         if not all(judge.truth.holds(node, "leaves", left_s - 0.15, left_s + 0.15) for node in said.nodes):
@@ -236,6 +238,7 @@ CARDS: dict[str, Check] = {
     "joined": _all("joins"),
     "rejoined": _all("joins"),
     "formed_again": lambda judge, step: judge.any("installs"),
+    "node_vanished": _all("quorum no_quorum", DETECTION_S),
     "capture_gap": lambda judge, step: judge.any(f"{UNREACHABLE}, {PAUSED}", 1),
     "quorum_lost": _all("quorum no_quorum"),
     "quorum_regained": _all("quorum quorate"),

@@ -1,14 +1,17 @@
 """Tests that the capture of a single node neither claims more than its packets show, nor hides what it lacks."""
 
 import re
+import subprocess
+import sys
 from functools import cache
+from pathlib import Path
 
 import pytest
 
 from tests.diagnosis.incident.test_timeline_events import ROOT, list_arrows, open_files
 from tests.replay.recordings import DATA, KNET, TRACES, needs_lab_recordings
 from tests.replay.test_read_back import fold
-from tests.replay.test_shown_facts import draw_lanes
+from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.history import History
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.report import select_actionable
@@ -17,7 +20,8 @@ from totemviz.narration.headline import render_headline
 from totemviz.narration.statements.quorum import NodesWithoutQuorum, report_nodes_without_quorum
 from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.cluster_facts import read_qdevice
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import find_rings
 from totemviz.tui.views.sequence.rows import RowBuilder
 from totemviz.units import SECOND
@@ -120,3 +124,20 @@ def test_restarts_get_their_advice_once_and_are_not_called_exits() -> None:
     diagnosis = open_files(TRACES / "n-fast-restarts" / "pve3.pcap.gz").diagnosis
     assert len(select_actionable(diagnosis)) == 1
     assert "exited" not in summarize_incident(diagnosis)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cluster", ["--nodes 2 --qdevice", "--nodes 3"])
+def test_node_that_vanishes_without_quorum_does_not_seem_to_recover(cluster: str, tmp_path: Path) -> None:
+    path, faults = tmp_path / "run.pcap", ("partition nodes=1 at=11s", "power_loss node=1 at=40s")
+    arguments = ["run", *cluster.split(), "--headless", "--for", "55s", "--pcap", str(path)]
+    arguments += (f"--fault={fault}" for fault in faults)
+    subprocess.run([sys.executable, "-m", "totemviz", *arguments], check=True, capture_output=True, cwd=ROOT)
+    timeline = open_files(path).timeline
+    state = fold(timeline, 50 * SECOND)
+    assert "no longer shows node 1, which had no quorum" in render_headline(state, 50 * SECOND)
+    assert "no longer seen" in draw_lanes(timeline)
+    picture = draw_cluster(timeline, 50)
+    assert "last seen without quorum" in picture
+    assert "isolated" not in picture
+    assert read_qdevice(state, 50 * SECOND).status is Status.UNKNOWN

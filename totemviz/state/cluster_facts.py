@@ -139,6 +139,17 @@ def _is_forming(state: ClusterState, groups: list[RingGroup]) -> bool:
     return max(map(rank, groups))[1]
 
 
+def _read_captured_qdevice(state: ClusterState, voters: list[NodeSnapshot]) -> Fact:
+    """Return the fact about the QDevice in a capture, where a vote is known only while its node is in a membership."""
+    heard = [node for node in state.nodes.values() if node.state in RING_STATES]
+    # A vote loss that only a log shows has a different `qdevice_vote` value, and might have ended.
+    if missing := tuple(node.info.nodeid for node in heard if node in voters and node.qdevice_vote == "missing"):
+        return Fact(Status.VOTE_MISSING, missing)
+    if any(node.has_vanished for node in state.nodes.values()):
+        return UNKNOWN_FACT  # Otherwise, the node would seem to have regained the vote.
+    return Fact(Status.VOTES_FOR_ALL) if heard and all(node.qdevice_votes for node in heard) else UNKNOWN_FACT
+
+
 def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     """Return the fact about the QDevice's vote at the virtual time `now_ns`."""
     if state.qdevice is not None and not state.qdevice.powered:
@@ -147,12 +158,8 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     voters = [node for node in nodes if node.qdevice_votes or not node.is_starting(now_ns)]
     if not voters or state.is_from_logs:  # A log shows too few of the votes.
         return UNKNOWN_FACT
-    if not state.is_simulated:  # In a capture, a vote is known only while its node is in a membership.
-        heard = [node for node in state.nodes.values() if node.state in RING_STATES]
-        # A vote loss that only a log shows has a different `qdevice_vote` value, and might have ended.
-        if missing := tuple(node.info.nodeid for node in heard if node in voters and node.qdevice_vote == "missing"):
-            return Fact(Status.VOTE_MISSING, missing)
-        return Fact(Status.VOTES_FOR_ALL) if heard and all(node.qdevice_votes for node in heard) else UNKNOWN_FACT
+    if not state.is_simulated:
+        return _read_captured_qdevice(state, voters)
     # A node that has already given up on an unreachable QNetd host asks for each membership, but expects no answer.
     connected = state.nodes if state.qdevice is None else state.qdevice.nodes
     hopeful = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)

@@ -282,6 +282,8 @@ class NodeSnapshot(msgspec.Struct):
     """The value of `silence` when a failed NIC last came back. It is unknown whether that silence has lasted."""
     failed_nics: dict[str, str] = {}
     """The NICs that are `down` or `hung`, by name. Copies of the node share this dict too."""
+    vanished_ns: int = -1
+    """When a capture last lost sight of the node while it had no quorum, or -1. Use `has_vanished`."""
     silence: ev.NodeSilent | None = None
     """In a recording, the latest period in which the node wasn't heard. Use `get_silence`."""
     suspicion: ev.NodeSilent | None = None
@@ -373,6 +375,11 @@ class NodeSnapshot(msgspec.Struct):
     def is_missed_by_ha(self) -> bool:
         """Whether only the HA master's log shows that the node is missing, so that corosync might still be running."""
         return self.state == "SILENT" and self.state_text == "missed"
+
+    @property
+    def has_vanished(self) -> bool:
+        """Whether a capture last showed the node without quorum, and nothing has been known about it since."""
+        return not self.state and self.vanished_ns == self.state_since_ns >= 0
 
     def is_suspected(self, now_ns: int) -> bool:
         """Return whether the token might be stuck at this node, whose state hasn't changed since the delay began."""

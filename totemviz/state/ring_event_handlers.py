@@ -221,6 +221,8 @@ def on_capture_ended(state: ClusterData, event: ev.Event, body: ev.CaptureEnded)
     is_unseen_member = node.state == "OPERATIONAL" and node.last_token is None
     might_restart = node.state_text == LEFT_CLEANLY
     if node.state in ("GATHER", "COMMIT", "RECOVERY") or is_unseen_member or might_restart:
+        if node.quorate is False and body.is_unheard:
+            node.vanished_ns = event.time_ns
         outdated_facts.forget_membership(state, node, event.time_ns)
     node.forget_token()
     if not any(peer.state and not peer.get_silence(event.time_ns) for peer in state.nodes.values()):

@@ -161,7 +161,9 @@ def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
         return False
     # In a recording, a node that was removed and isn't heard from again might be offline.
     gone = (LEFT_CLEANLY,) if state.is_simulated else _DEPARTED
-    peers = (peer for peer in state.nodes.values() if peer is not node and peer.state_text not in gone)
+    peers = (
+        peer for peer in state.nodes.values() if not (peer is node or peer.state_text in gone or peer.has_vanished)
+    )
     running = (peer for peer in peers if peer.state != "DOWN" and not find_process_stall(peer, "corosync", now_ns))
     return any(not peer.is_booting and not peer.is_starting(now_ns) for peer in running)
 

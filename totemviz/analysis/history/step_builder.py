@@ -136,6 +136,7 @@ class StepBuilder:
             ev.NicChanged: self._on_nic_changed,
             ev.HostLinkChanged: self._on_knet_link_changed,
             ev.CaptureGap: self._on_capture_gap,
+            ev.CaptureEnded: self._on_capture_ended,
             ev.NodeSilent: self._on_node_silent,
             totem.MembershipInstalled: self._memberships.add_membership,
             QuorumChanged: self._on_quorum_changed,
@@ -430,6 +431,11 @@ class StepBuilder:
         if body.lasted_ns != ev.UNKNOWN:
             self._chain.close("capture_gap")
             self._chain.add_on_node("capture_gap", event, []).detail = format_duration(body.lasted_ns)
+
+    def _on_capture_ended(self, event: ev.Event, body: ev.CaptureEnded) -> None:
+        node = self._data.facts.state.nodes[event.node]
+        if node.has_vanished and node.vanished_ns == event.time_ns:  # Its lane would otherwise suggest a recovery.
+            self._chain.add_on_node("node_vanished", event, [])
 
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
         if body.is_logged_wait:

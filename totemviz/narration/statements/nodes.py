@@ -194,7 +194,7 @@ class NodesOffline(Statement, frozen=True):
         cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
             `reset` or `reset_on_hung_disk` (fenced), `rebooting` (as planned), `booting`, `boot_stalled`, `old_conf`
             (outdated corosync.conf), `bad_disk` (corosync can't write to the disk), `removed` (down, and no longer a
-            member), or `out` (removed for an unknown reason).
+            member), `out` (removed for an unknown reason), or `vanished` (last captured without quorum).
         ago_ns: How long ago the nodes went offline, or -1 if that happened at different times.
         is_powered_off: Whether the whole hosts are off, and not only corosync.
         has_token: Whether the token is in flight to the only node.
@@ -243,8 +243,8 @@ def _classify_unnoticed_exit(node: NodeSnapshot) -> str:
 
 def _classify_offline_node(state: ClusterState, node: NodeSnapshot, now_ns: int) -> str:
     """Return the `NodesOffline` cause for a node, or "" if it is online or the other nodes disagree about it."""
-    if node.is_booting:
-        return "booting"
+    if node.is_booting or node.has_vanished:
+        return "booting" if node.is_booting else "vanished"
     if node.state != "DOWN":
         return "" if node.state else {REMOVED: "out", LEFT_CLEANLY: "left_cleanly"}.get(node.state_text, "")
     if node.is_fenced:

@@ -201,12 +201,12 @@ class EventBuilder:
         while self._last_packets and (quiet_ns := self._last_packets[0][0] + MAX_UNSEEN_NS) < now_ns:
             if self._observers[node := self._last_packets.pop(0)[1]].can_fail_unnoticed:
                 self._observers[node].handle_gap()
-                self._end_capture(quiet_ns, node)
+                self._end_capture(quiet_ns, node, is_unheard=True)
         for node in [*self._alone_until_ns]:
             if (until_ns := self._alone_until_ns[node]) < now_ns:
                 del self._alone_until_ns[node]
                 if self._observers[node].is_alone:
-                    self.pending.add(max(until_ns, self._complete_until_ns), node, CaptureEnded())
+                    self.pending.add(max(until_ns, self._complete_until_ns), node, CaptureEnded(is_unheard=True))
         # A node keeps sending while it forms a membership. If it goes silent, it has failed or knet drops its messages.
         while self._forming_deadlines and self._forming_deadlines[0][0] < now_ns:
             until_ns, node = self._forming_deadlines.popleft()
@@ -218,14 +218,14 @@ class EventBuilder:
                 observer.forget_last_join()
                 self.pending.add(max(until_ns, self._complete_until_ns), node, CaptureEnded())
 
-    def _end_capture(self, time_ns: int, node: int) -> None:
+    def _end_capture(self, time_ns: int, node: int, *, is_unheard: bool = False) -> None:
         """Stop inferring token visits and memberships for a node that the captures lose sight of at a Unix time."""
         observer = self._observers[node]
         if not observer.is_captured:
             observer.handle_gap()
         observer.set_visibility(False, observer.last_heard_ns)
         self._quorum.captured_nodes.discard(node)
-        self.pending.add(max(time_ns, self._complete_until_ns), node, CaptureEnded())
+        self.pending.add(max(time_ns, self._complete_until_ns), node, CaptureEnded(is_unheard))
 
     def _get_fixed_sender(self, routes: Sequence[FlowRoute]) -> int:
         """Return a flow's sender if it never changes and the flow involves the capturing node.

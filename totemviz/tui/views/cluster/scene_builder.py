@@ -210,6 +210,8 @@ class _SceneBuilder:
             word = "isolated" if node.get_silence(self._now_ns) == "cut off" else "silent"
             word = "split off" if node.get_split_group(self._now_ns) else word
             return create_label("silent", Tone.PROBLEM, f"{word} (inferred)", f"≈ {word}")
+        if node.has_vanished:
+            return create_label("vanished", Tone.PROBLEM, "last seen without quorum", "no longer seen", "unseen")
         if node.state_text == LEFT_CLEANLY:
             return create_label("left", Tone.TEXT, "left the membership", "left")
         if (
