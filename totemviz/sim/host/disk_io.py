@@ -132,10 +132,15 @@ class HostStorage:
         resume = self._processes.block(process, cost_ns, reason, disk, cause, done)
         self._waiting[resume] = io
         if cost_ns is not None:
-            self._processes.scheduler.after(cost_ns, self._complete_wait, resume)
+            self._processes.scheduler.after(cost_ns, self._complete_wait, resume, self._processes.now_ns)
 
-    def _complete_wait(self, resume: Callable[[], None]) -> None:
-        if self._waiting.pop(resume, None) is not None:
+    def _complete_wait(self, resume: Callable[[], None], began_ns: int) -> None:
+        """End a wait, unless it began during a stall that another fault has prolonged."""
+        device, now_ns = self.disk.device, self._processes.now_ns
+        if device.is_unresponsive(now_ns) and device.silent_since_ns <= began_ns:
+            if not device.stuck:  # Otherwise, only a repair ends the wait.
+                self._processes.scheduler.at(device.stalled_until_ns, self._complete_wait, resume, began_ns)
+        elif self._waiting.pop(resume, None) is not None:
             resume()
 
     def _get_slowness_cause(self, default: EventId) -> EventId:
@@ -226,7 +231,7 @@ class HostStorage:
         for resume, io in self._waiting.items():
             cost_ns = disk.start_io(io, self._processes.now_ns)
             assert cost_ns is not None
-            self._processes.scheduler.after(cost_ns, self._complete_wait, resume)
+            self._processes.scheduler.after(cost_ns, self._complete_wait, resume, self._processes.now_ns)
 
     def power_off(self, rng: Random | None) -> None:
         """Drop pending I/O, and replace `disk` with a disk that holds only the content that was durable.
