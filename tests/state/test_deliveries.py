@@ -180,3 +180,10 @@ def test_files_with_the_same_content_in_an_older_version_are_not_the_same():
 def test_watched_line_shows_the_change_in_any_format(old, new, lines):
     line = choose_line("file", old, new, "memory")
     assert (line.select(old), line.select(new)) == lines
+
+
+def test_same_files_is_pending_while_an_online_node_has_no_pmxcfs():
+    kill = do.KillProcess(at=at(3), node=3, process="pmxcfs")
+    assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES] == (Status.PENDING, (3,))
+    state = Run(4, kill, do.CutPower(at=at(3.5), node=3)).state
+    assert check_guarantees(state)[Guarantee.SAME_FILES].status is Status.HOLDING

@@ -27,7 +27,8 @@ class Guarantee(StrEnum):
             it stays broken.
         SAME_FILES: All nodes on which pmxcfs is running have the same files. It is broken if members of one group
             differ and have nothing left to deliver or apply, or if two partitions differ and both have quorum. It
-            holds again after a repair. If only the metadata differs, it is pending.
+            holds again after a repair. It is pending if only the metadata differs, or if pmxcfs has exited on a node
+            that is still online.
         NOTHING_LOST: Every write for which the user got an OK is part of the files, or was overwritten by a later
             write. It is pending while a node lacks the write, and only offline or inquorate nodes have it.
         ONE_OWNER: No guest runs on two nodes. It is pending while HA takes a guest from a failed node. Once it is
@@ -84,6 +85,7 @@ def _check_files(state: ClusterData) -> Verdict:
     outliers = _find_outliers(state, sorted(replicas))
     if not outliers:  # A node that is behind can have the same contents, but in older versions.
         behind = _find_outliers(state, sorted(replicas), is_exact=True)
+        behind += tuple(nodeid for nodeid, node in state.nodes.items() if node.pmxcfs_exit and not node.is_powered_off)
         return Verdict(Status.PENDING, behind) if behind else _HOLDING
     if diverged := [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]:
         return Verdict(Status.BROKEN, tuple(diverged))

@@ -49,6 +49,14 @@ def have_same_files(sample: Sample, read: Callable[[TreeEntry], object] = lambda
     return len({frozenset((path, read(entry)) for path, entry in each.memdb.walk()) for each in running}) < 2
 
 
+def has_pmxcfs_exited(sample: Sample) -> bool:
+    """Return whether a node with power has no pmxcfs, although it has started one since its boot."""
+    events = sample.list_events(ev.NodeBooted, ev.ProcessStarted)
+    latest = {event.node: event.body for event in events if getattr(event.body, "process", "pmxcfs") == "pmxcfs"}
+    started = (sample.actual[nodeid] for nodeid, body in latest.items() if isinstance(body, ev.ProcessStarted))
+    return any(node.is_powered and node.host.pmxcfs is None for node in started)
+
+
 def has_skipped_recovery(sample: Sample) -> bool:
     """Return whether two members delivered different messages before they installed the same ring together.
 
@@ -71,7 +79,8 @@ def has_skipped_recovery(sample: Sample) -> bool:
 def check_guarantees_are_true(sample: Sample) -> Iterator[str]:
     statuses = {guarantee: verdict.status for guarantee, verdict in sample.scene.guarantees.items()}
     is_blocked = any(node.is_blocked("pmxcfs") for node in sample.actual.values())
-    if not is_blocked and (statuses[Guarantee.SAME_FILES] is Status.HOLDING) != have_same_files(sample):
+    is_holding = have_same_files(sample) and not has_pmxcfs_exited(sample)
+    if not is_blocked and (statuses[Guarantee.SAME_FILES] is Status.HOLDING) != is_holding:
         yield f"“same files” is {statuses[Guarantee.SAME_FILES]}"
     quorate = {node.ring.ring_id for node in sample.actual.values() if node.ring and True in node.quorum_verdicts}
     if statuses[Guarantee.SAME_FILES] is Status.BROKEN and len(quorate) < 2 and not has_skipped_recovery(sample):
