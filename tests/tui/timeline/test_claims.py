@@ -397,3 +397,11 @@ def test_a_small_picture_names_the_actions_whose_cards_are_folded():
     for height in range(12, 26):
         text = draw(history, width=80, height=height)
         assert "started" in text and "restored" in text, text
+
+
+def test_a_cause_is_named_by_number_only_if_the_screen_explains_that_number():
+    cuts = do.CutLinks(at=seconds(5), nodes=(1, 2)), do.CutLinks(at=seconds(17), nodes=(5,))
+    scene = show(simulate(90, *cuts, ha=HA, cluster=ClusterSpec(nodes=5)))
+    with_key, without_key = (get_text(draw_timeline(scene, 100, height).canvas) for height in (19, 12))
+    assert f"{re.search(r'([0-9]+) ▶    fenced', with_key)[1]} C watchdog expires" in with_key
+    assert "due to" not in without_key

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from itertools import accumulate, groupby
 from statistics import fmean
@@ -96,10 +97,10 @@ class StepCard:
         """Whether the step is something that the user or the scenario did."""
         return self.step.type.role is StepRole.ACTION
 
-    @property
-    def named_badges(self) -> str:
-        """The numbers of the causes that are written in front of the card instead of an arrow, such as `2,4`, or ""."""
-        return ",".join(cause.badge for cause in sorted(self.named_causes, key=lambda cause: cause.step.order))
+    def format_named_causes(self, hidden: Collection[IncidentStep] = ()) -> str:
+        """Return the numbers of `named_causes`, such as `2,4`, without those of the `hidden` steps."""
+        shown = (cause for cause in self.named_causes if cause.step not in hidden)
+        return ",".join(cause.badge for cause in sorted(shown, key=lambda cause: cause.step.order))
 
 
 def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_row: bool) -> list[StepCard]:
@@ -149,12 +150,20 @@ def make_shared_cards(surface: RunCanvas, panel: Panel) -> list[StepCard]:
     return [replace(_make_card(surface, panel, step, 1), is_gray=True) for step in shared]
 
 
+def list_needed_entries(cards: list[StepCard]) -> set[IncidentStep]:
+    """Return the folded steps that need an entry in the key: the user's actions, and the causes named by number."""
+    named = {cause.step for card in cards for cause in card.named_causes}
+    return {part.step for card in cards for part in card.folded if part.is_action or part.step in named}
+
+
 def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[StepCard]]:
     """Return the rows of the key, which lists the texts of the folded `cards` in at most `width` columns.
 
     Each entry has its column in `x`. If the entries need more than `max_rows` rows, the least important are left out.
-    The user's actions are left out last, because they are the causes of the other steps.
+    The user's actions are left out last, because they are the causes of the other steps. Next come the causes that a
+    card names by their numbers.
     """
+    needed = list_needed_entries(cards)
     entries = [replace(part) for card in cards for part in card.folded]
     while True:
         rows: list[list[StepCard]] = []
@@ -168,7 +177,7 @@ def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[S
             entry.x, x = x, x + entry.width + WIDE_GAP
         if len(rows) <= max_rows:
             return rows
-        entries.remove(min(entries, key=lambda entry: (entry.is_action, entry.step.type.weight)))
+        entries.remove(min(entries, key=lambda entry: (entry.is_action, entry.step in needed, entry.step.type.weight)))
 
 
 def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCard], list[StepCard]]:
@@ -241,7 +250,8 @@ def _measure_named_causes(card: StepCard, height: int) -> int:
     """
     if not card.named_causes:
         return 0
-    return len(f" │ due to {card.named_badges} ▶") if height == 1 else max(len(" due to "), len(card.named_badges) + 4)
+    badges = card.format_named_causes()
+    return len(f" │ due to {badges} ▶") if height == 1 else max(len(" due to "), len(badges) + 4)
 
 
 def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:

@@ -52,7 +52,7 @@ def _add_target(surface: RunCanvas, region: Region, card: StepCard) -> None:
     )
 
 
-def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[StepCard]) -> None:
+def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[StepCard], key: list[list[StepCard]]) -> None:
     """Draw the cards that show the steps of an incident, with arrows from each cause to its effects.
 
     Args:
@@ -60,10 +60,12 @@ def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[StepCard])
         top: The first canvas row of the cards. Arrows that pass over a card use the row above it.
         height: The rows of a card, as passed to `arrange_cards`.
         cards: The result of `arrange_cards`.
+        key: The result of `arrange_key`. A folded cause is named by its number only if the key explains that number.
     """
+    hidden = {part.step for card in cards for part in card.folded} - {entry.step for row in key for entry in row}
     for card in cards:
         _draw_card(surface, top, height, card)
-        _draw_named_causes(surface, top, height, card)
+        _draw_named_causes(surface, top, height, card, card.format_named_causes(hidden))
     for previous, card in pairwise(cards):
         if not card.named_causes:
             _draw_gap(surface, top, height, previous, card)
@@ -114,13 +116,13 @@ def _draw_card(surface: RunCanvas, top: int, height: int, card: StepCard) -> Non
     _put_badge(surface, x, top + 2 if height > 2 else top, card)
 
 
-def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard) -> None:
+def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard, badges: str) -> None:
     canvas, color = surface.canvas, _get_arrow_color(card)
-    if card.named_causes and height == 1:
-        canvas.put_right(card.x, top, f"│ due to {card.named_badges} ▶", color)
-    elif card.named_causes:
+    if badges and height == 1:
+        canvas.put_right(card.x, top, f"│ due to {badges} ▶", color)
+    elif badges:
         canvas.put_right(card.x - 1, top, "due to", color)
-        canvas.put_right(card.x - 1, top + 1, f"{card.named_badges} ▶", color)
+        canvas.put_right(card.x - 1, top + 1, f"{badges} ▶", color)
 
 
 def _leads_to_reset(previous: StepCard, card: StepCard) -> bool:

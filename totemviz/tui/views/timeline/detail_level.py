@@ -22,7 +22,7 @@ class DetailLevel:
         token_height: The rows of the token plot, or 0 to omit the plot.
         plot_height: The rows of each other plot.
         plot_count: The maximum number of plots other than that of the token.
-        show_folded_actions: If one of the user's actions is folded, add a row for such texts even without `key_height`.
+        show_folded_actions: If an action or a named cause is folded, add a row for it even without `key_height`.
         show_arrow_row: If an arrow must pass over a card, add a row for such arrows above the cards.
         show_membership: Show the membership and the QDevice if they have a problem. The other lanes below the plots
             (`show_guests` and `show_cluster`) also require this.

@@ -22,6 +22,7 @@ from totemviz.tui.views.timeline.card_layout import (
     is_time_inferred,
     is_time_latest,
     is_undated,
+    list_needed_entries,
     make_shared_cards,
 )
 from totemviz.tui.views.timeline.card_painter import draw_badge, draw_cards, draw_key
@@ -130,7 +131,7 @@ class PanelRenderer:
         key = self._measure_cards(detail)[0], self._measure_padding(detail) > 0, detail.key_height
         if key not in self._key_cache:
             cards = self._arrange_cards(detail)
-            rows = detail.key_height or int(any(part.is_action for card in cards for part in card.folded))
+            rows = detail.key_height or int(bool(list_needed_entries(cards)))
             self._key_cache[key] = arrange_key(cards, self.surface.canvas.width, rows) if rows else []
         return self._key_cache[key]
 
@@ -176,7 +177,7 @@ class PanelRenderer:
         if self._has_legend(detail):
             self._draw_legend(bottom - 1)
         draw_key(surface, top + 1, key)
-        draw_cards(surface, cards_top, card_height, cards)
+        draw_cards(surface, cards_top, card_height, cards, key)
         if surface.scene.is_compact and surface.scene.is_behind:  # In the full layout, the title shows this notice.
             surface.canvas.put_right(surface.canvas.width, top, f" {_READING_NOTICES[0]} ", Tone.HEAD, bold=True)
         connectors = self._draw_badges(cards, key)
