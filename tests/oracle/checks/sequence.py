@@ -182,18 +182,20 @@ def check_sequence_rows(sample: Sample) -> Iterator[str]:
 
 def find_false_rows(sample: Sample) -> Iterator[str]:
     """Check the arrows and the folds that the view has around the cursor."""
-    builder = SequenceDiagramView()._build_rows(RenderContext(sample.session, sample.now_ns))
-    if not builder.rows:
+    view = SequenceDiagramView()
+    view.detail = Detail.ALL_PACKETS
+    rows, next_id = view._build_rows(RenderContext(sample.session, sample.now_ns), is_far=False)
+    if not rows:
         return
-    events = sample.session.timeline.iter_range(builder.rows[0].event.id, builder.end)
+    events = sample.session.timeline.iter_range(rows[0].event.id, next_id)
     packets = {event.id: wire.decode(event.body.data) for event in events if isinstance(event.body, ev.DatagramSent)}
-    for row in builder.rows:
+    for row in rows:
         if row.kind is not RowKind.EVENT and not shows_packet(row, packets[row.event.id]):
             yield f"the label “{row.text}” at {row.event.time_ns} ns doesn't match {packets[row.event.id]}"
     writes = (event.body for event in sample.list_events(ev.WriteStarted) if event.body.write > 0)
     paths = {write.path.encode() for write in writes if "ha/" not in write.path}  # HA writes these files too.
-    ids, sent, end = [*packets], [*packets.values()], builder.end
-    for row in reversed(fold_rows(builder.rows, Detail.ESSENTIAL)):
+    ids, sent, end = [*packets], [*packets.values()], next_id
+    for row in reversed(fold_rows(rows, Detail.ESSENTIAL)):
         if row.kind is not RowKind.FOLD:
             end = row.event.id
             continue

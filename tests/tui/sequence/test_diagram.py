@@ -304,3 +304,9 @@ def test_only_the_resend_that_replaces_a_lost_token_looks_like_a_hop():
         ("A ignores C's resend.", Tone.DIM),
         ("A resends the token.", Tone.TOKEN),
     ]
+
+
+def test_an_idle_ring_leaves_room_for_the_drops_of_several_seconds_ago():
+    session = simulate(14, do.DropToken(at=at(8.2), count=3), nodes=5, ha=True)
+    lines = read_lines(draw(session, len(session.timeline) - 1, (100, 25)))
+    assert sum("✕" in line for line in lines) == 3

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Hashable
 
 from textual import events
@@ -12,13 +12,16 @@ from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.sequence.folding import Detail, fold_rows
 from totemviz.tui.views.sequence.painter import SequencePainter
-from totemviz.tui.views.sequence.rows import RowBuilder, RowKind
+from totemviz.tui.views.sequence.rows import Row, RowBuilder, RowKind
 from totemviz.tui.widgets.canvas_widget import CanvasWidget, Navigable
 from totemviz.tui.widgets.messages import SeekToEvent
 
 CHUNK_EVENTS = 1_000
 CHUNKS_BEFORE, CHUNKS_AFTER = 2, 1
 """The diagram is built from the chunk of events that contains the cursor, and this many chunks around it."""
+
+FAR_CHUNKS = 8
+"""If that leaves the screen partly empty, the diagram begins at least this many chunks earlier, at a multiple of it."""
 
 DETAIL_NOTICES = {
     Detail.ESSENTIAL: "Repeated laps are folded, and HA and status messages are hidden.",
@@ -47,37 +50,47 @@ class SequenceDiagramView(CanvasWidget, Navigable):
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
         self.detail = Detail.ESSENTIAL
-        self._builder: tuple[Hashable, RowBuilder] | None = None
+        self._builders: dict[bool, tuple[Hashable, RowBuilder]] = {}
         self._stops: list[int] = []
         self._current = 0
 
-    def _build_rows(self, context: RenderContext) -> RowBuilder:
-        """Build the rows around the cursor. They are kept while the cursor stays in its chunk, so stepping is cheap."""
+    def _build_rows(self, context: RenderContext, *, is_far: bool) -> tuple[list[Row], int]:
+        """Return the rows around the cursor, and the ID of the next event. The rows are kept, so stepping is cheap."""
         chunk = CHUNK_EVENTS + 4 * len(context.state.nodes) ** 2  # Each round of join messages grows quadratically.
         number = max(0, context.position) // chunk
-        key = context.timeline, number, chunk, context.event_filter
-        if self._builder is None or self._builder[0] != key:
-            start = context.session.cursor.fork(context.timeline, max(0, number - CHUNKS_BEFORE) * chunk - 1)
-            self._builder = key, RowBuilder(start.state)
-        builder = self._builder[1]
-        builder.add_events(context.timeline[builder.end : (number + 1 + CHUNKS_AFTER) * chunk], context.event_filter)
-        return builder
-
-    def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
-        canvas, builder = Canvas(width, height), self._build_rows(context)
-        rows = builder.rows
+        first = max(0, (number // FAR_CHUNKS - 1) * FAR_CHUNKS if is_far else number - CHUNKS_BEFORE)
+        key = context.timeline, first, chunk, context.event_filter
+        if is_far not in self._builders or self._builders[is_far][0] != key:
+            start = context.session.cursor.fork(context.timeline, first * chunk - 1)
+            self._builders[is_far] = key, RowBuilder(start.state)
+        builder, end = self._builders[is_far][1], (number + 1 + CHUNKS_AFTER) * chunk
+        builder.add_events(context.timeline[builder.end : end], context.event_filter)
+        rows = builder.rows[: bisect_left(builder.rows, end, key=lambda row: row.event.id)]
         if self.detail is not Detail.ALL_PACKETS:
             rows = [row for row in rows if row.kind is not RowKind.CONTROL]
+        return rows, min(end, builder.end)
+
+    def _fold_rows(self, context: RenderContext, *, is_far: bool) -> tuple[list[Row], int, int]:
+        """Return the folded rows around the cursor, the index of the cursor's row, and the ID of the next event."""
+        rows, end = self._build_rows(context, is_far=is_far)
+        if not rows:
+            return [], 0, end
+        current_row = rows[max(0, bisect_right(rows, context.position, key=lambda row: row.event.id) - 1)]
+        rows = fold_rows(rows, self.detail, current_row)
+        return rows, rows.index(current_row), end
+
+    def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
+        canvas, visible = Canvas(width, height), max(1, height - 1)
+        rows, current, end = self._fold_rows(context, is_far=False)
+        if len(rows) < visible and context.position >= (CHUNKS_BEFORE + 1) * CHUNK_EVENTS:
+            rows, current, end = self._fold_rows(context, is_far=True)
         if not rows or not context.nodes:
             self._stops = []
             text = _NO_LOGGED_ROWS if context.state.is_from_logs else "There are no events yet."
             canvas.put(1, 0, text if context.event_filter is None else "No nearby event matches the filter.", Tone.DIM)
             return canvas
-        current_row = rows[max(0, bisect_right(rows, context.position, key=lambda row: row.event.id) - 1)]
-        rows = fold_rows(rows, self.detail, current_row)
-        current, visible = rows.index(current_row), max(1, height - 1)
         top = max(0, min(current - visible * 2 // 3, len(rows) - visible))
-        next_ids = [*(row.event.id for row in rows[top + 1 : top + visible + 1]), builder.end]
+        next_ids = [*(row.event.id for row in rows[top + 1 : top + visible + 1]), end]
         rows = rows[top : top + visible]
         self._stops = [max(row.event.id, next_id - 1) for row, next_id in zip(rows, next_ids, strict=False)]
         self._current = current - top
