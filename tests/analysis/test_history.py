@@ -43,8 +43,8 @@ STORIES = {
         A B C watchdog expires > A B C fenced""",
     3: """C services killed
         C services killed > token lost
-        token lost > token timeout
         C services killed > C HA lock lost
+        token lost > token timeout
         token timeout > C removed
         C removed > write on A takes 5.58 s""",
     4: """links from C ≤ 10 ms delay

@@ -12,6 +12,7 @@ from totemviz.analysis.history import History
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace import events as ev
 
@@ -221,3 +222,37 @@ def test_a_node_that_starts_behind_cut_links_has_no_quorum_without_delay():
     history = simulate(13, *faults, do.StartNode(at=seconds(11), node=3))
     assert history.data.facts.state.nodes[3].is_starting(history.end_ns)
     assert get_label(history, 3, Component.QUORUM).startswith("no quorum")
+
+
+def test_a_lone_node_has_no_quorum_and_its_own_membership_from_its_start():
+    outage = (do.CutPower(at=seconds(3), node=node) for node in (1, 2, 3))
+    history = simulate(13, *outage, do.StartNode(at=seconds(5), node=3), do.StartNode(at=seconds(10.5), node=1))
+    step = history.data.chain.get_latest("quorum_lost")
+    assert step.time_ns == history.timeline[step.event_id].time_ns < seconds(7)
+    assert history.data.lanes[MEMBERSHIP_KEY].get_state(seconds(7)).labels[-1] == "1/3"
+
+
+def test_a_card_at_the_end_of_an_interrupted_startup_says_that_quorum_is_still_missing():
+    history = simulate(8, do.FailSwitch(at=seconds(0.105), duration=seconds(20)))
+    assert ("A B", "still no quorum") in map(history.describe, history.steps)
+
+
+def test_a_lost_lock_is_dated_to_the_first_failed_renewal():
+    history = simulate(24, do.KillProcess(at=seconds(9.9), node=2, process="pmxcfs"), ha=HA)
+    (loss,) = (event for event in history.timeline if event.body == ev.HaLockChanged("lost"))
+    assert history.data.chain.get_latest("lock_lost").time_ns == loss.time_ns
+    assert "B pmxcfs killed > B HA lock lost" in list_arrows(history)
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        do.StallDisk(at=seconds(20), node=1, duration=seconds(7)),
+        do.InjectDiskFault(at=seconds(20), node=1, fault="stuck"),
+    ],
+    ids=["stall", "hang"],
+)
+def test_a_process_stays_blocked_if_another_fault_prolongs_a_stall(fault: do.AnyIntervention):
+    history = simulate(29, do.StallDisk(at=seconds(5), node=1, duration=seconds(17)), fault, ha=HA)
+    resumed_s = [step.time_ns // seconds(1) for step in history.steps if step.kind == "resumed"]
+    assert resumed_s == ([27] if isinstance(fault, do.StallDisk) else [])

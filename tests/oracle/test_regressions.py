@@ -630,3 +630,11 @@ def test_views_match_a_guest_that_its_new_node_does_not_find() -> None:
     *_, sample = take_samples(run)
     assert sample.list_events(ev.GuestNotFound)
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
+def test_cards_have_the_times_of_a_lone_boot_and_of_a_failed_renewal() -> None:
+    kill = 6, "Run any", 1, "action=kill node=2 process=pmxcfs"
+    outage = ((22, "Cut the power to {node}", node) for node in (1, 2, 3))
+    run = make_run(33, kill, *outage, (24, "Start {node}", 3), (30, "Start {node}", 1))
+    assert [str(mismatch) for mismatch in find_mismatches(run, [check_card_words, check_guarantees_are_true])] == []

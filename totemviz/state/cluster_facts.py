@@ -96,7 +96,13 @@ def _keep_restarted_members(state: ClusterState, ring: RingGroup, now_ns: int) -
 
 
 def _is_starting(state: ClusterState, rings: list[RingGroup], missing: tuple[int, ...], now_ns: int) -> bool:
-    """Return whether the cluster is still starting. That ends early if it has quorum and a node is down."""
+    """Return whether the cluster is still starting.
+
+    That ends early if it has quorum and a node is down, or if all missing nodes are down and one is powered off.
+    """
+    absent = [state.nodes[nodeid] for nodeid in missing] if state.is_simulated and rings else []
+    if all(node.state == "DOWN" for node in absent) and any(node.is_powered_off for node in absent):
+        return False
     has_quorum = state.is_simulated and any(state.nodes[ring.witness].quorate for ring in rings)
     if has_quorum and any(state.nodes[nodeid].state == "DOWN" for nodeid in missing):
         return False

@@ -17,7 +17,6 @@ from totemviz.narration.formatting import RETRANSMIT_TIMEOUT, format_duration
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.files import StoredWrite
-from totemviz.state.node import MAX_STARTUP_NS
 from totemviz.totem import effects as totem
 from totemviz.totem.states import TOKEN_LOSS_REASONS
 from totemviz.trace import events as ev
@@ -39,11 +38,10 @@ _FIELDS = {
 
 
 class Report(NamedTuple):
-    """An occurrence of what a card says, and the nodes and guests that it affects. The card can be `late_ns` later."""
+    """An occurrence of what a card says, and the nodes and guests that it affects."""
 
     time_ns: int
     owners: tuple[int | str, ...]
-    late_ns: int = 0
 
 
 Reporter: TypeAlias = Callable[[Sample, re.Match[str]], list[Report]]
@@ -128,7 +126,7 @@ def list_membership_changes(select: Callable[[Any], set[int]]) -> Reporter:
 
 
 def list_quorum_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
-    """List the changes of quorum. A node that starts without quorum can get its card when its startup is over."""
+    """List the changes of quorum, including the first verdict of each corosync process."""
     is_gain, verdicts, reports = "quorate" in words[0], {}, []
     for event in sample.list_events(QuorumChanged, ev.ProcessStarted):
         if isinstance(event.body, ev.ProcessStarted):
@@ -136,8 +134,27 @@ def list_quorum_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
             continue
         before, verdicts[event.node] = verdicts.get(event.node), event.body.quorate
         if event.body.quorate == is_gain != before and (before is None or "at start" not in words[0]):
-            late_ns = MAX_STARTUP_NS if before is None and not is_gain else 0
-            reports.append(Report(event.time_ns, (event.node,), late_ns))
+            reports.append(Report(event.time_ns, (event.node,)))
+    return reports
+
+
+def list_startups_without_quorum(sample: Sample, _words: re.Match[str]) -> Iterator[Report]:
+    """Yield the nodes that had never been quorate at the time of each card about a lack of quorum."""
+    changes = sample.list_events(QuorumChanged)
+    for step in (step for step in sample.history.steps if step.kind == "quorum_lost"):
+        earlier = [event for event in changes if event.time_ns <= step.time_ns]
+        nodeids = {event.node for event in earlier} - {event.node for event in earlier if event.body.quorate}
+        yield Report(step.time_ns, tuple(nodeids))
+
+
+def list_lock_losses(sample: Sample, _words: re.Match[str]) -> list[Report]:
+    """List the first failed renewal before each change to `lost_agent_lock`, or that change if no renewal failed."""
+    reports, latest = [], {}
+    for event in sample.list_events(ev.HaLockChanged, ev.LrmStateChanged, ev.NodeBooted):
+        previous, latest[event.node] = latest.get(event.node), event
+        if getattr(event.body, "new", "") == "lost_agent_lock":
+            has_failed = previous is not None and previous.body == ev.HaLockChanged("lost")
+            reports.append(Report((previous if has_failed else event).time_ns, (event.node,)))
     return reports
 
 
@@ -373,6 +390,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES joined": list_first_memberships,
     "NODES (?:had )?rejoined": list_membership_changes(lambda body: set(body.members) if body.joined else set()),
     "NODES (?:no quorum|no quorum at start|quorate|was quorate)": list_quorum_changes,
+    "NODES still no quorum": lambda sample, words: [*list_startups_without_quorum(sample, words)],
     "QDevice rejects NODES": reported(ev.QdeviceVoted, lambda body, _: body.vote == "withheld"),
     "NODES QDevice lost": reported(ev.QdeviceVoted, lambda body, _: body.vote == "silent"),
     "write on NODES takes 2 s or more": reported(
@@ -390,7 +408,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES (?:HA lock regained|had its HA lock)": reported(
         ev.LrmStateChanged, lambda body, _: (body.old, body.new) == ("lost_agent_lock", "active")
     ),
-    "NODES HA lock lost": reported(ev.LrmStateChanged, lambda body, _: body.new == "lost_agent_lock"),
+    "NODES HA lock lost": list_lock_losses,
     "NODES watchdog warns": reported(ev.WatchdogWarned),
     "NODES watchdog expires": reported(ev.WatchdogExpired),
     "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),
@@ -551,7 +569,7 @@ def find_false_parts(sample: Sample, card: StepCard, first: StepCard, cursor_ns:
     nodes = parse_nodes(sample, named["nodes"]) or card.step.nodes if named.get("nodes") else ()
     for owner in [*nodes, *(card.step.guests if named.get("guests") else ())] or [None]:
         own = (report for report in reports if owner in (None, *report.owners))
-        times_ns = [report.time_ns for report in own if report.time_ns + report.late_ns >= start_ns]
+        times_ns = [report.time_ns for report in own if report.time_ns >= start_ns]
         if not times_ns or times_ns[0] > end_ns:
             yield f"didn't happen to {owner} then, but next at {times_ns[:1]}"
         elif len(reports if text.startswith("write on") else times_ns) < minimum:  # That counts the writes.
@@ -607,8 +625,8 @@ def check_order_of_cards(sample: Sample) -> Iterator[str]:
         _, reports = find_reports(sample, text) or (None, [])
         for node in step.nodes:
             own = (report for report in reports if node in report.owners)
-            first = next((report for report in own if report.time_ns + report.late_ns >= step.time_ns), None)
-            if first is None or first.late_ns:
+            first = next((report for report in own if report.time_ns >= step.time_ns), None)
+            if first is None:
                 continue
             previous_ns, previous = latest.get(node, (0, ""))
             if first.time_ns < previous_ns - SECOND:
@@ -617,9 +635,12 @@ def check_order_of_cards(sample: Sample) -> Iterator[str]:
 
 
 def list_setbacks(sample: Sample, verb: str) -> list[Report]:
-    """List the faults that undo the recovery of a card with a verb."""
+    """List the faults that undo the recovery of a card with a verb. A normal startup begins without quorum."""
+    if verb == "quorate":
+        starts = find_reports(sample, "A no quorum at start")[1]
+        return [report for report in find_reports(sample, "A no quorum")[1] if report not in starts]
     if verb != "rejoined":
-        return find_reports(sample, {"quorate": "A no quorum", "boots?": "A fenced"}[verb])[1]
+        return find_reports(sample, "A fenced")[1]
     failures = list_failures(sample)
     return [Report(time_ns, (*failed,)) for time_ns, members, failed in failures if is_majority(sample, members)]
 
@@ -635,5 +656,5 @@ def check_last_recovery(sample: Sample) -> Iterator[str]:
         for nodeid in set(card.step.nodes).difference(*(step.nodes for step in later)):
             recovered_ns = max(each.time_ns for each in find_reports(sample, text)[1] if nodeid in each.owners)
             for fault in list_setbacks(sample, verb):
-                if nodeid in fault.owners and recovered_ns < fault.time_ns and not fault.late_ns:
+                if nodeid in fault.owners and recovered_ns < fault.time_ns:
                     yield f"the last card of node {nodeid} is “{text}”, which was undone at {fault.time_ns} ns"

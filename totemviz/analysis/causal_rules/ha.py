@@ -64,13 +64,19 @@ class HaRules(MembershipRules, WriteRules):
         cause = self.timeline[event_id].cause if event_id >= 0 else -1
         return cause if cause >= 0 and isinstance(self.timeline[cause].body, ev.NodeFenced) else event_id
 
+    def _why_ha_lock_changed(self, event: Event, body: ev.HaLockChanged) -> Cause | None:
+        return self._find_loss_of_lock(event) if body.state == "lost" and self._is_simulated else None
+
     def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
-        """Attribute a lost HA lock to a daemon that has exited and hasn't recovered yet, or to a ring fault."""
         if (body.old, body.new) == ("wait_for_agent_lock", "active"):
             armed = self._find_arming(event, self._find_previous(ev.LrmStateChanged, event.node, event))
             return Cause(armed, "so") if armed >= 0 else None
         if body.new != "lost_agent_lock":
             return self._find_return_of_lock(event) if body.old == "lost_agent_lock" and body.new == "active" else None
+        return self._find_loss_of_lock(event)
+
+    def _find_loss_of_lock(self, event: Event) -> Cause | None:
+        """Attribute a lost HA lock to a daemon that has exited and hasn't recovered yet, or to a ring fault."""
         for daemon, exited in (("pmxcfs", pmxcfs.PmxcfsExited), ("corosync", corosync.DaemonExited)):
             ended = self._find_previous((ev.ProcessKilled, exited), (daemon, event.node), event)
             started = self._find_previous(ev.ProcessStarted, (daemon, event.node), event)

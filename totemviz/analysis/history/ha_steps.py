@@ -25,7 +25,10 @@ class HaSteps:
         self._data, self._chain = data, data.chain
         self._master = ev.UNKNOWN
         """The node that most recently became the HA master."""
+        self._failed_renewals: dict[int, ev.Event] = {}
+        """For each node whose LRM is still retrying, the event in which it lost its lock."""
         self.handlers: Handlers = {
+            ev.HaLockChanged: self._on_ha_lock_changed,
             ev.LrmStateChanged: self._on_lrm_state_changed,
             ev.WatchdogWarned: self._on_watchdog_warned,
             ev.WatchdogExpired: self._on_watchdog_expired,
@@ -38,9 +41,21 @@ class HaSteps:
             ev.GuestStopped: self._on_guest_stopped,
         }
 
+    def _on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:
+        if body.state == "lost":
+            self._failed_renewals[event.node] = event
+        else:
+            self._failed_renewals.pop(event.node, None)
+
     def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
+        """Add the loss or the return of a lock. A loss counts once the retries have failed, but keeps its own time."""
+        failure = self._failed_renewals.pop(event.node, event)
         if body.new == "lost_agent_lock":
-            self._chain.add_on_node("lock_lost", event)
+            failure = failure if self._data.is_simulation else event
+            # If the renewal itself makes pmxcfs fail, pmxcfs reports that only after it has answered.
+            explained = failure if self._chain.find_causes(failure, can_add=False) else event
+            step = self._chain.add("lock_lost", explained, [event.node], time_ns=failure.time_ns)
+            self._chain.by_event[event.id] = step
         elif (body.old, body.new) == ("lost_agent_lock", "active"):
             causes = find_recovery_causes(self._chain, event)
             loss = find_recurring_fault(self._data, "lock_lost", causes)

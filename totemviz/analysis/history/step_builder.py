@@ -204,16 +204,23 @@ class StepBuilder:
         return latest is not None and latest.kind == "finding:guest_failed"
 
     def _add_quorum_loss(self, node: int, event: ev.Event, *, had_quorum: bool) -> None:
-        """Add a step for a node without quorum. If a fault interrupts its startup, date it to the startup's end."""
-        is_interrupted = any(
+        """Add a step for a node without quorum.
+
+        If a fault interrupts the first startup of the cluster, the step says that the node still has no quorum at the
+        end of the startup. Otherwise, it would come before the fault and have no cause.
+        """
+        has_later_action = any(
             step.type.role is StepRole.ACTION and step.event_id > event.id for step in self._chain.steps
         )
-        time_ns = self._data.facts.state.nodes[node].startup_end_ns if is_interrupted else None
+        if has_later_action and not self._chain.find_causes(event, can_add=False):
+            end_ns = self._data.facts.state.nodes[node].startup_end_ns
+            self._chain.add("quorum_lost", event, [node], time_ns=end_ns).set_detail(event, "still no quorum")
+            return
         kinds = ("quorum_lost", "left", "removed") if self._data.is_simulation else ("quorum_lost",)
         was_lost_before = any(step.kind in kinds and node in step.nodes for step in self._chain.steps)
         is_at_start = was_lost_before and not had_quorum
         causes: list[IncidentStep] | None = [] if is_at_start and self._data.source is TimelineSource.LOG else None
-        step = self._chain.add("quorum_lost", event, [node], causes=causes, time_ns=time_ns)
+        step = self._chain.add("quorum_lost", event, [node], causes=causes)
         # Log lines within the same second can be out of order.
         step.causes = [cause for cause in step.causes if cause.kind != "rejoined"]
         step.set_detail(event, "no quorum at start" if is_at_start and self._data.is_simulation else "")
