@@ -466,6 +466,7 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         check_token_plot,
     ),
     "an arrow is too far from its bar": (make_random_run(185053)._replace(duration_s=98), check_drawn_lanes),
+    "a freeze is never stored": (make_random_run(196002)._replace(duration_s=116), check_ha_sentences_are_true),
     "a commit token times out during a start": (make_busy_run(185141), check_card_words),
     "a new master has lost its status": (make_random_run(185324)._replace(duration_s=180), check_ha_sentences_are_true),
     "a write is refused just after quorum is back": (make_busy_run(185326), check_causes),

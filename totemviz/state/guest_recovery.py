@@ -206,7 +206,9 @@ def _find_lasting_obstacle(
     state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]
 ) -> RecoveryObstacle | None:
     """Return an obstacle that doesn't depend on the locks or on the health of a particular node, or None."""
-    if guest.state not in _OBSTACLE_BY_HA_STATE and not any(_can_be_quorate(state, nodeid) for nodeid in state.nodes):
+    # A freeze isn't final, and is lost if the master was reset before the other nodes received its status.
+    is_final = guest.state in ("ignored", "error")
+    if not is_final and not any(_can_be_quorate(state, nodeid) for nodeid in state.nodes):
         return RecoveryObstacle.NO_QUORUM
     home = state.nodes[guest.home]
     is_lrm_back = home in members and home.lrm_state not in ("", "stopped") and not home.is_shutting_down
