@@ -114,3 +114,9 @@ def test_token_plot_names_the_earlier_value_under_which_a_timeout_occurred() -> 
     session = simulate(100, "partition nodes=3 at=10s", "add_node at=28s", "heal at=45s", seed=36)
     timeline = get_text(draw_timeline(show(index_world(session.world)), 100, 28).canvas)
     assert "token timeout 3.25 s, earlier 3.125 s" in timeline
+
+
+def test_headline_says_that_a_reelected_master_restarts_the_fence_delay() -> None:
+    faults = "fail_switch duration=85s at=14s", "kill node=2 process=pve-ha-lrm at=25s", "power_loss node=3 at=50s"
+    headline = read_headline(simulate(280, *faults, seed=4734))
+    assert "The HA master took over again, so it gives C another minute to return." in headline

@@ -202,6 +202,12 @@ def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int
     return now_ns - seen_ns if now_ns - seen_ns < FENCE_DELAY_S * SECOND else -1
 
 
+def was_master_reelected(state: ClusterState, since_ns: int, now_ns: int) -> bool:
+    """Return whether the HA master took over after the virtual time `since_ns`, and had been the master before."""
+    master = find_master(_find_quorate_partition(state, now_ns))
+    return master is not None and master.crm_since_ns > max(since_ns, master.first_master_ns)
+
+
 def _find_lasting_obstacle(
     state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]
 ) -> RecoveryObstacle | None:

@@ -42,6 +42,7 @@ _PLACEHOLDERS = {
 
 _FENCE_DELAY = "gives <nodes> a minute to return"
 _MISSING_MINUTE = r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> so far\))?"
+_SECOND_DELAY = "The HA master took over again, so it gives <nodes> another minute to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"
 
 
@@ -178,6 +179,13 @@ def is_in_fence_delay(claim: Claim) -> bool:
         counts_s = (crm.host.now_s - time_s for crm, time_s in seen_s if time_s is not None)
         return any(low_s <= count_s <= claim.seconds + 1 <= 60 for count_s in counts_s)
     return any(time_s is None or crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
+
+
+def has_reelected_master(claim: Claim) -> bool:
+    """Return whether the node that became the HA master last has done so before."""
+    changes = claim.sample.list_events(ev.HaStateChanged)
+    *earlier, latest = (event.node for event in changes if (event.body.subject, event.body.new) == ("crm", "master"))
+    return latest in earlier
 
 
 def has_new_master(claim: Claim) -> bool:
@@ -558,6 +566,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
     f"HA {_MISSING_MINUTE}": is_in_fence_delay,
     f"HA {_MISSING_MINUTE}{_AND_LOCKS}": lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh,
+    _SECOND_DELAY: lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim),
+    f"{_SECOND_DELAY}{_AND_LOCKS}": (
+        lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim) and claim.is_lock_fresh
+    ),
     f"The new HA master {_FENCE_DELAY}": lambda claim: is_in_fence_delay(claim) and has_new_master(claim),
     f"The new HA master {_FENCE_DELAY}{_AND_LOCKS}": (
         lambda claim: is_in_fence_delay(claim) and has_new_master(claim) and claim.is_lock_fresh

@@ -15,6 +15,7 @@ from totemviz.state.guest_recovery import (
     find_guest_wait,
     measure_fence_delay_ns,
     measure_lock_age_ns,
+    was_master_reelected,
 )
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -69,6 +70,7 @@ class GuestsWaiting(Statement, frozen=True):
         lock_ages_ns: The ages of the HA locks that the master waits for, if the downtime doesn't imply them.
         are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
         missing_ns: How much of `FENCE_DELAY` has passed for each node, or () if that isn't known for all of them.
+        is_reelected: Whether `FENCE_DELAY` has begun again, because a former master has taken over once more.
         unless: What could delay that.
     """
 
@@ -80,6 +82,7 @@ class GuestsWaiting(Statement, frozen=True):
     lock_ages_ns: tuple[int, ...] = ()
     are_locks_valid: bool = False
     missing_ns: tuple[int, ...] = ()
+    is_reelected: bool = False
     unless: Condition = Condition.MEMBERSHIP_CHANGES
 
 
@@ -187,7 +190,10 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         )
         are_all = len(names) == len(waits)
         missing_ns = _list_fence_delays(state, nodeids, now_ns) if obstacle is RecoveryObstacle.FENCE_DELAY else ()
-        yield GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid, missing_ns)
+        is_reelected = not missing_ns and was_master_reelected(state, state.guests[names[0]].down_since_ns, now_ns)
+        yield GuestsWaiting(
+            tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid, missing_ns, is_reelected
+        )
 
 
 def _list_fence_delays(state: ClusterState, nodeids: list[int], now_ns: int) -> tuple[int, ...]:
