@@ -333,6 +333,13 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
         check_sequence_notes,
     ),
     "a resent token adds no lap": (make_random_run(196007)._replace(duration_s=63, step_share=0), find_false_rows),
+    **{
+        f"no fold hides the end of {count} token drops among {nodes} nodes": (
+            make_run(9, (4, "Run any", 1, f"action=drop_token count={count}"), nodes=nodes)._replace(step_share=0),
+            find_false_rows,
+        )
+        for nodes, count in ((2, 5), (3, 7), (5, 11))
+    },
     "two rings have no common laps": (make_run(18, (5, "Isolate", 2))._replace(step_share=0), find_false_rows),
     "pvecm expected adds no votes to the QDevice": (
         make_run(8, (6, "Run pvecm", 2, "5"), nodes=2, has_qdevice=True),

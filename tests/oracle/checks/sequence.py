@@ -12,7 +12,7 @@ from tests.oracle.checks.details import parse_nodes
 from tests.oracle.sample import Sample, sometimes
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import wire
-from totemviz.totem.effects import StateEntered, TokenIgnored
+from totemviz.totem.effects import StateEntered, TokenIgnored, TokenReceived
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.sequence.folding import Detail, fold_rows
@@ -175,6 +175,30 @@ def is_fold_true(text: str, earlier: list[Any], hidden: list[Any], written_paths
     return False
 
 
+def find_token_results(events: list[ev.Event]) -> dict[int, str]:
+    """Return `lost` or `accepted` for the ID of each event that sent a token. An ignored token has no entry."""
+    arrivals = {event.id: event.body.sent for event in events if isinstance(event.body, ev.DatagramReceived)}
+    lost = {event.body.sent for event in events if isinstance(event.body, ev.DatagramDropped)} - {*arrivals.values()}
+    causes = (event.cause for event in events if isinstance(event.body, TokenReceived))
+    return dict.fromkeys(lost, "lost") | {arrivals[cause]: "accepted" for cause in causes if cause in arrivals}
+
+
+def find_hidden_token_news(packets: dict[int, Any], results: dict[int, str], shown: set[int]) -> Iterator[str]:
+    """Check that folds hide no resend that restores the ring, and no loss unless the attempt before was lost too."""
+    previous: dict[int, tuple[wire.Token, str | None]] = {}
+    for event_id, token in packets.items():
+        if not isinstance(token, wire.Token):
+            continue
+        (last_token, last_result), result = previous.get(token.nodeid, (None, None)), results.get(event_id)
+        previous[token.nodeid] = token, result
+        if event_id in shown:
+            continue
+        if result == "accepted" and token == last_token:
+            yield f"a fold hides event {event_id}, the resend that restores the ring"
+        elif result == "lost" and (last_token, last_result) != (token, "lost"):
+            yield f"a fold hides event {event_id}, a lost token"
+
+
 @sometimes(0.01)
 def check_sequence_rows(sample: Sample) -> Iterator[str]:
     return find_false_rows(sample)
@@ -187,7 +211,7 @@ def find_false_rows(sample: Sample) -> Iterator[str]:
     rows, next_id = view._build_rows(RenderContext(sample.session, sample.now_ns), is_far=False)
     if not rows:
         return
-    events = sample.session.timeline.iter_range(rows[0].event.id, next_id)
+    events = list(sample.session.timeline.iter_range(rows[0].event.id, next_id))
     packets = {event.id: wire.decode(event.body.data) for event in events if isinstance(event.body, ev.DatagramSent)}
     for row in rows:
         if row.kind is not RowKind.EVENT and not shows_packet(row, packets[row.event.id]):
@@ -195,7 +219,10 @@ def find_false_rows(sample: Sample) -> Iterator[str]:
     writes = (event.body for event in sample.list_events(ev.WriteStarted) if event.body.write > 0)
     paths = {write.path.encode() for write in writes if "ha/" not in write.path}  # HA writes these files too.
     ids, sent, end = [*packets], [*packets.values()], next_id
-    for row in reversed(fold_rows(rows, Detail.ESSENTIAL)):
+    folded = fold_rows(rows, Detail.ESSENTIAL)
+    shown = {row.event.id for row in folded if row.kind is not RowKind.FOLD}
+    yield from find_hidden_token_news(packets, find_token_results(events), shown)
+    for row in reversed(folded):
         if row.kind is not RowKind.FOLD:
             end = row.event.id
             continue

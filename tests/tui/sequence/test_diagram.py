@@ -176,6 +176,17 @@ def test_the_laps_of_two_rings_are_not_counted_together():
     assert "more hops" in folds[-1].text
 
 
+@pytest.mark.parametrize(("nodes", "count"), [(2, 3), (2, 5), (3, 4), (3, 7), (3, 8), (5, 6), (5, 11), (8, 17)])
+def test_laps_are_folded_only_after_the_resend_that_restores_the_ring(nodes, count):
+    session = simulate(9, do.DropToken(at=at(4.321), count=count), nodes=nodes)
+    builder = RowBuilder(ClusterState())
+    builder.add_events(session.timeline)
+    rows = [row for row in fold_rows(builder.rows, Detail.ESSENTIAL) if row.event.time_ns > at(4.321)]
+    restoring = [row for row in builder.rows if row.is_resent and row.tone is Tone.TOKEN and row.readers][-1]
+    assert restoring in rows
+    assert all("attempt" in row.text for row in rows[3 : rows.index(restoring)] if row.kind is RowKind.FOLD)
+
+
 def test_idle_laps_are_counted():
     story = Story()
     story.rotate(20)

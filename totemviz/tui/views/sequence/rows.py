@@ -155,6 +155,7 @@ class RowBuilder:
         self._latest_arrival: _Arrival | None = None
         self._has_shown_duplicate = False
         self._resent_token_seqs: dict[int, int] = {}
+        self._nodes_with_lost_resend: set[int] = set()
         self._sent_tokens: dict[int, wire.Token] = {}
         self._values = {nodeid: read_watched_value(state, nodeid).text for nodeid in state.nodes}
 
@@ -177,6 +178,7 @@ class RowBuilder:
             elif type(body) is totem.TokenReceived:
                 self._visit_notes.pop(event.node, None)
                 self._note_discard(event.node)
+                self._show_accepted_resend(event)
             elif is_duplicate_token(body):
                 self._add_ignored_token(event)
             elif type(body) is totem.RetransmitChecked:
@@ -270,6 +272,7 @@ class RowBuilder:
                 self._resent_token_seqs[event.node] = token.token_seq
             return row
         self._sent_tokens[event.node] = token
+        self._nodes_with_lost_resend.discard(event.node)
         previous_token = self._previous_tokens.get(token.ring_id, token)
         self._previous_tokens[token.ring_id] = token
         row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, previous_token))
@@ -343,7 +346,10 @@ class RowBuilder:
         row.outcomes.setdefault(nodeid, event)
         if isinstance(body, ev.DatagramReceived):
             self._add_arrival(row, event, body)
-        elif isinstance(body, ev.DatagramDropped) and row.kind is RowKind.TOKEN and row.note is None:
+        elif isinstance(body, ev.DatagramDropped) and row.is_resent:
+            row.is_routine &= row.event.node in self._nodes_with_lost_resend
+            self._nodes_with_lost_resend.add(row.event.node)
+        elif isinstance(body, ev.DatagramDropped) and row.kind is RowKind.TOKEN:
             row.is_routine = False
         elif isinstance(body, ev.DatagramDropped) and row.kind is RowKind.MESSAGE:
             message = self._state.multicasts.find_by_event(row.event.id)
@@ -365,6 +371,12 @@ class RowBuilder:
         elif is_late and row.kind is not RowKind.TOKEN:
             self._add_event(event, (f"receives a duplicate of {PACKET_LABELS[body.kind]}", Tone.DIM))
 
+    def _show_accepted_resend(self, event: Event) -> None:
+        """Keep a resent token out of the folds if its target accepts it, because it restores the ring."""
+        arrival = self._latest_arrival
+        if arrival is not None and arrival.event_id == event.cause and arrival.row.is_resent:
+            arrival.row.is_routine = False
+
     def _add_ignored_token(self, event: Event) -> None:
         """Show that a node ignores a token that was resent, duplicated, or delayed. Repetitions are folded."""
         if self._latest_arrival is None or self._latest_arrival.event_id != event.cause:
@@ -375,6 +387,8 @@ class RowBuilder:
             self._add_event(event, ("ignores a duplicate token", Tone.DIM))
         elif row.is_resent and not is_repeated:
             row.tone = Tone.DIM
+            row.is_routine &= row.event.node not in self._nodes_with_lost_resend
+            self._nodes_with_lost_resend.discard(row.event.node)
             row.note = f"{name} ignores {format_node(self._state, row.event.node)}'s resend.", Tone.DIM
         elif row.note is None:
             row.note = f"{name} ignores a duplicate.", Tone.DIM
