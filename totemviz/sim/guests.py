@@ -153,6 +153,8 @@ class GuestManager:
             host.scheduler.after(delay_ns, run_unless_rebooted)
 
         def start() -> None:
+            if host.defer_start(start):
+                return
             if self.is_running(guest, nodeid):
                 on_done(None, cause)
             elif {(guest, nodeid), (guest, 0)} & self.broken:

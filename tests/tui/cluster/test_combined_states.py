@@ -129,14 +129,14 @@ def test_rejected_write_has_no_ticks() -> None:
     assert "✓" not in table
 
 
-def test_frozen_host_has_no_backlog_and_blocks_a_daemon_that_starts() -> None:
+def test_frozen_host_has_no_backlog_and_starts_no_daemon() -> None:
     session = simulate(12, FREEZE_C, do.WriteFile(at=at(11), node=1))
     assert "not applied" not in draw(session)
     session.intervene(do.KillProcess(node=3))
     session.intervene(do.StartNode(node=3))
     session.advance(3 * SECOND)
     node = get_scene(session).nodes[3]
-    assert (node.corosync.state.kind, node.pmxcfs.state.kind) == ("corosync_blocked", "pmxcfs_blocked")
+    assert (node.corosync.state.kind, node.pmxcfs.state.kind) == ("corosync_down", "pmxcfs_down")
 
 
 def test_paused_pmxcfs_is_not_called_blocked() -> None:

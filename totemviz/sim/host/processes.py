@@ -98,6 +98,7 @@ class HostProcesses:
         self.record = record
         self.stall_causes = stall_causes
         self._frozen_until_ns = -1
+        self._deferred_starts: list[Callable[[], None]] = []
         self.count_unread: Callable[[str], int] = lambda _: 0
         """Function that returns the number of unread IPC events of a process."""
         self.on_corosync_continued: Callable[[EventId], None] = lambda _: None
@@ -229,6 +230,8 @@ class HostProcesses:
     def power_off(self) -> None:
         """Unblock all threads, discard their queued input, and increment `reset_count`, after a power loss."""
         self.reset_count += 1
+        self._frozen_until_ns = -1
+        self._deferred_starts.clear()
         for thread in self.threads.values():
             thread.blocked = thread.paused = False
             thread.wait = None
@@ -462,6 +465,24 @@ class HostProcesses:
             if any(map(self.is_alive, thread.processes)):
                 is_recorded = not stops_corosync or not any(process in HA_DAEMONS for process in thread.processes)
                 self._stop(thread, duration_ns, cause, "the whole host is paused", is_recorded=is_recorded)
+
+    def defer_start(self, start: Callable[[], None]) -> bool:
+        """Postpone the start of a daemon or guest if the host is frozen. Postponed starts keep their order.
+
+        Returns:
+            True if `start` will be called when the freeze ends, or False if the caller must start it now. A power
+            loss cancels the call.
+        """
+        if not self.is_frozen and not self._deferred_starts:
+            return False
+        self._deferred_starts.append(start)
+        self.scheduler.at(self._frozen_until_ns, self._run_deferred_starts)
+        return True
+
+    def _run_deferred_starts(self) -> None:
+        starts, self._deferred_starts = self._deferred_starts, []
+        for start in starts:  # If another freeze has extended the first one, each start is postponed again.
+            start()
 
     def record_start(self, process: str, pid: int, cause: EventId) -> EventId:
         """Record that corosync or pmxcfs has started, and that it is blocked if its thread is still paused."""
