@@ -28,6 +28,7 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
+from totemviz.tui.views.details.node_page import NodePage
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
 
@@ -605,3 +606,21 @@ def test_a_safe_write_is_told_apart_from_a_lost_write_to_the_same_name() -> None
 def test_an_added_node_has_kept_quorum_only_if_it_joined_before_the_fault(added_s: int, kept: str) -> None:
     session = simulate(60, f"add_node at={added_s}s", "power_loss node=1 at=30s", nodes=4, ha=False)
     assert build_outcome(session).kept_quorum == tuple(kept.split())
+
+
+@pytest.mark.parametrize(
+    ("fault", "on_card", "on_page"),
+    [
+        ("cut nodes=2 at=10s", r"fences B in (\d+ s)", "({} left)"),
+        ("cut nodes=3 at=10s", r"renewed (\d+ s) ago", "HA lock {} ago"),
+        ("pause node=2 duration=60s at=10s", r"(?:paused|blocked)\D*(\d+ s)", "corosync for {}:"),
+    ],
+)
+def test_the_cluster_view_and_the_node_page_round_times_alike(fault, on_card, on_page):
+    session = simulate(35, fault)
+    session.advance(970 * MS)
+    context, page = RenderContext(session, session.now_ns, selected_node=2), NodePage()
+    while not page._relevant_events.sync(session.timeline):
+        pass
+    shown = re.search(on_card, repr(build_scene(context).nodes[2]))[1]
+    assert on_page.format(shown) in "".join(text for line in page.list_lines(context, 120) for text, _ in line)

@@ -116,7 +116,8 @@ def shows_timer(timer: TotemTimer) -> Callable[[Actual, str], bool]:
     def is_true(node: Actual, text: str) -> bool:
         deadline_ns = node.host.processes.timers.get_deadline_ns("corosync", timer)
         left_ns = (deadline_ns or 0) - node.world.now_ns
-        return deadline_ns is not None and (f" {format_duration(left_ns)} left" if left_ns else " due") in text
+        left = f"{left_ns // SECOND} s" if 10 * SECOND <= left_ns < 1000 * SECOND else format_duration(left_ns)
+        return deadline_ns is not None and (f" {left} left" if left_ns else " due") in text
 
     return is_true
 

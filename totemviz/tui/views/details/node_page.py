@@ -15,6 +15,8 @@ from totemviz.narration.formatting import (
     format_duration,
     format_node,
     format_nodes,
+    format_seconds,
+    format_time_ago,
     format_votes,
 )
 from totemviz.state.facts import CLEAN_EXIT_REASONS, read_power_off
@@ -120,6 +122,11 @@ def _format_if_known(value: int) -> str:
     return str(value) if value >= 0 else "?"
 
 
+def _format_running_time(duration_ns: int) -> str:
+    """Format an age or a countdown. From 10 s on, it is rounded down to whole seconds, as in the Cluster view."""
+    return format_seconds(duration_ns) if 10 * SECOND <= duration_ns < 1000 * SECOND else format_duration(duration_ns)
+
+
 def _draw_field(label: str, text: str, tone: Tone = Tone.TEXT) -> Line:
     return [(f" {label:<{LABEL_WIDTH}}", Tone.DIM), (text, tone)]
 
@@ -134,7 +141,7 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
             continue  # The timer has expired and wasn't restarted.
         left_ns = max(0, timer.deadline_ns - context.now_ns)
         fraction = left_ns / timer.length_ns
-        text = f" {format_duration(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
+        text = f" {_format_running_time(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
         filled = round(max(0.0, 1 - fraction) * TIMER_BAR_WIDTH)
         urgent = fraction < 0.25 and timer.name in CRITICAL_TIMERS
         lines.append(
@@ -177,7 +184,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     state_name, tone = node_glyphs.draw_state_name(node)
     text = "stopped" if node.state_text in CLEAN_EXIT_REASONS else node.state_text
     reason = f": {GATHER_REASONS.get(text, text)}" if text and node.state != "OPERATIONAL" else ""
-    since = f", for {format_duration(max(0, now_ns - node.state_since_ns))}"
+    since = f", for {_format_running_time(max(0, now_ns - node.state_since_ns))}"
     is_inherited = node.state == "OPERATIONAL" and node.is_ring_inherited
     if state.is_from_logs or node.is_inferred or is_inherited or not node.state:  # It might have begun earlier.
         since = " (inferred)" if node.state and node.is_inferred else ""
@@ -188,7 +195,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         lines.append(_draw_field("fail set", format_nodes(state, node.failed), Tone.PROBLEM))
     for wait in dict.fromkeys(node.waits.values()):
         blocked = " and ".join(process for process, own in node.waits.items() if own == wait)
-        since = format_duration(now_ns - wait.since_ns)
+        since = _format_running_time(now_ns - wait.since_ns)
         lines.append(_draw_field("blocked", f"{blocked} for {since}: {wait.reason}", Tone.PROBLEM))
     if node.is_blocked and node.queued_packets:
         lines.append(_draw_field("", f"{format_count(node.queued_packets, 'packet')} queued", Tone.PROBLEM))
@@ -234,10 +241,10 @@ def _draw_ha_status(node: NodeSnapshot, now_ns: int) -> Line:
     """Draw the state of the node's LRM and the time left on its watchdog."""
     text = node.lrm_state.replace("_", " ")
     if node.ha_lock == "held" and node.ha_lock_renewed_ns >= 0:
-        text += f", renewed its HA lock {format_duration(now_ns - node.ha_lock_renewed_ns)} ago"
+        text += f", renewed its HA lock {format_time_ago(now_ns - node.ha_lock_renewed_ns)}"
     watchdog = read_watchdog(node, now_ns)
     if watchdog.is_counting_down:
-        text += f", watchdog counting down ({format_duration(watchdog.get_left_ns(now_ns))} left)"
+        text += f", watchdog counting down ({format_seconds(watchdog.get_left_ns(now_ns))} left)"
     return _draw_field("LRM", text, Tone.PROBLEM if watchdog.is_counting_down else Tone.TEXT)
 
 
@@ -256,7 +263,7 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
         lines.append(
             _draw_field(
                 "fsync",
-                f"waiting for {format_duration(waits_ns)}",
+                f"waiting for {_format_running_time(waits_ns)}",
                 Tone.PROBLEM if waits_ns > SLOW_FSYNC_NS else Tone.TEXT,
             )
         )
