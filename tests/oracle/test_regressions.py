@@ -646,3 +646,9 @@ def test_cards_have_the_times_of_a_lone_boot_and_of_a_failed_renewal() -> None:
     outage = ((22, "Cut the power to {node}", node) for node in (1, 2, 3))
     run = make_run(33, kill, *outage, (24, "Start {node}", 3), (30, "Start {node}", 1))
     assert [str(mismatch) for mismatch in find_mismatches(run, [check_card_words, check_guarantees_are_true])] == []
+
+
+@pytest.mark.slow
+def test_views_match_a_node_that_is_back_before_the_token_timeout() -> None:
+    run = make_run(20, (5, "Run any", 1, "action=power_loss node=2"), (6, "Run any", 1, "action=restart node=2"))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []

@@ -594,7 +594,7 @@ def test_the_cleanup_after_a_lock_timeout_shows_no_ok() -> None:
     assert "✓ OK" not in picture
 
 
-def test_a_safe_write_is_told_apart_from_a_lost_write_to_the_same_name() -> None:
+def test_a_safe_write_is_distinguished_from_a_lost_write_to_the_same_name() -> None:
     faults = (
         *("partition nodes=3 at=6s", "expected_votes node=3 votes=1 at=22s", "write node=3 content=memory:777 at=26s"),
         *("write node=1 content=memory:111 count=3 at=28s", "heal at=40s"),

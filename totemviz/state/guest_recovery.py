@@ -212,8 +212,8 @@ def _find_lasting_obstacle(
     state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]
 ) -> RecoveryObstacle | None:
     """Return an obstacle that doesn't depend on the locks or on the health of a particular node, or None."""
-    # A freeze isn't final, and is lost if the master was reset before the other nodes received its status.
-    is_final = guest.state in ("ignored", "error")
+    # The freeze for a reboot is lost if the master is reset before the other nodes have received its status.
+    is_final = guest.state in _OBSTACLE_BY_HA_STATE and (guest.state != "freeze" or state.ha_stack != "armed")
     if not is_final and not any(_can_be_quorate(state, nodeid) for nodeid in state.nodes):
         return RecoveryObstacle.NO_QUORUM
     home = state.nodes[guest.home]

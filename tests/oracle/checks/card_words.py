@@ -338,7 +338,9 @@ def require_whole_ring(reporter: Reporter) -> Reporter:
     def list_reports(sample: Sample, words: re.Match[str]) -> list[Report]:
         timed_out = {report.owners[0] for report in list_token_timeouts(sample, words)}
         named = parse_nodes(sample, words["others"]) or set()
-        rings = (set(event.body.members) for event in sample.list_events(totem.MembershipInstalled))
+        # A member that has lost power no longer waits for the token, although it hasn't been removed.
+        gone = {event.node for event in sample.list_events(ev.NodePoweredOff)} - named
+        rings = (set(event.body.members) - gone for event in sample.list_events(totem.MembershipInstalled))
         covered = {node for ring in rings if ring <= named and ring & timed_out for node in ring}
         return reporter(sample, words) if covered == named else []
 
