@@ -51,10 +51,12 @@ class HaSteps:
         """Add the loss or the return of a lock. A loss counts once the retries have failed, but keeps its own time."""
         failure = self._failed_renewals.pop(event.node, event)
         if body.new == "lost_agent_lock":
-            failure = failure if self._data.is_simulation else event
             # If the renewal itself makes pmxcfs fail, pmxcfs reports that only after it has answered.
             explained = failure if self._chain.find_causes(failure, can_add=False) else event
-            step = self._chain.add("lock_lost", explained, [event.node], time_ns=failure.time_ns)
+            # A log with whole seconds can date the failure before its cause.
+            causes = [] if self._data.is_simulation else self._chain.find_causes(explained, can_add=False)
+            time_ns = max([failure.time_ns, *(cause.time_ns for cause in causes)])
+            step = self._chain.add("lock_lost", explained, [event.node], time_ns=time_ns)
             self._chain.by_event[event.id] = step
         elif (body.old, body.new) == ("lost_agent_lock", "active"):
             causes = find_recovery_causes(self._chain, event)
