@@ -671,3 +671,23 @@ def test_guest_of_a_silent_node_might_be_down_before_ha_logs_it() -> None:
 def test_guest_is_not_in_doubt_if_it_was_stopped_or_its_node_is_alive(line: str) -> None:
     lines = sorted((*GUEST_ON_SILENT_NODE, line), key=lambda each: each[:5])
     assert "might be down" not in draw_lanes(replay(*lines))
+
+
+def test_card_for_a_lost_lock_has_the_time_of_the_failed_renewal() -> None:
+    history = read_history(
+        "00:00 pve1 pve-ha-lrm[8]: status change wait_for_agent_lock => active",
+        "00:20 pve1 pve-ha-lrm[8]: lost lock 'ha_agent_pve1_lock - cfs lock update failed - Permission denied",
+        "00:25 pve1 pve-ha-lrm[8]: status change active => lost_agent_lock",
+    )
+    assert [step.time_ns // SECOND for step in history.steps if step.kind == "lock_lost"] == [20]
+
+
+def test_excerpt_that_mentions_two_nodes_does_not_imply_a_two_node_cluster() -> None:
+    diagnosis = diagnose(
+        "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.10) was formed. Members left: 2",
+        "00:00 pve1 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 2",
+        ISOLATION[-1],
+        "00:30 pve1 corosync[5]: [TOTEM ] A new membership (1.14) was formed. Members joined: 2",
+        "00:30 pve1 corosync[5]: [QUORUM] Members[2]: 1 2",
+    )
+    assert "Both known nodes were in the membership again" in summarize_incident(diagnosis)

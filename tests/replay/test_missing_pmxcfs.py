@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.replay.test_log_claims import SYNCED, list_statuses, replay
+from tests.diagnosis.incident.test_claims import render
+from tests.replay.test_log_claims import SYNCED, diagnose, list_statuses, replay
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes, open_capture, simulate
 from tests.sim.runs import seconds
 from totemviz.analysis.history import History
@@ -68,3 +69,76 @@ def test_capture_shows_pmxcfs_outside_its_group_until_it_joins_again(node: int, 
 def test_capture_omits_the_brief_absence_of_pmxcfs_in_a_shutdown(tmp_path: Path) -> None:
     timeline = open_capture(simulate(3, 40, act.ShutDownNode(at=seconds(8), node=3)), tmp_path).timeline
     assert "CPG" not in draw_lanes(timeline)
+
+
+def list_members(time: str, members: str, groups: tuple[str, ...] = ("dcdb", "status")) -> list[str]:
+    return [f"{time} pve2 pmxcfs[2]: [{group}] notice: members: {members}" for group in groups]
+
+
+def remove_node(time: str) -> list[str]:
+    return [
+        f"{time} pve2 corosync[5]: [TOTEM ] A new membership (2.11) was formed. Members left: 1",
+        f"{time} pve2 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 1",
+        f"{time} pve2 corosync[5]: [QUORUM] Members[2]: 2 3",
+    ]
+
+
+ALL, PEERS = "1/1, 2/2, 3/3", "2/2, 3/3"
+VERIFIED = "05:00 pve2 pmxcfs[2]: [dcdb] notice: data verification successful"
+CATCH_UP = (
+    *list_members("00:00", ALL),
+    *remove_node("01:00"),
+    *list_members("01:00", PEERS),
+    "02:00 pve2 corosync[5]: [TOTEM ] A new membership (1.16) was formed. Members joined: 1",
+    "02:00 pve2 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+    *list_members("02:03", "1/9, 2/2, 3/3"),
+    "02:03 pve2 pmxcfs[2]: [dcdb] notice: leader is 2/2",
+    "02:03 pve2 pmxcfs[2]: [dcdb] notice: synced members: 2/2, 3/3",
+    "02:03 pve2 pmxcfs[2]: [dcdb] notice: sent all (8) updates",
+)
+RECEIPT = "02:03 pve1 pmxcfs[9]: [dcdb] notice: update complete - trying to commit (got 8 inode updates)"
+OWN_ID = "02:03 pve1 pmxcfs[9]: [dcdb] notice: members: 1/9"
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_confirmed"),
+    [
+        ((), False),
+        ((OWN_ID, RECEIPT), True),
+        ((OWN_ID, RECEIPT, "02:03 pve1 pmxcfs[9]: [dcdb] crit: leaving CPG group"), False),
+    ],
+)
+def test_only_its_own_log_shows_that_a_node_caught_up(lines: tuple[str, ...], *, is_confirmed: bool) -> None:
+    report = " ".join(render(diagnose(*CATCH_UP, *lines)).split())
+    assert ("received 8 updated entries" in report) == is_confirmed
+    assert ("sent 8 updated entries" in report) != is_confirmed
+
+
+def test_pmxcfs_that_keeps_leaving_its_group_is_not_shown_as_recovered() -> None:
+    attempts = (("02:03", PEERS), ("02:15", "1/9, 2/2, 3/3"), ("02:15", PEERS))
+    changes = (list_members(*change, ("dcdb",))[0] for change in (("00:10", PEERS), *attempts))
+    lines = sorted((*CATCH_UP, *changes, VERIFIED), key=lambda line: line.split()[0])
+    assert "rejoined. At 10:02:03, pmxcfs on node 1 left its CPG group" in summarize_incident(diagnose(*lines))
+    assert "rejoined once, but left again" in " ".join(render(diagnose(*lines)).split())
+    assert list_statuses(PMXCFS, *lines)[-1] == (123, Status.LEFT_GROUP)
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_missing"),
+    [
+        pytest.param([*list_members("01:00", PEERS), *remove_node("02:05")], True, id="removed later"),
+        pytest.param(list_members("01:00", PEERS, ("dcdb",)), True, id="still in the status group"),
+        pytest.param([*remove_node("01:00"), *list_members("01:00", PEERS)], False, id="removed by corosync"),
+        pytest.param(list_members("01:00", PEERS), False, id="no corosync log"),
+        pytest.param([*list_members("01:00", PEERS, ("dcdb",)), *list_members("01:03", ALL)], False, id="brief"),
+    ],
+)
+def test_peer_log_shows_pmxcfs_missing_only_if_corosync_kept_the_node(lines: list[str], *, is_missing: bool) -> None:
+    lines = [*list_members("00:00", ALL), *lines, VERIFIED]
+    assert ("left its CPG group" in summarize_incident(diagnose(*lines))) == is_missing
+    assert ((60, Status.LEFT_GROUP) in list_statuses(PMXCFS, *lines)) == is_missing
+
+
+def test_peer_log_shows_the_return_of_pmxcfs() -> None:
+    lines = [*list_members("00:00", ALL), *list_members("01:00", PEERS, ("dcdb",)), *list_members("01:30", ALL)]
+    assert [time_s for time_s, _ in list_statuses(PMXCFS, *lines, VERIFIED)[-2:]] == [60, 90]

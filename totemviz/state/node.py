@@ -118,7 +118,7 @@ class NodeSnapshot(msgspec.Struct):
         only_wal_header_written: Whether the latest disk write was the header of SQLite's write-ahead log.
         has_unsynced_wal: Whether that log has content that is only in the page cache.
         dcdb_mode: The mode of the pmxcfs state machine that replicates /etc/pve, or "". It is `LEFT` if a capture
-            shows only that pmxcfs has left its group.
+            or a peer's log shows only that pmxcfs has left its group.
         quorate: Whether the node has quorum, or None if that is unknown.
         quorum: The number of votes that quorum requires.
         qdevice_vote: The QDevice's latest answer: `granted`, `withheld`, `silent`, or `asked` (no answer for this ring
@@ -616,7 +616,7 @@ class NodeSnapshot(msgspec.Struct):
         return self.dcdb_mode in ("START", "LEAVE") and self.has_joined_group and self.corosync_alive
 
     def on_pmxcfs_group_changed(self, event: ev.Event, body: ev.PmxcfsGroupChanged) -> None:
-        """Record whether a capture shows pmxcfs outside its group. A failure that a log reports is more specific."""
+        """Record whether pmxcfs is outside its group. A failure that its own log reports is more specific."""
         if self.dcdb_mode == "LEFT" or not (body.is_member or self.dcdb_mode == "ERROR"):
             self.dcdb_mode = "" if body.is_member else "LEFT"
 

@@ -71,7 +71,8 @@ def summarize_incident(diagnosis: Diagnosis) -> str:
         happened,
         _describe_guest_downtime(diagnosis, chain),
         *others,
-        "" if ring is None else _describe_full_ring(ring),
+        "" if ring is None else _describe_full_ring(diagnosis.history, ring),
+        "" if chain is None else _describe_final_absence(diagnosis, chain),
         _describe_current_state(diagnosis, happened),
         OTHER_STACK_NOTICE if diagnosis.is_other_stack else "",
     ]
@@ -572,9 +573,23 @@ def _find_final_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> Ring
     return ring
 
 
-def _describe_full_ring(ring: RingChange) -> str:
-    nodes = "Both nodes" if ring.size == 2 else f"All {ring.size} known nodes"
+def _describe_full_ring(history: LogHistory, ring: RingChange) -> str:
+    """Say when the nodes had rejoined. Without corosync.conf, the cluster can have nodes that no line mentions."""
+    pair = "Both nodes" if history.conf is not None and len(history.conf.nodes) == 2 else "Both known nodes"
+    nodes = pair if ring.size == 2 else f"All {ring.size} known nodes"
     return f"{nodes} were in the membership again at {format_time(ring.entries[0])}."
+
+
+def _describe_final_absence(diagnosis: Diagnosis, chain: IncidentChain) -> str:
+    """Return a sentence about a pmxcfs that left its group after the incident and stayed outside it, or ""."""
+    history = diagnosis.history
+    steps = (step for group in chain.groups for step in _split_by_onset(history, group))
+    last_ns = max(onset.began_ns for step in steps for onset in _find_onsets(history, step))
+    for finding in diagnosis.events:
+        if finding.values.get("stays_outside") and finding.time_ns > last_ns:
+            when = _format_time(finding, spans_multiple_days(diagnosis.events))
+            return finish_sentence(history, f"{when}{describe_briefly(diagnosis, [finding])}")
+    return ""
 
 
 def _describe_current_state(diagnosis: Diagnosis, happened: str) -> str:

@@ -223,9 +223,12 @@ def _add_out_of_memory(episodes: EpisodeBuilder, finding: Finding) -> None:
 
 def _add_missing_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add the card for a pmxcfs that doesn't work. If it isn't running, its next line shows that it has started."""
+    if finding.case == "left_group":
+        _add_absence_from_group(episodes, finding)
+        return
     episodes.add_card(finding)
     host = episodes.history.find_host(finding.writer)
-    if host is None or finding.case in ("not_a_member", "left_group"):
+    if host is None or finding.case == "not_a_member":
         return
     lines = (line for line in host.entries.iter_since(finding.time_ns) if line.process == PMXCFS)
     answer = next(lines, None)
@@ -236,6 +239,15 @@ def _add_missing_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
         if answer is not None and not episodes.events.find_stated([answer], ev.ProcessStarted):
             time_ns, position = episodes.events.locate(answer)
             episodes.events.add_at(time_ns, position - 0.25, card.node, ev.ProcessStarted(PMXCFS, answer.pid))
+
+
+def _add_absence_from_group(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Add the period in which a peer's log shows pmxcfs outside its group. A capture has its own events for that."""
+    departure, end = finding.evidence[0], finding.values.get("returned_at")
+    for node in episodes.find_node_ids(finding) if departure.template in catalog.PMXCFS_MEMBERS else ():
+        episodes.add_episode(finding, [episodes.events.add(departure, node, ev.PmxcfsGroupChanged(is_member=False))])
+        if isinstance(end, LogEntry):
+            episodes.events.add(end, node, ev.PmxcfsGroupChanged(is_member=True))
 
 
 def _add_outdated_config(episodes: EpisodeBuilder, finding: Finding) -> None:

@@ -1,6 +1,6 @@
-"""Detection of the nodes that drop out of the `members:` lines of pmxcfs where no corosync log shows what happened.
+"""Detection of the nodes that drop out of the `members:` lines of pmxcfs where no membership change explains it.
 
-Such a line doesn't show whether the node, its network, corosync, or only pmxcfs has stopped.
+On its own, such a line doesn't show whether the node, its network, corosync, or only pmxcfs has stopped.
 """
 
 from __future__ import annotations
@@ -48,11 +48,52 @@ def find_group_departures(history: LogHistory) -> list[GroupDeparture]:
     return departures
 
 
-def _iter_member_lists(host: HostLog) -> Iterator[tuple[LogEntry, set[int]]]:
+class GroupAbsence(NamedTuple):
+    """The ID of a node, each line that drops it from the group, and the line that lists it again, if there is one."""
+
+    node: int
+    departures: list[LogEntry]
+    end: LogEntry | None
+
+
+def iter_group_absences(host: HostLog) -> Iterator[GroupAbsence]:
+    """Yield the periods in which a host's pmxcfs doesn't list another node, whatever corosync says about that node.
+
+    If the same process joins and immediately leaves again, the period continues.
+    """
+    absences: dict[str, GroupAbsence] = {}
+    for (earlier, _), (entry, _) in pairwise(_iter_member_lists(host)):
+        before, after = ({*line.values[0].split(", ")} for line in (earlier, entry))
+        for member in sorted(before - after) if earlier.pid == entry.pid else ():
+            last = absences.get(member)
+            if last and last.end and entry.time_ns - last.end.time_ns > SAME_MOMENT_S * SECOND:
+                yield absences.pop(member)
+            lines = absences[member].departures if member in absences else []
+            absences[member] = GroupAbsence(int(member.partition("/")[0]), [*lines, entry], None)
+        present = {int(member.partition("/")[0]) for member in after}
+        absences |= {
+            member: absence._replace(end=entry)
+            for member, absence in absences.items()
+            if absence.end is None and absence.node in present
+        }
+    yield from absences.values()
+
+
+def stays_in_status_group(host: HostLog, node: int, time_ns: int, duration_s: float) -> bool:
+    """Return whether a host's pmxcfs keeps a node in its other group, which a removal by corosync would change too."""
+    lists = [*_iter_member_lists(host, "status")]
+    before = [members for entry, members in lists if entry.time_ns <= time_ns][-1:]
+    during = [members for entry, members in lists if 0 < entry.time_ns - time_ns <= duration_s * SECOND]
+    later = host.entries.iter_since(time_ns + round(duration_s * SECOND))
+    is_covered = any(entry.process == PMXCFS for entry in later)
+    return bool(before) and is_covered and all(node in members for members in (*before, *during))
+
+
+def _iter_member_lists(host: HostLog, group: str = "dcdb") -> Iterator[tuple[LogEntry, set[int]]]:
     for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
         members = [member.partition("/") for member in entry.values[0].split(", ")]
         is_intact = all(node.isdecimal() and pid.isdecimal() for node, _, pid in members)
-        if is_intact and entry.process == PMXCFS and entry.tag == "dcdb" and entry.time_ns != NO_TIME:
+        if is_intact and entry.process == PMXCFS and entry.tag == group and entry.time_ns != NO_TIME:
             yield entry, {int(node) for node, _, _ in members}
 
 

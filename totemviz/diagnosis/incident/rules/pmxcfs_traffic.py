@@ -7,8 +7,16 @@ from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_host_rule, register_rule
 from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence
-from totemviz.diagnosis.incident.time_windows import BOOT_S, DAY_S, RESTART_S, SAME_MOMENT_S, SETTLING_S
-from totemviz.logcatalog.matcher import catalog
+from totemviz.diagnosis.incident.time_windows import (
+    BOOT_S,
+    DAY_S,
+    HA_ROUND_S,
+    REACTION_S,
+    RESTART_S,
+    SAME_MOMENT_S,
+    SETTLING_S,
+)
+from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.replay.logs import (
     FILE_DELETED,
     FILE_WRITTEN,
@@ -19,7 +27,9 @@ from totemviz.replay.logs import (
     WRITE_RECOVERED,
     LogEntry,
 )
+from totemviz.replay.logs.group_departures import GroupAbsence, iter_group_absences, stays_in_status_group
 from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, parse_number
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
 from totemviz.units import SECOND
@@ -50,6 +60,39 @@ def detect_pmxcfs_outside_group(history: LogHistory, host: HostLog) -> Iterator[
     """Detect in a capture that pmxcfs left its CPG group while corosync kept running."""
     for entry in host.iter_entries(PMXCFS_LEFT):
         yield make_finding([host.name], [entry], "left_group")
+
+
+@register_rule("pmxcfs_missing")
+def detect_pmxcfs_missing_from_peers(history: LogHistory) -> Iterator[Finding]:
+    """Detect in the logs of its peers that a node's pmxcfs was outside its CPG group while corosync kept the node.
+
+    The rule ignores a brief absence, as in a restart, and a node whose own pmxcfs log would be more specific.
+    """
+    if history.logs.captured_ns is not None:
+        return
+    found = [
+        (host, each) for host in history.hosts for each in iter_group_absences(host) if _is_unexplained(host, each)
+    ]
+    node_ids = assign_node_ids(history) if found else {}
+    logged = {node_ids.get(host.name) for host in history.hosts if any(line.process == PMXCFS for line in host.entries)}
+    witnesses: dict[int, HostLog] = {}
+    for host, (node, departures, end) in found:
+        if node not in logged and witnesses.setdefault(node, host) is host:
+            values = {"returned_at": end, "stays_outside": end is None or None, "repeats": len(departures) - 1 or None}
+            yield make_finding(history.resolve_names([str(node)]), departures, "left_group", values)
+
+
+def _is_unexplained(host: HostLog, absence: GroupAbsence) -> bool:
+    """Return whether an absence lasted longer than a restart, and the host's log shows that corosync kept the node."""
+    node, left_ns = str(absence.node), absence.departures[0].time_ns
+    if absence.end is not None and absence.end.time_ns - left_ns <= SETTLING_S * SECOND:
+        return False
+    changes = (ring for ring in host.rings.iter_since(left_ns - REACTION_S * SECOND) if node in ring.gone | ring.joined)
+    change = next(changes, None)
+    if change is not None and node in change.gone and (absence.end is None or change.time_ns < absence.end.time_ns):
+        # In a shutdown, corosync can stop well after pmxcfs.
+        return change.time_ns - left_ns > (HA_ROUND_S + REACTION_S if change.unannounced else BOOT_S) * SECOND
+    return stays_in_status_group(host, absence.node, left_ns, SETTLING_S)
 
 
 class _Sync(NamedTuple):
@@ -155,7 +198,19 @@ def detect_resync_of_missed_changes(history: LogHistory) -> Iterator[Finding]:
         is_routine = (sync.updates or 0) <= MAX_ROUTINE_UPDATES and not any(ring.unannounced for ring in rings)
         if (sync.names or deleted or not is_routine) and not _has_returning_leader(history, sync):
             values = {"leader": sync.leader, "count": sync.updates, "files": sync.names, "deleted": deleted}
-            yield make_finding(sorted(sync.outdated), sync.lines, "", values)
+            case = "" if _is_confirmed(history, sync) else "unconfirmed"
+            yield make_finding(sorted(sync.outdated), sync.lines, case, values)
+
+
+def _is_confirmed(history: LogHistory, sync: _Sync) -> bool:
+    """Return whether a capture or their own logs show that the outdated nodes got the updates and kept working."""
+    for name in sync.outdated:
+        host = history.find_host(name)
+        failures = host.select(PMXCFS_LEFT, *catalog.LEAVES_GROUP) if host is not None else None
+        if failures is not None and failures.has_any_within(sync.time_ns, 0, REACTION_S):
+            return False
+    receivers = {line.node for line in sync.lines if line.template in catalog.UPDATE_RECEIVED}
+    return sync.outdated <= receivers or any(line.template == FILES_SYNCED for line in sync.lines)
 
 
 @register_rule("majority_overwritten")
