@@ -165,7 +165,8 @@ def collect_facts(state: ClusterState, now_ns: int) -> Facts:
             # A join message doesn't name the representative, so only the sequence number is always known.
             "ring": node.ring_id.seq if node.members and node.ring_id and node.ring_id.seq > 1 else None,
             "quorate": node.quorate,
-            "pmxcfs mode": node.dcdb_mode or None,
+            "pmxcfs mode": None if node.dcdb_mode in ("", "LEFT") else node.dcdb_mode,
+            "pmxcfs is outside its group": _is_outside_group(state, node),
             "LRM": node.lrm_state or unused,
             "CRM": node.crm_state or unused,
             "HA lock": node.ha_lock.replace("expired", "lost") or None,
@@ -181,6 +182,13 @@ def collect_facts(state: ClusterState, now_ns: int) -> Facts:
         silent = {nodeid for nodeid, node in state.nodes.items() if not _answers_pings(node)}
         down |= {pair for pair in permutations(state.nodes, 2) if silent.intersection(pair)}
     return facts | {(pair, "link is down"): True for pair in down}
+
+
+def _is_outside_group(state: ClusterState, node: NodeSnapshot) -> bool | None:
+    """Return whether pmxcfs is outside its CPG group. A recording can show that without showing the mode."""
+    if state.is_simulated:
+        return not node.pmxcfs_alive or node.dcdb_mode in ("", "START", "LEAVE", "ERROR")
+    return node.dcdb_mode == "LEFT" or None
 
 
 def _answers_pings(node: NodeSnapshot) -> bool:
