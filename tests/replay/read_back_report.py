@@ -72,7 +72,11 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
         LOCK_S,
         DETECTION_S,
     ),
-    "the HA daemons on N couldn't open the watchdog": ("watchdog_expired", DETECTION_S, 0),
+    "the (pve-ha-crm|pve-ha-lrm|watchdog-mux) service on N couldn't open the watchdog": (
+        "watchdog_expired",
+        DETECTION_S,
+        0,
+    ),
     "the token timed out on N": ("times out, token_timeout", 0, 0),
     "no leave message arrived, so the token timed out on N": ("times out, token_timeout", 0, 0),
     "(pmxcfs on N couldn't write its database|N reported disk errors).*": ("disk disk_fails, disk disk_full", 0, 0),

@@ -66,6 +66,17 @@ def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
             )
 
 
+@register_host_rule("ha_without_watchdog")
+def detect_unavailable_watchdog(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect that a daemon couldn't open the watchdog.
+
+    The rule yields one finding for each daemon, because the other daemons can keep running.
+    """
+    lines = host.select(*catalog.HA_WITHOUT_WATCHDOG)
+    for daemon in dict.fromkeys(line.process for line in lines):
+        yield make_finding([host.name], [line for line in lines if line.process == daemon], daemon=daemon)
+
+
 def _make_reset_finding(
     history: LogHistory, host: HostLog, reset: WatchdogReset, isolation_lines: TimeIndexedList[LogEntry]
 ) -> Finding:
