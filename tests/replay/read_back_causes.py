@@ -73,6 +73,7 @@ FINDING_CLAIMS: dict[str, Claim] = {
     "links_interrupted": (f"{CUT}, {PAUSED}", DETECTION_S, 0),
     "disk_fault": ("disk disk_fails, disk disk_full, disk disk_hung, disk disk_stalled", DETECTION_S, 0),
     "majority_overwritten": ("overwrites", 0, 0),
+    "pmxcfs_stopped": ("pmxcfs stopped", 0, 0),
     "pmxcfs_missing": ("pmxcfs killed, pmxcfs crashed, pmxcfs stopped", 0, 0),
 }
 """The claim of each kind of finding, or of one of its cases."""

@@ -12,7 +12,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
-from totemviz.diagnosis.incident.time_windows import REACTION_S, WATCHDOG_S, get_window_s
+from totemviz.diagnosis.incident.time_windows import HA_ROUND_S, REACTION_S, WATCHDOG_S, get_window_s
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.time_index import TimeIndexedList
@@ -132,7 +132,9 @@ class FindingGraph:
         for signs in self._series:
             alike = signs[0].finding
             if self._fits(alike, effect):
-                nearest = self._iter_nearest_signs(signs, effect)
+                nearest = (
+                    sign for sign in self._iter_nearest_signs(signs, effect) if _is_in_effect(sign.finding, effect)
+                )
                 yield from islice((sign for sign in nearest if not self._are_separate(effect, sign)), 1)
 
     def _fits(self, cause: Finding, effect: Finding) -> bool:
@@ -180,6 +182,16 @@ class FindingGraph:
 
     def _resolve(self, nodes: Iterable[str]) -> frozenset[str]:
         return self._history.resolve_names(nodes)
+
+
+def _is_in_effect(cause: Finding, effect: Finding) -> bool:
+    """Return False if `cause` is a stop of pmxcfs, and `effect` began while pmxcfs was running."""
+    if cause.kind != "pmxcfs_stopped":
+        return True
+    update, until = effect.values.get("last_update"), cause.values.get("until")
+    began_ns = update.time_ns if isinstance(update, TimeRelativeToEntry) else effect.began_ns
+    is_over = isinstance(until, LogEntry) and (effect.is_current or until.time_ns < began_ns)
+    return not is_over and (effect.is_current or cause.time_ns <= began_ns + (HA_ROUND_S + REACTION_S) * SECOND)
 
 
 def _iter_signs(finding: Finding) -> Iterator[_Sign]:

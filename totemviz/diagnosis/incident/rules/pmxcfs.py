@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
+from math import inf
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_host_rule, register_rule
-from totemviz.diagnosis.incident.time_windows import DAY_S, FAILOVER_S, SAME_MOMENT_S, SERIES_S, SETTLING_S
+from totemviz.diagnosis.incident.time_windows import DAY_S, FAILOVER_S, INCIDENT_S, SAME_MOMENT_S, SERIES_S, SETTLING_S
 from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.logcatalog.phrases import phrases
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
@@ -222,6 +223,34 @@ def detect_unavailable_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Fi
             until = None if answer is None or host.is_starting(answer.time_ns + SETTLING_S * SECOND) else answer
             yield make_finding([host.name], series, "" if answer is None else "over", until=until)
             return
+
+
+@register_host_rule("pmxcfs_stopped")
+def detect_stopped_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect a clean stop of pmxcfs, during which other services failed to use it.
+
+    The rule yields one finding for each such stop. It ignores a brief restart, and a stop together with corosync.
+    """
+    failures = host.select(*catalog.NO_HA_WRITE, *catalog.HA_WITHOUT_PMXCFS, *catalog.NO_PMXCFS)
+    for stop in host.select(*catalog.PMXCFS_STOPS):
+        if stop.time_ns == NO_TIME or host.is_stopping(stop.time_ns):
+            continue
+        later = (line for line in host.entries.iter_since(stop.time_ns) if line.process == PMXCFS)
+        start = next((line for line in later if _is_from_next_pmxcfs(line, stop)), None)
+        boot = host.select(*BOOT_TEMPLATES).find_first_since(stop.time_ns)
+        end_ns = min((line.time_ns for line in (start, boot) if line is not None), default=inf)
+        failure = failures.find_first_since(stop.time_ns)
+        if failure is None or failure.time_ns > min(end_ns, stop.time_ns + INCIDENT_S * SECOND):
+            continue
+        if end_ns - stop.time_ns > SETTLING_S * SECOND:
+            yield make_finding([host.name], [stop, start] if start is not None else [stop], until=start)
+
+
+def _is_from_next_pmxcfs(line: LogEntry, stop: LogEntry) -> bool:
+    """Return whether a line of pmxcfs, which isn't older than a stop, comes from a process that started after it."""
+    if line.pid and stop.pid:
+        return line.pid != stop.pid
+    return line.template in (*catalog.PMXCFS_STARTS, *catalog.PMXCFS_HAS_QUORUM)
 
 
 def _find_pmxcfs_crashes(host: HostLog) -> list[LogEntry]:
