@@ -81,6 +81,8 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "no leave message arrived, so the token timed out on N": ("times out, token_timeout", 0, 0),
     "(pmxcfs on N couldn't write its database|N reported disk errors).*": ("disk disk_fails, disk disk_full", 0, 0),
     "pmxcfs wasn't running on N": ("pmxcfs killed, pmxcfs crashed, pmxcfs stopped", 0, 0),
+    "N returned as the leader and sent .*": ("overwrites", 0, 0),
+    "pmxcfs on N was stopped cleanly.*": ("pmxcfs stopped", 0, 0),
     "N returned as the leader and overwrote .*": ("overwrites", 0, 0),
 }
 """For each clause, the conditions of which one must hold for every node in its first list `N`, and how many seconds

@@ -6,6 +6,7 @@ from tests.diagnosis.incident.test_claims import render
 from tests.replay.test_log_claims import SYNCED, diagnose, read_history, replay
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.trace.events import ProblemReported
 
 STOP = (
     f"00:00 {SYNCED}",
@@ -17,6 +18,14 @@ LOST_LOCK = (
 )
 RUNNING = "pve1 pmxcfs[19]: [status] notice: node has quorum"
 EXPIRED = "pve1 watchdog-mux[4]: client watchdog expired - disable watchdog updates"
+RETURN_AS_LEADER = (
+    "00:04 pve1 corosync[5]: [QUORUM] Sync members[3]: 1 2 3",
+    "00:04 pve1 corosync[5]: [TOTEM ] A new membership (1.12) was formed. Members joined: 2 3",
+    "00:04 pve1 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+    "00:06 pve1 pmxcfs[11]: [dcdb] notice: members: 1/11, 2/12, 3/13",
+    "00:06 pve1 pmxcfs[11]: [dcdb] notice: leader is 1/11",
+    "00:06 pve1 pmxcfs[11]: [dcdb] notice: sent all (2) updates",
+)
 
 
 @pytest.mark.parametrize("daemon", ["pve-ha-crm", "pve-ha-lrm", "watchdog-mux"])
@@ -56,3 +65,15 @@ def test_stop_of_pmxcfs_that_is_over_does_not_explain_a_later_reset() -> None:
     diagnosis = diagnose(*STOP, f"00:23 {LOST_LOCK}", f"00:41 {RUNNING}", f"03:00 {EXPIRED}")
     reset = next(finding for finding in diagnosis.events if finding.kind == "fenced_by_watchdog")
     assert "pmxcfs_stopped" not in {cause.kind for cause in diagnosis.graph.trace_causes(reset)}
+
+
+@pytest.mark.parametrize(("receivers", "unconfirmed"), [((), "nodes 2 and 3"), ((2,), "node 3"), ((2, 3), "")])
+def test_leader_overwrote_the_majority_only_if_their_logs_show_it(receivers: tuple[int, ...], unconfirmed: str) -> None:
+    commit = "[dcdb] notice: update complete - trying to commit (got 2 inode updates)"
+    texts = ("[dcdb] notice: members: 1/11, 2/12, 3/13", commit)
+    lines = (*RETURN_AS_LEADER, *(f"00:06 pve{node} pmxcfs[1{node}]: {text}" for node in receivers for text in texts))
+    report = render(diagnose(*lines))
+    assert "returned as the leader" in report
+    cards = {event.body.summary for event in replay(*lines) if isinstance(event.body, ProblemReported)}
+    assert ("overwrote" in report) == ("overwrites peers" in cards) == (not unconfirmed)
+    assert (f"doesn't show that {unconfirmed} stored" in report) == bool(unconfirmed)

@@ -198,19 +198,21 @@ def detect_resync_of_missed_changes(history: LogHistory) -> Iterator[Finding]:
         is_routine = (sync.updates or 0) <= MAX_ROUTINE_UPDATES and not any(ring.unannounced for ring in rings)
         if (sync.names or deleted or not is_routine) and not _has_returning_leader(history, sync):
             values = {"leader": sync.leader, "count": sync.updates, "files": sync.names, "deleted": deleted}
-            case = "" if _is_confirmed(history, sync) else "unconfirmed"
+            case = "unconfirmed" if _find_unconfirmed(history, sync) else ""
             yield make_finding(sorted(sync.outdated), sync.lines, case, values)
 
 
-def _is_confirmed(history: LogHistory, sync: _Sync) -> bool:
-    """Return whether a capture or their own logs show that the outdated nodes got the updates and kept working."""
-    for name in sync.outdated:
-        host = history.find_host(name)
-        failures = host.select(PMXCFS_LEFT, *catalog.LEAVES_GROUP) if host is not None else None
-        if failures is not None and failures.has_any_within(sync.time_ns, 0, REACTION_S):
-            return False
+def _find_unconfirmed(history: LogHistory, sync: _Sync) -> frozenset[str]:
+    """Return the outdated nodes of which no capture or own log shows that they got the updates and kept working."""
+    is_captured = any(line.template == FILES_SYNCED for line in sync.lines)
     receivers = {line.node for line in sync.lines if line.template in catalog.UPDATE_RECEIVED}
-    return sync.outdated <= receivers or any(line.template == FILES_SYNCED for line in sync.lines)
+    failed = {
+        name
+        for name in sync.outdated
+        if (host := history.find_host(name)) is not None
+        and host.select(PMXCFS_LEFT, *catalog.LEAVES_GROUP).has_any_within(sync.time_ns, 0, REACTION_S)
+    }
+    return frozenset(failed) if is_captured else (sync.outdated - receivers) | failed
 
 
 @register_rule("majority_overwritten")
@@ -219,7 +221,9 @@ def detect_overwritten_majority(history: LogHistory) -> Iterator[Finding]:
     for sync in _iter_syncs(history):
         if _has_returning_leader(history, sync):
             values = {"others": sync.outdated, "count": sync.updates, "files": sync.names}
-            yield make_finding(sync.leader, sync.lines, "", values)
+            unconfirmed = _find_unconfirmed(history, sync)
+            case = "unconfirmed" if unconfirmed else ""
+            yield make_finding(sync.leader, sync.lines, case, values, unconfirmed=unconfirmed)
 
 
 @register_rule("write_lost")
