@@ -77,3 +77,14 @@ def test_leader_overwrote_the_majority_only_if_their_logs_show_it(receivers: tup
     cards = {event.body.summary for event in replay(*lines) if isinstance(event.body, ProblemReported)}
     assert ("overwrote" in report) == ("overwrites peers" in cards) == (not unconfirmed)
     assert (f"doesn't show that {unconfirmed} stored" in report) == bool(unconfirmed)
+
+
+def test_node_that_loses_quorum_again_is_named_with_the_other_nodes() -> None:
+    lost = "corosync[5]: [QUORUM] This node is within the non-primary component and will NOT provide any services."
+    regained = "corosync[5]: [QUORUM] This node is within the primary component and will provide service."
+    diagnosis = diagnose(
+        *(f"00:07 pve{node} {lost}" for node in (1, 3)),
+        *(f"00:51 pve{node} {regained}" for node in (1, 2, 3)),
+        *(f"01:10 pve{node} {lost}" for node in (1, 2)),
+    )
+    assert "At 10:01:10, pve1 and pve2 lost quorum" in summarize_incident(diagnosis)
