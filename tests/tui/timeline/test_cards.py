@@ -318,3 +318,16 @@ def test_the_quorum_lane_of_a_paused_node_is_outdated_from_its_removal_until_it_
     labels = [lane.get_state(seconds(time_s)).labels[-1] for time_s in (5, 12, 13.001, 20)]
     assert labels == ["quorate", "outdated", "outdated", "quorate"]
     assert not any("quor" in arrow for arrow in list_arrows(history))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("end_s", [40, 110])
+def test_a_fencing_is_not_shown_after_an_unrelated_action_while_its_own_is_folded(end_s: int):
+    stop = do.StopClusterServices(at=seconds(9), node=5)
+    kill = do.KillProcess(at=seconds(21), node=1, process="pve-ha-crm")
+    history = simulate(end_s, stop, kill, cluster=ClusterSpec(nodes=6), ha=HaSpec((1, 2, 3, 4, 5, 6)), seed=4839)
+    for width in range(70, 170, 10):
+        row = get_text(draw_timeline(replace(show(history), is_compact=True), width, 6).canvas).splitlines()[0]
+        assert "A fenced" not in row or "killed" in row, row
+        assert "E fenced" not in row or "stop requested" in row, row
+        assert "fenced" in row, row

@@ -132,9 +132,10 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
         essential, others = _rank_cards(surface, cards)
         outcomes = (card for card in others if card.step.type.is_outcome)
         opened, merges = set(essential[:1]), not lay_out({*essential, *outcomes}, NARROW_GAP, merges=False)[2]
-        for card in (*essential[1:], *others):
+        for card in (*essential, *others):
             # Without the card for its recovery, a brief loss of quorum would appear to last.
             wanted = {card, *(other for other in cards if _ends_immediately(other.step, card.step))}
+            wanted.update(_find_root_action(card, cards))
             if lay_out(opened | wanted, NARROW_GAP, merges=merges)[2]:
                 opened |= wanted
     row, gaps, fits = lay_out(opened, WIDE_GAP, merges=merges)
@@ -183,23 +184,28 @@ def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[S
 def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCard], list[StepCard]]:
     """Return the cards that should stay open and then all others, each from the most to the least important.
 
-    The selected card, the root cause with the most effects, the last card, the worst outcomes, the first card, the
-    neighbors of the selected card, the user's actions, and the ends of network faults should stay open.
+    The selected card, the action that led to the last problem, the root cause with the most effects, the last card,
+    the worst outcomes, the first card, the neighbors of the selected card, the user's actions, and the ends of network
+    faults should stay open.
     """
     scene, effect_counts = surface.scene, Counter(cause for card in cards for cause in card.step.causes)
     descendants = Counter(card.step.root for card in cards if card.step.causes)
     root = max(cards, key=lambda card: descendants[card.step])
     selected = [index for index, card in enumerate(cards) if card.is_selected]
     neighbors = [cards[other] for index in selected for other in (index - 1, index + 1) if 0 <= other < len(cards)]
-    worst = (card for card in cards if card.step.kind in _WORST_OUTCOMES)
+    worst = [card for card in cards if card.step.kind in _WORST_OUTCOMES]
+    problems = worst or [card for card in cards if card.step.is_problem]
+    culprit = _find_root_action(problems[-1], cards) if problems else []
+    # The last problem comes with its action, before the root of another chain can take its room.
+    roots = (*culprit, problems[-1], root) if culprit and root not in culprit else (root,)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     # Without the action on its own node, a predicted reset would seem to follow from another fault.
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
     own_actions = [card for card in actions if threatened.intersection(card.step.nodes)]
-    forecast = (cards[-1], *own_actions) if own_actions and root not in own_actions else ()
+    forecast = (cards[-1], *own_actions) if own_actions and roots[0] not in own_actions else ()
     is_last_minor = surface.data.is_simulation and cards[-1].step.kind != "watchdog_due"
     endings = (*worst, cards[-1]) if is_last_minor and not cards[-1].step.type.is_outcome else (cards[-1], *worst)
-    anchors = [*(cards[index] for index in selected), *forecast, root, *endings, cards[0], *neighbors, *actions]
+    anchors = [*(cards[index] for index in selected), *forecast, *roots, *endings, cards[0], *neighbors, *actions]
     essential = list(dict.fromkeys(anchors))
     matched = {*scene.matches, *scene.matches.values()}
 
@@ -221,6 +227,12 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         return weight - 2 if is_side_effect else weight
 
     return essential, sorted((card for card in cards if card not in essential), key=get_importance, reverse=True)
+
+
+def _find_root_action(card: StepCard, cards: list[StepCard]) -> list[StepCard]:
+    """Return the card of the action that led to a problem, if another action could be mistaken for the cause."""
+    actions = [other for other in cards if other.is_action and other.step.order < card.step.order]
+    return [other for other in actions if other.step is card.step.root] if card.step.is_problem and actions[1:] else []
 
 
 def _ends_immediately(step: IncidentStep, loss: IncidentStep) -> bool:
