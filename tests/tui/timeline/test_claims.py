@@ -224,6 +224,13 @@ def test_unread_events_are_announced(is_compact: bool):
     assert "Still reading" in get_text(draw_timeline(scene, 120, 8 if is_compact else 35).canvas)
 
 
+def test_no_state_is_called_the_latest_while_events_are_unread():
+    history = simulate(20, do.CutPower(at=seconds(19), node=2))
+    for is_behind in (False, True):
+        text = get_text(draw_timeline(replace(show(history, at_s=60), is_behind=is_behind), 120, 35).canvas)
+        assert ("latest:" in text or "◂" in text) != is_behind, text
+
+
 def test_repetitions_are_not_counted_while_events_are_unread():
     cut = do.CutLinkOneWay(at=START, source=4, target=2)
     scene = show(simulate(25, cut, cluster=ClusterSpec(nodes=4), ha=HA))

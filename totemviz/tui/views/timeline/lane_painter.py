@@ -166,7 +166,10 @@ class LanePainter:
             unlabeled = label if span.state.is_problem and not is_drawn else None
 
     def _is_latest(self, span: LaneSegment) -> bool:
-        return span.is_current and span.end == len(self._surface.edges_ns) - 1
+        """Return whether a span has the lane's last state. That is unknown while the run has unread events."""
+        surface = self._surface
+        is_behind = surface.scene.is_behind and surface.run is surface.scene.runs[0]
+        return span.is_current and span.end == len(surface.edges_ns) - 1 and not is_behind
 
     def _label_inside(self, label: _Label) -> bool:
         """Draw the longest text that fits on the label's own span, and return whether any text fits."""
