@@ -121,7 +121,14 @@ def test_scheduled_end_of_a_fault_is_not_presented_as_doubtful(
 
 def test_rejected_write_is_not_said_to_have_had_an_effect() -> None:
     headline = read(simulate(7, do.CreateGuest(at=seconds(6), node=3, vmid=120)), 7)
-    assert "(EEXIST). The name is already in use." in headline and "already been sent" not in headline
+    assert "(EEXIST). VMID 120 is already in use on B." in headline and "already been sent" not in headline
+
+
+@pytest.mark.parametrize("path", ["nodes/pve3/qemu-server/110.conf", "qemu-server/110.conf", "nodes/pve1/lxc/110.conf"])
+@pytest.mark.parametrize("replace", [False, True])
+def test_duplicate_vmid_is_named_with_its_owner(path: str, replace: bool) -> None:
+    write = do.WriteFile(at=seconds(6), node=3, path=path, replace=replace)
+    assert "VMID 110 is already in use on A." in read(simulate(7, write), 7)
 
 
 def test_disk_that_made_pmxcfs_fail_is_named_next() -> None:

@@ -11,7 +11,9 @@ from msgspec.structs import replace
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs import wire
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.tree_entry import TreeEntry
+from totemviz.pmxcfs.vmlist import GuestPath, parse_guest_path
 from totemviz.state.deliveries import Membership, Message
 from totemviz.state.file_trees import FileTree, Replica
 from totemviz.state.watched_line import DEFAULT_KEY, WatchedLine, choose_line
@@ -101,6 +103,15 @@ class FileTracker:
     def get_tree(self, nodeid: int) -> FileTree | None:
         """Return the contents of /etc/pve on a node, or None if they are unknown or pmxcfs isn't running."""
         return self.replicas[nodeid].list_entries() if nodeid in self.replicas else None
+
+    def find_competing_guest(self, write: WriteProgress) -> GuestPath | None:
+        """Return the guest that has the VMID for which a write was refused, according to the replica on its node."""
+        refused = next((change.path for change in write.changes if change.result == -Errno.EEXIST), "")
+        wanted = parse_guest_path(refused.partition(".tmp.")[0])
+        if wanted is None or write.node not in self.replicas:
+            return None
+        guests = filter(None, map(parse_guest_path, self.replicas[write.node].entries))
+        return next((guest for guest in guests if guest.vmid == wanted.vmid and guest != wanted), None)
 
     def has_backlog(self, nodeid: int) -> bool:
         """Return whether corosync has delivered a change or a new group that the node's pmxcfs hasn't handled yet."""

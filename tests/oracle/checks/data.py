@@ -122,6 +122,12 @@ def check_order_log(sample: Sample) -> Iterator[str]:
                         yield f"message {column.seq} is shown on its way to {node.nodeid}"
 
 
+def has_guest(sample: Sample, nodeid: int, vmid: str, owners: list[Actual] | None) -> bool:
+    """Return whether pmxcfs on a node lists a VMID, and lists it for the owner if one is given."""
+    guest = sample.world.hosts[nodeid].pmxcfs.memdb.guests.guests.get(int(vmid))
+    return guest is not None and all(guest.node == owner.host.processes.info.name for owner in owners or ())
+
+
 def ended_before_rename(sample: Sample, name: str) -> bool:
     """Return whether the last write to end has made system calls only for a temporary file, and none was a rename."""
     started = {event.body.write: event.body.path for event in sample.list_events(ev.WriteStarted)}

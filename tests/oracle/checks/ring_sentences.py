@@ -601,6 +601,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
     r"The \w+ is now safe on every node": lambda sample: all(list_durable(sample)),
     ".* on @ stays in RAM until Linux flushes it within #": is_flushed_in_time,
     "The name is already in use": was_name_in_use,
+    r"VMID (\d+) is already in use(?: on @)?": lambda sample, vmid, named: (
+        was_name_in_use(sample) and data.has_guest(sample, find_statement(sample, writes.WriteFailed).node, vmid, named)
+    ),
     "The write reached only a temporary file, so it didn't change (.*)": data.ended_before_rename,
     ".* on @ was aborted, because the node went offline": lambda sample, named: any(
         event.node == named[0].nodeid and event.body.result is None for event in sample.list_events(ev.WriteFinished)

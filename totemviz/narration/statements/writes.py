@@ -110,6 +110,8 @@ class WriteFailed(Statement, frozen=True):
         has_quorum: Whether the node has quorum.
         is_pmxcfs_running: Whether pmxcfs is running on the node.
         untouched_file: The name of the file if the write reached only a temporary file, and otherwise "".
+        taken_vmid: The VMID for which the write was refused because another guest has it, or 0.
+        vmid_owner: The ID of the node that has that guest, or 0 if it is unknown.
     """
 
     node: int
@@ -119,6 +121,8 @@ class WriteFailed(Statement, frozen=True):
     has_quorum: bool
     is_pmxcfs_running: bool
     untouched_file: str = ""
+    taken_vmid: int = 0
+    vmid_owner: int = 0
 
 
 class WriteBlocked(Statement, frozen=True):
@@ -170,9 +174,7 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
     write = state.writes[step.write]
     node = state.nodes[step.node]
     if step.stage is WriteStage.FINISHED and write.failed:
-        subject, seq, untouched = _name_write(write), _find_surviving_seq(state, write), _name_untouched_file(write)
-        has_quorum = node.quorate is not False
-        yield WriteFailed(step.node, subject, seq, write.result, has_quorum, node.pmxcfs_alive, untouched)
+        yield _describe_failure(state, write, has_quorum=node.quorate is not False, is_running=node.pmxcfs_alive)
         return
     if not write.changes:
         return
@@ -219,12 +221,22 @@ def report_failed_write(state: ClusterState, since_ns: int) -> Iterator[Statemen
         node = state.nodes[write.node]
         is_stopped = write.result == -Errno.ENOTCONN and not node.pmxcfs_alive
         is_read_only = write.result in (-Errno.EPERM, -Errno.EACCES) and node.quorate is False
-        subject, seq, untouched = _name_write(write), _find_surviving_seq(state, write), _name_untouched_file(write)
-        yield WriteFailed(write.node, subject, seq, write.result, not is_read_only, not is_stopped, untouched)
+        yield _describe_failure(state, write, has_quorum=not is_read_only, is_running=not is_stopped)
 
 
-def _name_untouched_file(write: WriteProgress) -> str:
-    return _get_file_name(write) if write.is_only_temporary else ""
+def _describe_failure(state: ClusterState, write: WriteProgress, *, has_quorum: bool, is_running: bool) -> WriteFailed:
+    guest = state.files.find_competing_guest(write)
+    return WriteFailed(
+        node=write.node,
+        subject=_name_write(write),
+        surviving_seq=_find_surviving_seq(state, write),
+        result=write.result,
+        has_quorum=has_quorum,
+        is_pmxcfs_running=is_running,
+        untouched_file=_get_file_name(write) if write.is_only_temporary else "",
+        taken_vmid=guest.vmid if guest else 0,
+        vmid_owner=next((nodeid for nodeid, node in state.nodes.items() if guest and node.info.name == guest.node), 0),
+    )
 
 
 def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Iterator[Statement]:
