@@ -68,7 +68,12 @@ SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4s at=3s", "--for", "12
         (
             "--no-ha --fault 'power_loss node=1' --fault 'power_loss node=2' --fault 'power_loss node=3' "
             "--fault 'restart node=2 at=30s' --fault 'restart node=3 at=40s'",
-            "pve1 went offline, corosync restarted on pve2 and pve3, pve2 lost quorum for 12 s, and ",
+            "pve1 went offline, pve2 and pve3 rebooted, pve2 lost quorum for 12 s, and ",
+        ),
+        (
+            "--nodes 2 --qdevice --seed 4853 --fault 'qdevice_power power=off at=12s' --for 190s "
+            "--fault 'shutdown node=1 reboot=true at=41s'",
+            "pve2 was fenced, pve1 rebooted, both nodes lost quorum",
         ),
         (
             "--no-ha --nodes 1 --fault 'kill node=1 process=corosync at=5s' --fault 'restart node=1 at=8s' --for 20s",

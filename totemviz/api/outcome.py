@@ -89,6 +89,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
             count.
         left: The nodes that left the membership with a leave message at some time, and were never removed.
         restarted: The nodes on which corosync stopped at some time, and is running again at the end.
+        rebooted: The nodes in `restarted` that also booted again after a shutdown, a power loss, or a reset.
         kept_quorum: The nodes that have had quorum without interruption since they first got it. An added node counts
             only if it got quorum before any node lost it or left.
         without_quorum_s: The total time that a node was running without quorum, for each node that lost it.
@@ -127,6 +128,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     removed: tuple[str, ...]
     left: tuple[str, ...]
     restarted: tuple[str, ...]
+    rebooted: tuple[str, ...]
     kept_quorum: tuple[str, ...]
     without_quorum_s: dict[str, float]
     partitions: tuple[tuple[str, ...], ...]
@@ -226,6 +228,7 @@ def build_outcome(session: Simulation) -> Outcome:
         removed=removed,
         left=tuple(name for name in list_affected("left") if name not in removed),
         restarted=restarted,
+        rebooted=tuple(name for name in restarted if nodes[name].booted_ns >= 0),
         kept_quorum=kept_quorum,
         without_quorum_s={name: outage_ns / SECOND for name, outage_ns in outages_ns.items() if outage_ns},
         partitions=tuple(

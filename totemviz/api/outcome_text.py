@@ -146,13 +146,20 @@ def _describe_quorum(outcome: Outcome) -> list[str]:
     departed = {*outcome.removed, *outcome.left}.difference(lost, outcome.fenced, outcome.offline)
     clauses += _describe_departures(departed, outcome)
     # If all nodes stop at the same time, none is left to remove the others.
-    if restarted := [name for name in outcome.restarted if name not in (*outcome.fenced, *departed)]:
-        clauses.insert(0, f"corosync restarted on {name_nodes(restarted, outcome)}")
+    clauses[:0] = _describe_restarts({*outcome.restarted}.difference(outcome.fenced, departed), outcome)
     if not (clauses or outcome.fenced or outcome.offline or outcome.without_corosync or outcome.hanging):
         return ["no node lost quorum"]
     if kept := [name for name in outcome.kept_quorum if name not in (*lost, *outcome.removed, *outcome.hanging)]:
         clauses.append(f"{name_nodes(kept, outcome)} kept quorum{with_vote}")
     return clauses
+
+
+def _describe_restarts(restarted: Collection[str], outcome: Outcome) -> Iterator[str]:
+    """Yield a clause for those of the `restarted` nodes that rebooted, and one for those that stayed on."""
+    if nodes := [name for name in outcome.rebooted if name in restarted]:
+        yield f"{name_nodes(nodes, outcome)} rebooted"
+    if nodes := [name for name in outcome.restarted if name in restarted and name not in outcome.rebooted]:
+        yield f"corosync restarted on {name_nodes(nodes, outcome)}"
 
 
 def _describe_departures(departed: Collection[str], outcome: Outcome) -> Iterator[str]:

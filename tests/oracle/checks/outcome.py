@@ -33,6 +33,7 @@ def check_outcome(sample: Sample) -> Iterator[str]:
 
 def _compare_nodes(sample: Sample, outcome: Outcome) -> Iterator[str]:
     fenced = {event.node for event in sample.list_events(ev.NodeFenced)}
+    booted = {event.node for event in sample.list_events(ev.NodeBooted)}
     forecasts = list_forecasts(sample.state, sample.now_ns)  # `check_forecasts_come_true` verifies these.
     warned = {forecast.node for forecast in forecasts if forecast.outcome is ForecastOutcome.FENCED}
     # For each field, whether a node must be in it, and whether it may be in it. None means the same as the first.
@@ -59,6 +60,7 @@ def _compare_nodes(sample: Sample, outcome: Outcome) -> Iterator[str]:
             lambda node: node.ring is not None and node.quorum_verdicts == {False},
             lambda node: node.ring is not None and False in node.quorum_verdicts,
         ),
+        "rebooted": (lambda node: node.nodeid in booted and node.host.info.name in outcome.restarted, None),
         "kept_quorum": (lambda _: False, lambda node: True in node.quorum_verdicts and node.nodeid not in fenced),
         "pending_resets_s": (lambda node: node.must_warn_of_reset or node.nodeid in warned, None),
     }
