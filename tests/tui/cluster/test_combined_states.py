@@ -521,3 +521,15 @@ def test_the_table_of_a_large_cluster_marks_the_ha_master() -> None:
     lines = draw(simulate(12, nodes=9, ha=True)).splitlines()
     heading, row = next(pair for pair in pairwise(lines) if "A pve1  HA master" in pair[1])
     assert heading[row.index("HA master") :].startswith("status")
+
+
+def test_the_order_log_highlights_only_writes_to_the_file_on_the_cards() -> None:
+    writes = [
+        do.WriteFile(at=at(3), node=1, path="first.cfg", content="first: 1"),
+        do.WriteFile(at=at(4), node=1, path="second.cfg", content="second: 2"),
+    ]
+    scene = get_scene(simulate(5, *writes))
+    canvas = draw_scene(scene, 200, 54)
+    y, line = next((y, canvas.get_text(y)) for y in range(canvas.height) if " on A " in canvas.get_text(y) and y > 20)
+    senders = (line.rindex("A", 0, line.index(label)) for label in ("write first.cfg", "second: 2"))
+    assert [canvas.get_cell(x, y)[1] == scene.get_sender_tone(1) for x in senders] == [False, True]

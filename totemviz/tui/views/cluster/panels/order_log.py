@@ -269,6 +269,12 @@ class _BlockPainter:
     def _is_change(item: Item) -> bool:
         return isinstance(item, Message) and bool(item.file_changes)
 
+    def _is_highlighted(self, message: Message) -> bool:
+        """Return whether a message writes to the file on the cards, whose values have the color of their writer too."""
+        watched = self._scene.watched
+        writes = (change for change in message.file_changes if change.operation == "write")
+        return any(watched is None or watched.matches(write.file) for write in writes)
+
     def _draw_message(self, message: Message, column: _Column, y: int) -> None:
         canvas, tone = self._canvas, self._scene.get_sender_tone(message.sender)
         sender_width = min(self._measure_sender(message), column.width // 2)
@@ -278,7 +284,7 @@ class _BlockPainter:
         if message is not column.item:  # The node delivered another message in this place.
             canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
             canvas.put(column.x + sender_width, y, f"✕{text[1:]}", Tone.PROBLEM, Blend(Tone.CARD, Tone.PROBLEM, TINT))
-        elif any(change.operation == "write" for change in message.file_changes):
+        elif self._is_highlighted(message):
             canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
             canvas.put(column.x + sender_width, y, text, Tone.HEAD, Blend(Tone.CARD, tone, 0.28))
         else:
