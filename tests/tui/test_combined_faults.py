@@ -26,6 +26,7 @@ from totemviz.state.forecasts import forecast_fencing
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.narration_bar import fit_sentences, narrate
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.tui.views.details.node_page import NodePage
@@ -624,3 +625,11 @@ def test_the_cluster_view_and_the_node_page_round_times_alike(fault, on_card, on
         pass
     shown = re.search(on_card, repr(build_scene(context).nodes[2]))[1]
     assert on_page.format(shown) in "".join(text for line in page.list_lines(context, 120) for text, _ in line)
+
+
+def test_the_disk_that_keeps_a_guest_down_after_a_fence_fits_in_the_headline() -> None:
+    session = simulate(200, "disk_fault node=4 fault=full at=11s", "write node=4 at=14s", nodes=5, seed=4752)
+    (first, _), (second, _) = fit_sentences(narrate(RenderContext(session, session.now_ns)), 76, 2)
+    assert first.startswith("VM 140 has been down for ")
+    assert second == "HA needs /etc/pve on D, but the disk there is full."
+    assert "The disk on D" not in read_headline(session)

@@ -300,7 +300,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *_put_outages_before_advice(inquorate, offline, qdevice),
         *_omit_reported_causes(nodes.report_blocked_pmxcfs(state, now_ns), warnings),
         *nodes.report_shutdowns(state, now_ns),
-        *(() if warnings else _report_pmxcfs_outages(state, now_ns)),
+        *(() if warnings else _report_pmxcfs_outages(state, now_ns, down)),
         *quorum.report_lost_writes(state, now_ns),
         *_report_ha_failures(state, now_ns, offline),
         *(() if down else recovered),
@@ -342,11 +342,16 @@ def _put_outages_before_advice(
         yield statement
 
 
-def _report_pmxcfs_outages(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield each outage of pmxcfs, followed by any fault of the disk that keeps pmxcfs on that node from working."""
+def _report_pmxcfs_outages(state: ClusterState, now_ns: int, down: list[Statement]) -> Iterator[Statement]:
+    """Yield each outage of pmxcfs, followed by any fault of the disk that keeps pmxcfs on that node from working.
+
+    If guests are `down` and wait for that disk, they come first, because the screen has room for only a few sentences.
+    """
+    waits = [each for each in down if isinstance(each, guests.GuestsWaiting) and each.obstacle is RecoveryObstacle.DISK]
     for outage in nodes.report_unavailable_pmxcfs(state):
-        yield outage
-        disks = nodes.report_latent_disk_problem(state, now_ns)
+        blocked = [wait for wait in waits if outage.node in wait.nodes]
+        yield from [down[0], *blocked, outage] if blocked else [outage]
+        disks = () if blocked else nodes.report_latent_disk_problem(state, now_ns)
         yield from (disk for disk in disks if outage.node in disk.nodes and disk.problem in ("full", "io_error"))
 
 

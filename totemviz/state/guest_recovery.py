@@ -308,8 +308,9 @@ def _find_impairment(node: NodeSnapshot, daemon: str, now_ns: int) -> GuestWait 
     is_hung = node.is_disk_hung(now_ns) and any(node.waits[process].is_for_disk for process in stalled)
     is_recent = node.corosync_alive and now_ns - node.corosync_started_ns < MAX_STARTUP_NS
     is_starting = is_recent and node.pmxcfs_alive and node.dcdb_mode in ("", "START") and not stalled
+    has_failed = node.dcdb_mode == "ERROR" or node.is_pmxcfs_disconnected
     applies = {
-        RecoveryObstacle.DISK: is_hung or (node.dcdb_mode == "ERROR" and node.disk_fault in ("full", "io_error")),
+        RecoveryObstacle.DISK: is_hung or (has_failed and node.disk_fault in ("full", "io_error")),
         RecoveryObstacle.PMXCFS_START: is_starting,
         RecoveryObstacle.PMXCFS: bool(stalled & {"corosync", "pmxcfs"}) or not node.replicates_files,
         RecoveryObstacle.SYNCING: node.dcdb_mode != "SYNCED",
