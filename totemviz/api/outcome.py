@@ -313,7 +313,7 @@ def _list_restarted(quorum_changes: list[FactChange], session: Simulation) -> tu
 
 
 def _list_kept_quorum(quorum_changes: list[FactChange], session: Simulation) -> tuple[str, ...]:
-    """Return the nodes that have quorum, and whose quorum lane has never changed from that, except late additions."""
+    """Return the nodes that have quorum and, according to their lanes, never lost it. Omit nodes added late."""
     interrupted = {change.key.owner for change in quorum_changes if change.old_fact.status is Status.QUORATE}
     before = takewhile(lambda change: change.old_fact.status is not Status.QUORATE, quorum_changes)
     early = {change.key.owner for change in before if change.fact.status is Status.QUORATE}

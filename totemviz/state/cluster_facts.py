@@ -98,7 +98,8 @@ def _keep_restarted_members(state: ClusterState, ring: RingGroup, now_ns: int) -
 def _is_starting(state: ClusterState, rings: list[RingGroup], missing: tuple[int, ...], now_ns: int) -> bool:
     """Return whether the cluster is still starting.
 
-    That ends early if it has quorum and a node is down, or if all missing nodes are down and one is powered off.
+    Startup ends early if the cluster has quorum and a node is down, or if all missing nodes are down and one is
+    powered off.
     """
     absent = [state.nodes[nodeid] for nodeid in missing] if state.is_simulated and rings else []
     if all(node.state == "DOWN" for node in absent) and any(node.is_powered_off for node in absent):

@@ -136,7 +136,7 @@ class Forecast(NamedTuple):
 
     @property
     def safe_lead_ns(self) -> int:
-        """How long before the deadline an update of the watchdog is still certain to count, or 0 if `lead_ns` is."""
+        """How long before the deadline an update must arrive to be sure to count, or 0 if `lead_ns` is 0."""
         return self.lead_ns + _EXPIRY_MARGIN_NS if self.lead_ns else 0
 
     def get_time_to_update_ns(self, now_ns: int) -> int:

@@ -145,7 +145,7 @@ def find_unreachable_guests(state: ClusterState, nodeid: int) -> list[GuestSnaps
 def list_node_guests(state: ClusterState, nodeid: int) -> list[GuestSnapshot]:
     """Return the guests that run on a node or belong to it.
 
-    No event places a new guest, so it belongs to the node that has its configuration according to that node's /etc/pve.
+    No event assigns a new guest to a node, so a node owns the guest if its own /etc/pve has the configuration there.
     """
     guests = [guest for guest in state.guests.values() if nodeid in find_guest_nodes(state, guest)]
     replica, node_name = state.files.replicas.get(nodeid), state.nodes[nodeid].info.name

@@ -48,7 +48,7 @@ class HaSteps:
             self._failed_renewals.pop(event.node, None)
 
     def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
-        """Add the loss or the return of a lock. A loss counts once the retries have failed, but keeps its own time."""
+        """Add the loss or the return of a lock. A loss is added after the retries fail, with its original time."""
         failure = self._failed_renewals.pop(event.node, event)
         if body.new == "lost_agent_lock":
             # If the renewal itself makes pmxcfs fail, pmxcfs reports that only after it has answered.

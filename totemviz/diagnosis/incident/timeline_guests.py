@@ -90,7 +90,7 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
 
 
 def _add_guests_of_silent_nodes(episodes: EpisodeBuilder) -> None:
-    """Add that a guest might be down if the logs end before its silent node returns or HA reacts."""
+    """Mark a guest as possibly down if the logs end before its silent node returns or HA reacts."""
     history, events = episodes.history, episodes.events
     if not any(history.iter_entries(*catalog.GUEST_STATE, *catalog.HA_NODE_STATE)):
         return  # Without the HA master's log, a guest might have moved unnoticed.

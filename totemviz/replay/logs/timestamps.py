@@ -19,7 +19,10 @@ NO_TIME = -1
 """The time of a line whose timestamp is missing or invalid."""
 
 SAME_MOMENT_S = 2
-"""The limit for two lines about one event. Most times are whole seconds, and a skew below 1.5 s isn't corrected."""
+"""The maximum time between two lines about one event.
+
+Most timestamps have whole seconds, and a clock skew below 1.5 s isn't corrected.
+"""
 
 _ZONE = r"(?:Z|[+-]\d\d:?\d\d)"
 TIMESTAMP_PATTERN = (

@@ -203,7 +203,7 @@ def detect_resync_of_missed_changes(history: LogHistory) -> Iterator[Finding]:
 
 
 def _find_unconfirmed(history: LogHistory, sync: _Sync) -> frozenset[str]:
-    """Return the outdated nodes of which no capture or own log shows that they got the updates and kept working."""
+    """Return the outdated nodes unless a capture or their own log shows that they got the updates and kept working."""
     is_captured = any(line.template == FILES_SYNCED for line in sync.lines)
     receivers = {line.node for line in sync.lines if line.template in catalog.UPDATE_RECEIVED}
     failed = {

@@ -270,7 +270,7 @@ class _BlockPainter:
         return isinstance(item, Message) and bool(item.file_changes)
 
     def _is_highlighted(self, message: Message) -> bool:
-        """Return whether a message writes to the file on the cards, whose values have the color of their writer too."""
+        """Return whether a message writes to the file shown on the cards, which also color values by writer."""
         watched = self._scene.watched
         writes = (change for change in message.file_changes if change.operation == "write")
         return any(watched is None or watched.matches(write.file) for write in writes)
