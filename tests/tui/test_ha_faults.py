@@ -10,6 +10,8 @@ from tests.oracle.runs import make_run
 from tests.tui.test_combined_faults import read_cluster, read_headline, read_timeline, simulate
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
+from totemviz.state.cluster_facts import MEMBERSHIP_KEY
+from totemviz.state.facts import Status
 from totemviz.state.forecasts import forecast_quorum_loss
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
@@ -17,10 +19,10 @@ from totemviz.units import MS, SECOND
 pytestmark = pytest.mark.slow
 
 
-def list_mismatches(duration_s: int, *faults: str) -> list[str]:
+def list_mismatches(duration_s: int, *faults: str, nodes: int = 3) -> list[str]:
     """Return what the oracle finds in a run whose faults are 5 s apart."""
     steps = ((5 * number, "Run any", 1, f"action={fault}") for number, fault in enumerate(faults, 1))
-    return [str(mismatch) for mismatch in find_mismatches(make_run(duration_s, *steps))]
+    return [str(mismatch) for mismatch in find_mismatches(make_run(duration_s, *steps, nodes=nodes))]
 
 
 @pytest.mark.parametrize(("node", "name"), [(1, "A"), (2, "B")])
@@ -120,3 +122,10 @@ def test_headline_says_that_a_reelected_master_restarts_the_fence_delay() -> Non
     faults = "fail_switch duration=85s at=14s", "kill node=2 process=pve-ha-lrm at=25s", "power_loss node=3 at=50s"
     headline = read_headline(simulate(280, *faults, seed=4734))
     assert "The HA master took over again, so it gives C another minute to return." in headline
+
+
+def test_a_frozen_node_is_in_no_membership_with_a_peer_that_was_fenced() -> None:
+    session = simulate(82, "pause node=2 process=host duration=80s at=6s", nodes=2, seed=4914)
+    fact = index_world(session.world).data.facts.get_fact(*MEMBERSHIP_KEY)
+    assert (fact.status, fact.memberships) == (Status.INCOMPLETE, ((2,),))
+    assert list_mismatches(85, "pause node=2 process=host duration=80s", nodes=2) == []

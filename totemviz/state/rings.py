@@ -83,6 +83,8 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
             members -= {peer for peer in members if has_removed(state.nodes[peer], nodeid)}
         if node.state == "GATHER" and state.is_simulated:
             members |= _find_committed_peers(state, members)
+        if nodeid in stalled and state.is_simulated:  # It can't notice that its members have gone down.
+            members -= {peer for peer in members if state.nodes[peer].state == "DOWN"}
         if not (nodeid in stalled and members - unassigned):
             nodeids = tuple(sorted(members & unassigned | {nodeid}))
             unassigned -= set(nodeids)
