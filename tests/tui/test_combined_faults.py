@@ -500,7 +500,7 @@ def test_node_keeps_its_copy_of_the_lock_in_a_split_brain() -> None:
     for _ in range(15):
         session.advance(SECOND)
         assert session.cursor.state.nodes[3].ha_lock == "held"
-    assert any("C HA lock taken by other side" in arrow for arrow in list_arrows(index_world(session.world)))
+    assert any("C HA lock expired on other side" in arrow for arrow in list_arrows(index_world(session.world)))
 
 
 def test_a_node_that_was_never_online_is_missing_from_the_first_round_of_the_master() -> None:

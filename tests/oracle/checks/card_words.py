@@ -417,7 +417,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES watchdog updates stop": reported(ev.WatchdogExpired, lambda body, _: not body.silent_s),
     "NODES fenced": reported(ev.NodeFenced),
     "NODES HA lock (?:expires|has expired)": list_lock_expiries,
-    "NODES HA lock taken by other side": list_lock_expiries,
+    "NODES HA lock expired on other side": list_lock_expiries,
     "GUESTS config (?:moved|deleted|move requested|deletion requested)": list_config_removals,
     "HA disarmed": reported(ev.HaStateChanged, lambda body, _: body.new == "disarmed"),
     "HA armed again": reported(ev.HaStateChanged, lambda body, _: body.new == "armed"),

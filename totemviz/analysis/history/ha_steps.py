@@ -82,7 +82,7 @@ class HaSteps:
             if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
                 step.detail = "has expired"  # Nobody asked for the lock when it expired.
             if any(state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):
-                step.detail = "taken by other side"  # In a split brain, each partition has its own copy of the lock.
+                step.detail = "expired on other side"  # In a split brain, each partition has its own copy of the lock.
             waiting = (
                 guest
                 for guest in state.guests.values()
