@@ -652,3 +652,9 @@ def test_cards_have_the_times_of_a_lone_boot_and_of_a_failed_renewal() -> None:
 def test_views_match_a_node_that_is_back_before_the_token_timeout() -> None:
     run = make_run(20, (5, "Run any", 1, "action=power_loss node=2"), (6, "Run any", 1, "action=restart node=2"))
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
+def test_views_match_a_new_node_that_gives_half_of_the_cluster_quorum() -> None:
+    steps = (5, "Run any", 2, "action=partition nodes=1"), (16, "Run any", 1, "action=add_node")
+    assert [str(mismatch) for mismatch in find_mismatches(make_run(26, *steps, nodes=2))] == []

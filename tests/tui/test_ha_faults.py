@@ -129,3 +129,13 @@ def test_a_frozen_node_is_in_no_membership_with_a_peer_that_was_fenced() -> None
     fact = index_world(session.world).data.facts.get_fact(*MEMBERSHIP_KEY)
     assert (fact.status, fact.memberships) == (Status.INCOMPLETE, ((2,),))
     assert list_mismatches(85, "pause node=2 process=host duration=80s", nodes=2) == []
+
+
+@pytest.mark.parametrize(("nodes", "other_side"), [(2, (1,)), (4, (1, 2)), (6, (1, 2, 6))])
+def test_nodes_do_not_rejoin_when_a_new_node_makes_their_partition_a_majority(
+    nodes: int, other_side: tuple[int, ...]
+) -> None:
+    faults = f"partition nodes={','.join(map(str, other_side))} at=5s", "add_node at=18s", "heal at=28s"
+    steps = index_world(simulate(36, *faults, nodes=nodes, ha=False).world).steps
+    joins = [(step.kind, *sorted(step.nodes)) for step in steps if step.kind in ("joined", "rejoined")]
+    assert joins == [("joined", nodes + 1), ("rejoined", *other_side)]

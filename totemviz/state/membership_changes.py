@@ -90,11 +90,12 @@ class MembershipChanges:
             stayed = running & self._former_members
             self.departed |= {nodeid for nodeid in stayed if members.isdisjoint(state.nodes[nodeid].members)} - members
         is_merge = bool(body.joined) or not (state.is_simulated or state.is_from_logs)  # A capture can miss a split.
+        joined = self._find_newcomers(state, event, body)
         return MembershipChange(
             removed=tuple(sorted(removed)),
             left=tuple(sorted(left)),
-            rejoined=tuple(sorted(rejoined)) if is_merge else (),
-            joined=self._find_newcomers(state, event, body),
+            rejoined=tuple(sorted(rejoined)) if is_merge and not _gains_only(state, members, joined) else (),
+            joined=joined,
             is_split=bool(removed) and (running - outsiders | members) <= self.departed,
             removed_by=body.members if is_already_split and state.is_simulated else (),
         )
@@ -123,6 +124,12 @@ class MembershipChanges:
         for nodeid in (*body.members, *body.left):
             seen_ns.setdefault(nodeid, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
         return newcomers if is_settled else ()
+
+
+def _gains_only(state: ClusterState, members: set[int], newcomers: tuple[int, ...]) -> bool:
+    """Return whether a simulated membership has newcomers, and all of its other members were together already."""
+    others = members.difference(newcomers)
+    return state.is_simulated and bool(newcomers) and all(others <= {*state.nodes[each].members} for each in others)
 
 
 def _has_joined_others(state: ClusterState, nodeid: int, observer: int) -> bool:

@@ -281,6 +281,19 @@ def list_first_memberships(sample: Sample, _words: re.Match[str]) -> list[Report
     return [Report(time_ns, (node,)) for node, time_ns in firsts.items()]
 
 
+def list_rejoins(sample: Sample, _words: re.Match[str]) -> list[Report]:
+    """List the members of each membership that gained a node, unless it gained only nodes that are new."""
+    new = {event.node for event in sample.list_events(ev.NodeAdded)}
+    merges = [event for event in sample.list_events(totem.MembershipInstalled) if event.body.joined]
+    expansions = set()
+    for event in merges:
+        if event.node not in new:
+            if new.issuperset(event.body.joined):
+                expansions.add(event.body.ring_id)
+            new.difference_update(event.body.members)
+    return [Report(event.time_ns, event.body.members) for event in merges if event.body.ring_id not in expansions]
+
+
 def list_disk_repairs(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List the repairs of disks that had a fault, or else those of disks that had none, as the words say."""
     faulty_until_ns: dict[int, float] = {}
@@ -390,7 +403,7 @@ REPORTS: dict[str, Reporter] = {
     "cluster splits": list_splits,
     "NODES left(?: cleanly)?": list_membership_changes(lambda body: set(body.left) - set(body.unannounced)),
     "NODES joined": list_first_memberships,
-    "NODES (?:had )?rejoined": list_membership_changes(lambda body: set(body.members) if body.joined else set()),
+    "NODES (?:had )?rejoined": list_rejoins,
     "NODES (?:no quorum|no quorum at start|quorate|was quorate)": list_quorum_changes,
     "NODES still no quorum": lambda sample, words: [*list_startups_without_quorum(sample, words)],
     "QDevice rejects NODES": reported(ev.QdeviceVoted, lambda body, _: body.vote == "withheld"),
