@@ -156,3 +156,14 @@ def test_isolation_of_one_node_does_not_explain_that_the_others_lose_the_qdevice
     history.update()
     losses = [step for step in history.steps if step.kind == "finding:qdevice_unreachable"]
     assert {node for step in losses if not step.causes for node in step.nodes} >= {2, 3, 4}
+
+
+@pytest.mark.slow
+def test_reboot_does_not_begin_a_second_qdevice_outage() -> None:
+    run = simulate(2, 120, "qdevice_power at=17s", "shutdown node=2 reboot=true at=45s", qdevice=True, ha=True)
+    inputs = run.open_logs(run.nodes)
+    history = History(inputs.timeline)
+    history.update()
+    assert sum(step.kind == "finding:qdevice_unreachable" for step in history.steps) == 1
+    first, second = re.findall(r"had been missing since ([\d:]+)", inputs.build_report().headline)
+    assert first == second

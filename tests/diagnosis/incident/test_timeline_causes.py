@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -47,6 +48,49 @@ def test_a_lost_qdevice_causes_a_loss_of_quorum_in_the_timeline_and_the_report(
     assert "removed" in loss
     assert ("qdevice_unreachable pve1" in loss) == is_cause
     assert ("QDevice's vote had been missing since 10:09:50" in summarize_incident(inputs.diagnosis)) == is_cause
+
+
+NO_CONNECTION, NO_ECHO = "Connect timeout", "Server didn't send echo reply message on time"
+QUORATE = "[QUORUM] This node is within the primary component and will provide service."
+
+
+def list_qdevice_errors(*times: str, host: str = "pve1", text: str = NO_CONNECTION) -> list[str]:
+    return [format_other(time, "corosync-qdevice[8]", text, host) for time in times]
+
+
+@pytest.mark.parametrize(
+    ("between", "outages", "since"),
+    [
+        pytest.param(list_qdevice_errors("07:50", "08:40", "09:30", host="pve2"), 1, "10:07:00", id="pve2 retries"),
+        pytest.param([], 1, None, id="no line covers the reboot"),
+        pytest.param(
+            [format_line("07:30", STARTS, pid=4), *list_qdevice_errors("07:50", "08:40", "09:00")],
+            1,
+            "10:07:00",
+            id="two restarts",
+        ),
+        pytest.param(list_qdevice_errors("09:49", text=NO_ECHO), 2, "10:09:49", id="pve1 was connected"),
+        pytest.param(list_qdevice_errors("09:00", host="pve2", text=NO_ECHO), 2, "10:09:50", id="pve2 was connected"),
+        pytest.param(
+            [format_line("08:00", QUORATE, "pve2"), format_line("08:00", "[QUORUM] Members[1]: 2", "pve2")],
+            2,
+            "10:09:50",
+            id="pve2 was quorate alone",
+        ),
+    ],
+)
+def test_a_qdevice_outage_continues_after_a_restart_unless_a_line_shows_that_the_vote_returned(
+    tmp_path: Path, between: list[str], outages: int, since: str | None
+) -> None:
+    announcement, failed, members = format_membership("10:04", 9, "left: 2", "1")
+    lines = [*list_qdevice_errors("07:00", "09:50"), *between, format_line("09:40", STARTS)]
+    lines += [format_line("10:00", TIMEOUT), announcement, failed, format_line("10:04", NO_QUORUM), members]
+    inputs = open_log(tmp_path, *sorted(lines, key=lambda line: line[:8]))
+    history = History(inputs.timeline)
+    history.update()
+    assert sum(step.kind == "finding:qdevice_unreachable" and 1 in step.nodes for step in history.steps) == outages
+    summary = summarize_incident(inputs.diagnosis)
+    assert re.findall(r"had been missing since ([\d:]+)", summary) == ([since] if since else [])
 
 
 def test_a_cluster_that_has_lost_its_qdevice_is_not_advised_to_add_one(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ from totemviz.logcatalog.phrases import phrases
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, QdeviceToolStatus, QuorumStatus
 from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
-from totemviz.replay.logs.time_index import split_at_gaps
+from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
 from totemviz.units import SECOND
 
 QDEVICE_LOST_MESSAGES = (*catalog.QDEVICE_VOTE_LOST, *catalog.NO_QNETD, *catalog.QDEVICE_EXITED)
@@ -102,10 +102,11 @@ def detect_late_qdevice_vote(history: LogHistory, host: HostLog) -> Iterator[Fin
             yield make_finding([host.name], [entry, done], waited=waited_ms)
 
 
-def find_qdevice_loss(host: HostLog, time_ns: int) -> LogEntry | None:
+def find_qdevice_loss(history: LogHistory, host: HostLog, time_ns: int) -> LogEntry | None:
     """Find out whether a node's log shows that the node was without the QDevice's vote at a given time.
 
     Args:
+        history: The logs of all nodes.
         host: The log of the node.
         time_ns: A local time, like `LogEntry.time_ns`.
 
@@ -116,18 +117,60 @@ def find_qdevice_loss(host: HostLog, time_ns: int) -> LogEntry | None:
         return None
     start = host.starts.find_last_before(time_ns)
     since_ns = start.time_ns if start is not None else 0
-    for entry in host.iter_entries(*catalog.NODE_VOTES):
-        has_vote = (
-            entry.values[0] == host.local_id and round(parse_number(entry.values[3])) & NodeFlag.QDEVICE_CAST_VOTE
-        )
-        if has_vote and entry.time_ns <= time_ns:
-            since_ns = max(since_ns, entry.time_ns)
+    since_ns = max([since_ns, *(entry.time_ns for entry in _iter_cast_votes(host) if entry.time_ns <= time_ns)])
     errors = [entry for entry in host.select(*QDEVICE_LOST_MESSAGES).iter_since(since_ns) if entry.time_ns <= time_ns]
     # corosync-qdevice logs each failed attempt to reconnect, but no success.
     if errors and time_ns - errors[-1].time_ns <= SERIES_S * SECOND:
-        return [*split_at_gaps(errors, SERIES_S * SECOND)][-1][0]
+        return _trace_across_restarts(history, host, [*split_at_gaps(errors, SERIES_S * SECOND)][-1][0])
     # A debug log shows every change of the vote.
     return next((entry for entry in _iter_stopped_votes(host) if since_ns <= entry.time_ns <= time_ns), None)
+
+
+def _iter_cast_votes(host: HostLog) -> Iterator[LogEntry]:
+    """Yield the debug lines in which a node has the QDevice's vote."""
+    for entry in host.iter_entries(*catalog.NODE_VOTES):
+        if entry.values[0] == host.local_id and round(parse_number(entry.values[3])) & NodeFlag.QDEVICE_CAST_VOTE:
+            yield entry
+
+
+def _trace_across_restarts(history: LogHistory, host: HostLog, first: LogEntry) -> LogEntry:
+    """Return the first line of the outage that includes the series of errors that begins with `first`.
+
+    An outage continues across a restart of the node or of corosync, unless a line shows that the vote returned.
+    """
+    errors = host.select(*QDEVICE_LOST_MESSAGES).iter_since(0)
+    earlier = [entry for entry in errors if entry.time_ns < first.time_ns and not host.is_stopping(entry.time_ns)]
+    returns_ns = list(_iter_connected_times(history))
+    for entry in reversed(earlier):
+        start = host.starts.find_last_before(first.time_ns)
+        is_restart = start is not None and start.time_ns > entry.time_ns
+        has_returned = any(entry.time_ns < time_ns <= first.time_ns for time_ns in returns_ns)
+        if has_returned or (is_restart and phrases.QNETD_CONNECTION_LOST.search(first.text)):
+            break
+        if not is_restart and first.time_ns - entry.time_ns > SERIES_S * SECOND:
+            break  # The running daemon stopped its attempts to reconnect.
+        first = entry
+    return first
+
+
+def _iter_connected_times(history: LogHistory) -> Iterator[int]:
+    """Yield the times at which a line shows that some node was connected to the QNetd host."""
+    for host in history.hosts:
+        yield from (entry.time_ns for entry in _iter_cast_votes(host))
+        # Without the QDevice's vote, half of the nodes don't have quorum.
+        yield from (
+            ring.time_ns for ring in host.rings if ring.quorate and 0 < 2 * (ring.size or 0) <= len(history.ids)
+        )
+        for entry in host.iter_entries(*catalog.NO_QNETD):
+            if phrases.QNETD_CONNECTION_LOST.search(entry.text):
+                yield entry.time_ns - QDEVICE_VOTE_S * SECOND  # A node needs some time to notice the loss.
+
+
+def is_qdevice_outage_logged_throughout(history: LogHistory, outage: LogEntry, time_ns: int) -> bool:
+    """Return whether the errors of all nodes from the line `outage` to a local time form a single series."""
+    errors = TimeIndexedList(history.iter_entries(*QDEVICE_LOST_MESSAGES)).iter_since(outage.time_ns)
+    series = split_at_gaps([entry for entry in errors if entry.time_ns <= time_ns], SERIES_S * SECOND)
+    return outage.template not in QDEVICE_LOST_MESSAGES or len([*series]) <= 1
 
 
 def find_rejection_by_qdevice(history: LogHistory, host: HostLog) -> QuorumStatus | None:

@@ -17,6 +17,7 @@ from totemviz.diagnosis.incident.rules.qdevice import (
     find_qdevice_loss,
     find_rejection_by_qdevice,
     is_qdevice_connected,
+    is_qdevice_outage_logged_throughout,
 )
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
@@ -101,8 +102,9 @@ def _explain_qdevice_vote(history: LogHistory, host: HostLog, loss: LogEntry) ->
     ring = _find_ring_change(host, loss)
     if ring is not None and ring.size is not None and ring.size < len(ring.gone):
         return {}  # With the default algorithm, the QDevice's vote isn't enough for less than half of the nodes.
-    if (outage := find_qdevice_loss(host, loss.time_ns)) is not None:
-        return {"qdevice_lost_at": outage}
+    if (outage := find_qdevice_loss(history, host, loss.time_ns)) is not None:
+        is_certain = is_qdevice_outage_logged_throughout(history, outage, loss.time_ns)
+        return {"qdevice_lost_at": outage, **({"is_qdevice_start_certain": True} if is_certain else {})}
     is_current = host.select(*_QUORUM_GAINED_MESSAGES).find_first_since(loss.time_ns + 1) is None
     if not is_current or (status := find_rejection_by_qdevice(history, host)) is None:
         return {}
