@@ -13,6 +13,7 @@ from tests.tui.timeline.test_pictures import get_text
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Status
 from totemviz.state.forecasts import forecast_quorum_loss
+from totemviz.trace.events import HaLockChanged
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
 
@@ -139,3 +140,10 @@ def test_nodes_do_not_rejoin_when_a_new_node_makes_their_partition_a_majority(
     steps = index_world(simulate(36, *faults, nodes=nodes, ha=False).world).steps
     joins = [(step.kind, *sorted(step.nodes)) for step in steps if step.kind in ("joined", "rejoined")]
     assert joins == [("joined", nodes + 1), ("rejoined", *other_side)]
+
+
+def test_locks_that_are_lost_together_share_a_card_with_the_earliest_time() -> None:
+    world = simulate(40, "fail_switch duration=30s at=11s", nodes=5, seed=1).world
+    (step,) = (step for step in index_world(world).steps if step.kind == "lock_lost")
+    losses = (event for event in world.timeline if isinstance(event.body, HaLockChanged) and event.body.state == "lost")
+    assert (sorted(step.nodes), step.time_ns) == ([1, 2, 3, 4, 5], next(losses).time_ns)

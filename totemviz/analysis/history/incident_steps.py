@@ -328,6 +328,8 @@ class StepChain:
             causes = [cause for cause in causes if cause.kind != kind]  # One retransmit doesn't cause the next.
         step = next((step for step in candidates if self._can_merge(step, nodes, time_ns, causes, ends)), None)
         if step is not None:
+            if self._would_backdate(step, time_ns):
+                self._backdate(step, time_ns)
             _merge(step, nodes, time_ns)
         else:
             step = IncidentStep(kind, time_ns, event.id, nodes, ends=ends)
@@ -336,6 +338,16 @@ class StepChain:
         step.causes += [cause for cause in causes if cause.order < step.order and cause not in step.causes]
         self.by_event[event.id] = self._latest[kind] = step
         return step
+
+    def _would_backdate(self, step: IncidentStep, time_ns: int) -> bool:
+        """Return whether a lost lock precedes its step. Each LRM reports the loss only after its own retries."""
+        return step.kind == "lock_lost" and time_ns < step.time_ns and not self._is_recording
+
+    def _backdate(self, step: IncidentStep, time_ns: int) -> None:
+        for node in step.nodes:
+            step.reports_ns.setdefault(node, [step.time_ns])
+        step.time_ns, step.spread_ns = time_ns, step.spread_ns + step.time_ns - time_ns
+        self.steps.sort(key=lambda other: other.order)
 
     def _list_candidates(self, kind: str, nodes: list[int]) -> list[IncidentStep]:
         """Return the steps that an event might join, from the newest back to the last one that has one of its nodes."""
@@ -360,6 +372,8 @@ class StepChain:
             return False
         if step.kind == "corosync_exited" and self.find_recent(_STARTS, step.time_ns + 1, nodes):
             return False  # Otherwise, the boot would seem to have worked.
+        if self._would_backdate(step, time_ns) and any(cause.time_ns >= time_ns for cause in step.causes):
+            return False
         if set(nodes) == set(step.nodes):
             return True
         if self._is_recording and abs(time_ns - step.time_ns) < SECOND and bool(causes) == bool(step.causes):
