@@ -366,7 +366,21 @@ class _Network:
         if faults is self._reports and self._state.is_simulated and count > 1:
             # Reports about peers that have stopped or are still connecting are left out.
             return all(self._is_connecting(nodeid, peer) for peer in self._find_running_peers(nodeid) - peers.keys())
-        return nodeid != ev.WORLD and count > 0 and count >= len(nodes) - (nodeid in nodes)
+        is_all = nodeid != ev.WORLD and count > 0 and count >= len(nodes) - (nodeid in nodes)
+        return is_all and not (self._state.is_from_logs and self._has_lost_last_peer_separately(nodeid, peers))
+
+    def _has_lost_last_peer_separately(self, nodeid: int, peers: dict[int, float]) -> bool:
+        """Return whether a node logged the loss of its last peer well after that of the others.
+
+        A fault of its own network would have cut off all peers at the same time.
+        """
+        lost_ns: dict[int, int] = {}
+        for (witness, peer, _), event in self._state.host_links.items():
+            if witness == nodeid and peers.get(peer) == _ALL_LINKS and getattr(event.body, "change", "") == "down":
+                lost_ns[peer] = max(event.time_ns, lost_ns.get(peer, 0))
+        times_ns = sorted(lost_ns.values())
+        token_ms = self._state.run.timeouts_ms.get("token", 0) if self._state.run else 0  # It sets the ping interval.
+        return len(times_ns) == len(peers) > 1 and times_ns[-1] - times_ns[-2] > RECONNECT_NS + token_ms * MS
 
     def _is_isolated(self, node: NodeSnapshot) -> bool:
         if node.get_silence(self._now_ns) == "cut off":
