@@ -351,6 +351,7 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         is_normal=(case != "ran_twice" and _is_downtime_normal(history, group)) or None,
         might_have_kept_running=(is_fenced and not (first.is_start_certain or is_guess)) or None,
         is_start_slow=any(start > FAILOVER_S * 1000 for start in starts) or None,
+        wait_after_boot=_measure_late_start_ms(history, group),
         quorate_at=_find_delayed_quorum(history, first),
     )
 
@@ -410,6 +411,8 @@ def _was_shut_down_cleanly(outage: GuestOutage) -> bool:
 
 def _is_downtime_normal(history: LogHistory, group: Sequence[GuestOutage]) -> bool:
     """Return whether all outages in a group were no longer than HA's own timeouts explain."""
+    if _measure_late_start_ms(history, group) and group[0].duration_ns > FAILOVER_S * SECOND:
+        return False
     for outage in group:
         if (
             outage.cause is OutageCause.CRASHED
@@ -428,6 +431,18 @@ def _is_downtime_normal(history: LogHistory, group: Sequence[GuestOutage]) -> bo
             if boot is None or outage.until_ns - boot.time_ns > (HA_LOCK_S + HA_ROUND_S + REACTION_S) * SECOND:
                 return False
     return True
+
+
+def _measure_late_start_ms(history: LogHistory, group: Sequence[GuestOutage]) -> float | None:
+    """Return how long all guests that were shut down with their node stayed down after its return, if that is long."""
+    first, until_ns = group[0], min(outage.until_ns for outage in group)
+    host = history.find_host(first.original_node)
+    if host is None or until_ns == NO_TIME or first.cause is not OutageCause.NODE or not _was_shut_down_cleanly(first):
+        return None
+    boot = host.starts.find_last_before(until_ns)
+    if boot is None or not first.since_ns < boot.time_ns < until_ns - RESTART_S * SECOND:
+        return None
+    return (until_ns - boot.time_ns) / 1e6
 
 
 def _find_delayed_quorum(history: LogHistory, outage: GuestOutage) -> LogEntry | None:
