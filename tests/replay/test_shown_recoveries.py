@@ -8,18 +8,21 @@ import pytest
 
 from tests.diagnosis.incident.test_claims import NO_QUORUM, QUORATE, diagnose_lines, lose, render
 from tests.diagnosis.incident.test_evidence import diagnose_text
-from tests.replay.exported_runs import ExportedRun
+from tests.replay.exported_runs import ExportedRun, export_run
 from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_exported_wording import simulate
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_causes import list_cards
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
+from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
+from totemviz.diagnosis.report import render_text
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.state.facts import Component, FactKey
+from totemviz.trace.events import LogInterrupted
 
 
 def summarize(run: ExportedRun) -> str:
@@ -167,3 +170,31 @@ def test_reboot_does_not_begin_a_second_qdevice_outage() -> None:
     assert sum(step.kind == "finding:qdevice_unreachable" for step in history.steps) == 1
     first, second = re.findall(r"had been missing since ([\d:]+)", inputs.build_report().headline)
     assert first == second
+
+
+@pytest.mark.slow
+def test_reboot_does_not_explain_the_downtime_after_the_node_is_back() -> None:
+    faults = "shutdown node=1 reboot=true at=13s", "power_loss node=3 at=41s"
+    run = export_run(ClusterOptions(nodes=4, ha=True, fault=faults, seed=5076), 240)
+    report = " ".join(" ".join(render_text(run.open_logs(run.nodes).build_report())).split())
+    assert re.search(
+        r"vm:110 was down for [^.]*\. [^.]* continued for about 2 min \d+ s after the node was back", report
+    )
+    assert "while pve1 was shut down" not in report and "was back. This is normal" not in report
+
+
+def test_node_that_only_rejoins_the_database_group_stays_without_quorum() -> None:
+    lines = (
+        "00:00 pve2 pmxcfs[2]: [dcdb] notice: members: 2/2, 4/4",
+        "00:00 pve2 pmxcfs[2]: [status] notice: members: 2/2, 4/4",
+        "00:00 pve4 pmxcfs[4]: [dcdb] notice: members: 2/2, 4/4",
+        "00:00 pve4 pmxcfs[4]: [status] notice: node lost quorum",
+        "00:07 pve2 pmxcfs[2]: [dcdb] notice: members: 2/2",
+        "00:07 pve2 pmxcfs[2]: [dcdb] notice: members: 2/2, 4/4",
+        "00:07 pve4 pmxcfs[4]: [dcdb] notice: members: 2/2, 4/4",
+        "00:27 pve2 pmxcfs[2]: [status] notice: members: 1/1, 2/2, 3/3, 4/4, 5/5",
+        "00:27 pve4 pmxcfs[4]: [status] notice: node has quorum",
+    )
+    diagnosis = diagnose_text("".join(f"Jan 05 10:{line}\n" for line in lines))
+    timeline = build_log_timeline(derive_timeline_events(diagnosis))
+    assert not any(isinstance(event.body, LogInterrupted) for event in timeline)

@@ -15,7 +15,8 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, RESET_AFTER_EXPIRY_S
 from totemviz.logcatalog.matcher import COROSYNC
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
-from totemviz.replay.logs.group_departures import find_group_departures
+from totemviz.replay.logs.group_departures import find_group_departures, stays_in_status_group
+from totemviz.replay.logs.timestamps import SAME_MOMENT_S
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
@@ -48,10 +49,13 @@ def find_unlogged_departures(events: LogEvents, timeouts_ms: dict[str, int]) -> 
     """Yield a `LogInterrupted` event for each node that still seems to be running when it leaves the pmxcfs group.
 
     The other nodes notice a failure only after the timeouts, so the gap begins that much earlier, but after the node's
-    last line.
+    last line. A node that leaves only the database group is still a member, so its log has no gap.
     """
     delay_ns = (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS
     for node, entry in find_group_departures(events.history):
+        observer = events.history.find_host(entry.node)
+        if observer is not None and stays_in_status_group(observer, node, entry.time_ns, SAME_MOMENT_S):
+            continue
         left_ns = events.locate(entry)[0]
         own = [draft for draft in events.drafts if draft.node == node and draft.time_ns <= left_ns]
         changes = [draft for draft in own if isinstance(draft.body, (*_SIGNS_OF_LIFE, *_ENDS))]
