@@ -141,3 +141,25 @@ def test_the_start_that_restores_quorum_is_a_cause_of_a_recovery_but_a_second_fa
     chain = build_causal_chain(history.graph, history.data.chain.get_latest("guest_recovered").event_id)
     cause_ids = history.find_side_causes(step.event for step in chain.steps)
     assert [action.body.action for action in chain.other_actions if action.id in cause_ids] == ["restart"]
+
+
+def list_side_actions(history: History, event_id: int) -> list[str]:
+    chain = build_causal_chain(history.graph, event_id)
+    cause_ids = history.find_side_causes(step.event for step in chain.steps)
+    return [action.body.action for action in chain.other_actions if action.id in cause_ids]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("outage_s", "expected"), [(25, ["partition"]), (100, [])])
+def test_an_isolation_that_outlasts_a_switch_failure_is_a_cause_of_the_fence(outage_s: int, expected: list[str]):
+    faults = do.FailSwitch(at=START, duration=seconds(outage_s)), do.CutLinks(at=seconds(15), nodes=(3,))
+    history = simulate(80, *faults, ha=HA)
+    fence = next(event for event in history.timeline if isinstance(event.body, ev.NodeFenced) and event.node == 3)
+    assert list_side_actions(history, fence.id) == expected
+
+
+@pytest.mark.slow
+def test_a_power_loss_during_a_split_that_heals_is_a_cause_of_the_recovery():
+    faults = do.CutLinks(at=START, nodes=(3,)), do.CutPower(at=seconds(20), node=3), do.RestoreLinks(at=seconds(25))
+    history = simulate(150, *faults, ha=HA)
+    assert "power_loss" in list_side_actions(history, history.data.chain.get_latest("guest_recovered").event_id)

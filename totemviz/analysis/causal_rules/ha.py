@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left, bisect_right
+from collections import Counter
 from collections.abc import Iterator
 from itertools import islice
 from posixpath import basename
@@ -151,7 +152,7 @@ class HaRules(MembershipRules, WriteRules):
         return earlier or self._find_obstacle_to_writes(event, silent_ns)
 
     def _also_watchdog_expired(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
-        """Find a kill of corosync or pmxcfs that has kept an LRM from regaining the lock that it had already lost."""
+        """Find a kill of a daemon, or an isolation, that has kept an LRM from regaining the lock that it had lost."""
         lost = self._find_previous(ev.LrmStateChanged, event.node, event)
         if not self._is_simulated or lost < 0 or self.timeline[lost].body.new != "lost_agent_lock":
             return
@@ -159,6 +160,21 @@ class HaRules(MembershipRules, WriteRules):
             killed = self._find_latest(ev.ProcessKilled, [key], event, body.silent_s * SECOND)
             if killed > max(lost, self._find_previous(ev.ProcessStarted, key, event)):
                 yield self.timeline[killed].cause
+        yield from self._find_outlasting_isolation(event, lost)
+
+    def _find_outlasting_isolation(self, expiry: Event, lost: int) -> Iterator[int]:
+        """Yield the ID of a fault that has kept a node from a majority since an earlier cut of its links ended.
+
+        That cut must have ended after the event `lost`, and early enough for the LRM to try for its lock again.
+        """
+        votes: Counter[int] = Counter()
+        for peer in self._votes.keys() - {expiry.node}:
+            if (outage := self._find_outage((expiry.node, peer), expiry)) > lost:
+                change = self.timeline[outage]
+                was_masked = change.cause >= 0 and self.timeline[change.cause].time_ns < change.time_ns
+                if was_masked and change.time_ns + ROUND_S * SECOND < expiry.time_ns:
+                    votes[change.cause] += self._votes[peer]
+        yield from (fault for fault, count in votes.items() if 2 * count >= sum(self._votes.values()))
 
     def _find_earlier_obstacle(self, effect: int, updated_ns: int) -> Cause | None:
         """Find a blocked or failed pmxcfs that had stopped the watchdog's updates long before the event `effect`."""
@@ -350,9 +366,19 @@ class HaRules(MembershipRules, WriteRules):
             yield reset  # The HA master recovers only the guests of a node that has left.
         if (stop := self._find_previous(ev.GuestStopped, body.name, event)) > started:
             yield self._find_arming(event, stop)
+            yield self._find_decisive_power_loss(event, self.timeline[stop])
         if started >= 0 and lost > shared:
             verdicts = self._event_ids[corosync.QuorumChanged, event.node]
             yield from verdicts[bisect_right(verdicts, lost) :][:1]
+
+    def _find_decisive_power_loss(self, recovery: Event, stop: Event) -> int:
+        """Return the ID of the power loss that stopped a guest whose node had left but could have rejoined, or -1."""
+        power_loss = self._find_previous(ev.Intervened, ("power_loss", stop.node), stop)
+        departure = self._find_departure(recovery, stop.node)
+        if departure is None or not departure.event_id < power_loss == stop.cause:
+            return -1
+        pairs = (recovery.node, stop.node), (stop.node, recovery.node)
+        return power_loss if all(self._find_outage(pair, recovery) < 0 for pair in pairs) else -1
 
     def _find_departure(self, event: Event, nodeid: int | None) -> Cause | None:
         """Find the membership in which a node left the node of the event, unless it has rejoined since.
