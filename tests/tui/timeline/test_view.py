@@ -41,9 +41,10 @@ async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that
         await user.click_text("+2.7 s")
         timeout = next(step for step in session.history.steps if step.kind == "token_timeout")
         assert session.cursor.position == timeout.event_id
-        await user.press("up")
-        assert session.history.data.chain.by_event[session.cursor.position].kind == "token_lost"
-        await user.press("down", "enter")
+        for kind in ("lock_lost", "token_lost"):
+            await user.press("up")
+            assert session.history.data.chain.by_event[session.cursor.position].kind == kind
+        await user.press("down", "down", "enter")
         assert (user.simulator.page, session.cursor.position) == (Page.CLUSTER, timeout.event_id)
 
 

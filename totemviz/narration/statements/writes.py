@@ -174,7 +174,8 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
     write = state.writes[step.write]
     node = state.nodes[step.node]
     if step.stage is WriteStage.FINISHED and write.failed:
-        yield _describe_failure(state, write, has_quorum=node.quorate is not False, is_running=node.pmxcfs_alive)
+        has_quorum = node.quorate is not False
+        yield _describe_failure(state, write, step.node, has_quorum=has_quorum, is_running=node.pmxcfs_alive)
         return
     if not write.changes:
         return
@@ -221,13 +222,15 @@ def report_failed_write(state: ClusterState, since_ns: int) -> Iterator[Statemen
         node = state.nodes[write.node]
         is_stopped = write.result == -Errno.ENOTCONN and not node.pmxcfs_alive
         is_read_only = write.result in (-Errno.EPERM, -Errno.EACCES) and node.quorate is False
-        yield _describe_failure(state, write, has_quorum=not is_read_only, is_running=not is_stopped)
+        yield _describe_failure(state, write, write.node, has_quorum=not is_read_only, is_running=not is_stopped)
 
 
-def _describe_failure(state: ClusterState, write: WriteProgress, *, has_quorum: bool, is_running: bool) -> WriteFailed:
+def _describe_failure(
+    state: ClusterState, write: WriteProgress, origin: int, *, has_quorum: bool, is_running: bool
+) -> WriteFailed:
     guest = state.files.find_competing_guest(write)
     return WriteFailed(
-        node=write.node,
+        node=origin,
         subject=_name_write(write),
         surviving_seq=_find_surviving_seq(state, write),
         result=write.result,
