@@ -17,6 +17,8 @@ _TICK_STEPS_NS = (
 )
 _MIN_LABELS = 2
 """The number of times that a reader needs to work out the scale."""
+_MAX_OVERLAP = 2
+"""The number of columns that a label can extend into a compressed wait if there would be too few labels otherwise."""
 
 
 def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
@@ -27,6 +29,7 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
     axis, scene, canvas = surface.axis, surface.scene, surface.canvas
     is_tall, label_y = height > 1, y + height - 1
     taken: set[int] = set()
+    margins: set[int] = set()
 
     def claim(column: int, width: int) -> bool:
         """Reserve the room for a label, and return False if it isn't free."""
@@ -50,7 +53,11 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
             surface.put(start, y, label.center(end - start, "┄"), Tone.DIM)
             surface.put_name(y, choose_label(["┄ compressed", "┄ skipped"], surface.left - 1), Tone.FAINT)
             taken.update(() if is_tall else range(start, end))
-    _draw_ticks(surface, y, label_y, claim)
+            if not (is_tall or hides_label):  # The name of a wait is in its middle.
+                margins.update(range(start, start + min(_MAX_OVERLAP, (end - start - len(label)) // 2)))
+    if (count := _draw_ticks(surface, y, label_y, claim)) < _MIN_LABELS and margins:
+        taken.difference_update(margins)
+        _draw_ticks(surface, y, label_y, claim, count)
     if is_cursor_visible:
         if not is_tall or surface.is_clear(surface.left + surface.cursor_column, y):
             surface.put(surface.cursor_column, y, "│" if is_tall else "▲", Tone.HEAD)
@@ -58,10 +65,14 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
             canvas.put(surface.left + chip_column, label_y, chip, Tone.INK, Tone.HEAD, bold=True)
 
 
-def _draw_ticks(surface: RunCanvas, y: int, label_y: int, claim: Callable[[int, int], bool]) -> None:
-    """Draw the ticks in row `y`, and in row `label_y` each label for whose column and width `claim` returns True."""
+def _draw_ticks(
+    surface: RunCanvas, y: int, label_y: int, claim: Callable[[int, int], bool], label_count: int = 0
+) -> int:
+    """Draw the ticks in row `y`, and in row `label_y` each label for whose column and width `claim` returns True.
+
+    Return the number of labels, including the `label_count` that are already drawn.
+    """
     is_tall = label_y > y
-    label_count = 0
     for step_ns in _list_tick_steps(surface):
         for column, label in _list_ticks(surface, step_ns):
             if is_tall:
@@ -72,6 +83,7 @@ def _draw_ticks(surface: RunCanvas, y: int, label_y: int, claim: Callable[[int, 
                 label_count += 1
         if is_tall or label_count >= _MIN_LABELS:  # In one row, labels fit only between the compressed waits.
             break
+    return label_count
 
 
 def _list_tick_steps(surface: RunCanvas) -> list[int]:
