@@ -74,7 +74,9 @@ class Run:
         real = self.read_real_files()
         # A node that lacks a write is behind, even if that write changed only the version of a file.
         entries = [list(host.pmxcfs.memdb.walk()) for host in self.world.hosts.values() if host.pmxcfs is not None]
-        assert (self.verdicts[FILES].status is Status.HOLDING) == all(tree == entries[0] for tree in entries)
+        is_unserved = any(host.pmxcfs is None and host.processes.powered for host in self.world.hosts.values())
+        are_same = all(tree == entries[0] for tree in entries) and not is_unserved
+        assert (self.verdicts[FILES].status is Status.HOLDING) == are_same
         if self.verdicts[FILES].status is Status.BROKEN:
             assert any(tree != other for tree in real.values() for other in real.values())
         violations = invariants.check(self.world.timeline, numbers=[TotalOrder.number])
