@@ -171,7 +171,9 @@ def is_fold_true(text: str, earlier: list[Any], hidden: list[Any], written_paths
         rings = {message.ring_id for message in messages}
         seqs = [[message.seq for message in messages if message.ring_id == ring_id] for ring_id in rings]
         has_write = any(path in message.payload for message in messages for path in written_paths)
-        return parse_seqs(match[1]) in seqs and not has_write
+        named = parse_seqs(match[1])
+        lists_all_rings = {*named} == {message.seq for message in messages}
+        return (named in seqs or lists_all_rings) and not has_write
     return False
 
 
