@@ -51,18 +51,20 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     nodes = state.nodes
     groups = find_rings(state, now_ns)
     # A node that has just started is alone until its links come up, which is no split.
-    settled = [group for group in groups if not all(nodes[nodeid].is_starting(now_ns) for nodeid in group.nodeids)]
+    starting = {nodeid for nodeid, node in nodes.items() if node.is_starting(now_ns)}
+    settled = [group for group in groups if not starting.issuperset(group.nodeids)]
     # A blocked corosync stays in its state, but forms nothing.
     active = [group for group in settled if not find_process_stall(nodes[group.witness], "corosync", now_ns)]
     if settled and _is_forming(state, active if active and state.is_simulated else settled):
         return Fact(Status.FORMING)
     rings = [group for group in settled or groups if nodes[group.witness].state == "OPERATIONAL"]
     rings = [group for group in rings if state.is_simulated or nodes[group.witness].members]
-    rings.sort(key=lambda group: -count_votes(state, group.nodeids))
+    if len(rings) > 1:
+        rings.sort(key=lambda group: -count_votes(state, group.nodeids))
     if not state.is_from_logs and rings and _has_forming_member(state, rings[0], groups):
         return Fact(Status.FORMING)
-    if rings and state.is_simulated:
-        rings[0] = _keep_restarted_members(state, rings[0], now_ns)
+    if rings and starting and state.is_simulated:
+        rings[0] = _keep_restarted_members(state, rings[0], starting)
     missing = _list_missing_nodes(state, rings)
     memberships = tuple(group.nodeids for group in rings)
     is_size_known = not any(nodes[group.witness].are_members_assumed for group in rings)
@@ -86,12 +88,11 @@ def _list_missing_nodes(state: ClusterState, rings: list[RingGroup]) -> tuple[in
     return tuple(nodeid for nodeid, node in state.nodes.items() if members.isdisjoint((nodeid, *node.info.might_be)))
 
 
-def _keep_restarted_members(state: ClusterState, ring: RingGroup, now_ns: int) -> RingGroup:
-    """Return a ring together with its members that have restarted, because it hasn't removed them yet."""
-    witness = state.nodes[ring.witness]
-    if witness.is_starting(now_ns):
+def _keep_restarted_members(state: ClusterState, ring: RingGroup, starting: set[int]) -> RingGroup:
+    """Return a ring together with its members that are `starting` again, because it hasn't removed them yet."""
+    if ring.witness in starting:
         return ring
-    restarted = (nodeid for nodeid in witness.members if state.nodes[nodeid].is_starting(now_ns))
+    restarted = starting.intersection(state.nodes[ring.witness].members)
     return replace(ring, nodeids=tuple(sorted({*ring.nodeids, *restarted})))
 
 

@@ -286,24 +286,31 @@ def _classify_pause(node: NodeSnapshot, now_ns: int) -> FenceCause:
     return FenceCause.MUX_PAUSED if "watchdog-mux" in stopped else FenceCause.CRM_PAUSED
 
 
-def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
+def _classify_stall(node: NodeSnapshot, now_ns: int) -> FenceCause | None:
+    """Return the cause for a node on which a process that the watchdog depends on is stalled, or None if none is."""
     if is_waiting_for_hung_disk(node, now_ns):
         return FenceCause.HUNG_DISK
     users = (process for process in node.waits if process != "pve-ha-crm" or node.crm_state in ("master", ""))
-    stalls = [wait for process in users if (wait := find_process_stall(node, process, now_ns))]
+    if not (stalls := [wait for process in users if (wait := find_process_stall(node, process, now_ns))]):
+        return None
     if not all(wait.is_for_disk for wait in stalls):
         # A recording shows that a process is blocked, but not why.
         return FenceCause.UNKNOWN if node.is_watchdog_inferred else _classify_pause(node, now_ns)
-    if stalls and node.is_disk_hung(now_ns):
-        return FenceCause.HUNG_DISK
+    return FenceCause.HUNG_DISK if node.is_disk_hung(now_ns) else FenceCause.SLOW_DISK
+
+
+def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
+    stall = _classify_stall(node, now_ns) if node.waits else None
+    if stall is not None and stall is not FenceCause.SLOW_DISK:
+        return stall
     if node.state == "DOWN":
         return FenceCause.NO_COROSYNC
     if node.dcdb_mode == "ERROR" or not (node.pmxcfs_alive or node.is_watchdog_inferred):
         return FenceCause.NO_PMXCFS
     if node.quorate is False:
         return FenceCause.NO_QUORUM
-    if stalls:  # Waits for a slow disk come and go, so the lasting causes have priority.
-        return FenceCause.SLOW_DISK
+    if stall is not None:  # Waits for a slow disk come and go, so the lasting causes have priority.
+        return stall
     is_counting_votes = node.quorum_ring_id not in (None, node.ring_id) and not node.is_watchdog_inferred
     if node.state in ("GATHER", "COMMIT", "RECOVERY") or is_counting_votes:
         return FenceCause.NO_MEMBERSHIP

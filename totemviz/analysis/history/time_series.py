@@ -67,12 +67,13 @@ class LevelSeries(PeakSeries):
         self._last_values: list[int] = []
 
     def add(self, time_ns: int, value: int) -> None:
-        if self._times_ns and time_ns - self._times_ns[-1] < RESOLUTION_NS and value <= self._levels[0][-1]:
-            self._last_values[-1] = value  # The peak stays as it is.
-            return
+        if self._times_ns and time_ns - self._times_ns[-1] < RESOLUTION_NS:
+            self._last_values[-1] = value
+            if value <= self._levels[0][-1]:
+                return  # The peak stays as it is.
+        else:
+            self._last_values.append(value)
         super().add(time_ns, value)
-        del self._last_values[len(self._times_ns) - 1 :]
-        self._last_values.append(value)
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
         before = bisect_left(self._times_ns, start_ns) - 1
