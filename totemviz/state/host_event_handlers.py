@@ -370,7 +370,7 @@ def on_lrm_state_changed(state: ClusterData, event: ev.Event, body: ev.LrmStateC
         node.ha_lock = _LOCK_BY_LRM_STATE.get(body.new, "")
         outdated_facts.apply_lrm_state(state, event, body)
     if body.new == "active":
-        node.forget_missing_pmxcfs()
+        outdated_facts.forget_missing_pmxcfs(node)
         if state.ha_stack == "disarmed":  # A log can omit the command that has armed HA again.
             state.ha_stack = "armed"
         _infer_watchdog(state, event, "armed")
@@ -519,7 +519,7 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
         node = state.get_or_add_node(event)
         node.crm_state, node.crm_since_ns = body.new, event.time_ns
         if body.new in ("master", "slave"):
-            node.forget_missing_pmxcfs()
+            outdated_facts.forget_missing_pmxcfs(node)
         if body.new == "master" and node.first_master_ns < 0:
             node.first_master_ns = event.time_ns
     elif body.subject == "node" and {body.old, body.new} & {*_MEMBER_STATES}:
@@ -571,7 +571,7 @@ def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemRep
     if body.finding == SYNC_HANG_FINDING:
         state.sync_hang_ns = event.time_ns
     if body.finding == PMXCFS_MISSING_FINDING and event.node in state.nodes:
-        state.nodes[event.node].mark_pmxcfs_missing(is_down=body.is_daemon_down)
+        outdated_facts.mark_pmxcfs_missing(state.nodes[event.node], is_down=body.is_daemon_down)
     guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
     # A guest can keep running if it is frozen, can't migrate, or is in the error state.
     is_down = body.finding == START_FAILED_FINDING or guest.stop_reason or guest.problem or guest.is_being_recovered

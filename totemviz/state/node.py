@@ -461,17 +461,6 @@ class NodeSnapshot(msgspec.Struct):
         self.pmxcfs_exit = "killed" if isinstance(body, ev.ProcessKilled) else "crashed" if body.signal else "stopped"
         self.dcdb_mode = ""
 
-    def mark_pmxcfs_missing(self, *, is_down: bool) -> None:
-        """Record a finding that pmxcfs doesn't work. Unless `is_down` is set, the process might be running."""
-        self.pmxcfs_alive, self.dcdb_mode = False, ""
-        if is_down and not self.pmxcfs_exit:
-            self.pmxcfs_exit = "missing"
-
-    def forget_missing_pmxcfs(self) -> None:
-        """Forget a finding that pmxcfs isn't running, because the logs might omit its start."""
-        if self.pmxcfs_exit == "missing":
-            self.pmxcfs_exit = ""
-
     def on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         """Record which processes are blocked, since when, and whether they wait for the disk."""
         file = self.fsync_file if body.disk and self.fsync_since_ns == event.time_ns else ""

@@ -57,6 +57,19 @@ def forget_ha(node: NodeSnapshot) -> None:
         node.watchdog = None
 
 
+def mark_pmxcfs_missing(node: NodeSnapshot, *, is_down: bool) -> None:
+    """Record a finding that pmxcfs doesn't work. Unless `is_down` is set, the process might be running."""
+    node.pmxcfs_alive, node.dcdb_mode = False, ""
+    if is_down and not node.pmxcfs_exit:
+        node.pmxcfs_exit = "missing"
+
+
+def forget_missing_pmxcfs(node: NodeSnapshot) -> None:
+    """Forget a finding that pmxcfs isn't running, because the logs might omit its start."""
+    if node.pmxcfs_exit == "missing":
+        node.pmxcfs_exit = ""
+
+
 def forget_host(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
     """Forget everything that a node was doing, because it has booted since then."""
     forget_membership(state, node, time_ns)
@@ -101,7 +114,7 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
     node = state.get_or_add_node(event)
     forget_ha(node)
     forget_corosync(state, node)
-    node.forget_missing_pmxcfs()
+    forget_missing_pmxcfs(node)
     if node.state not in ("", "DOWN", "SILENT") and not node.is_inferred:
         forget_witnessed(state, node, event.time_ns)
         forget_membership(state, node, event.time_ns)
