@@ -10,7 +10,8 @@ from typing import Any, NamedTuple
 
 from tests.oracle.actual import Actual
 from tests.oracle.checks import data
-from tests.oracle.checks.ring_sentences import Span, can_reach, expires_in, list_active_links
+from tests.oracle.checks.ring_sentences import can_reach, list_active_links
+from tests.oracle.checks.sentence_parts import Span, expires_in
 from tests.oracle.sample import Sample, also_mid_step
 from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.sim.host.pve_commands import acquire_lock

@@ -1,7 +1,7 @@
 """Checks of the words of the headline's sentences about nodes, quorum, links, the token, memberships, and writes.
 
 `headline.py` checks the fields of each statement. This module reads the finished sentences, including their reasons,
-times, and details. A sentence that matches no pattern here is a mismatch.
+times, and details. A sentence that matches no pattern here or in `write_sentences.py` is a mismatch.
 
 In a pattern, `@` stands for one or more nodes, and `#` for a duration. A check gets the sample, and then one argument
 for each group of its pattern: a list of `Actual`, a `Span`, a string, or None for a group that didn't match.
@@ -13,70 +13,30 @@ import re
 from collections.abc import Callable, Iterator
 from functools import cache
 from itertools import permutations, takewhile
-from typing import Any, NamedTuple
+from typing import Any
 
 from tests.oracle.actual import Actual
-from tests.oracle.checks import data
+from tests.oracle.checks.sentence_parts import (
+    Nodes,
+    Span,
+    each,
+    expires_in,
+    find_last_event,
+    find_statement,
+    measure_timer_ns,
+)
+from tests.oracle.checks.write_sentences import WRITE_SENTENCES
 from tests.oracle.sample import Sample, also_mid_step
 from totemviz.corosync.effects import DaemonExited
 from totemviz.corosync.vote_table import NodeFlag
 from totemviz.narration.formatting import format_node
 from totemviz.narration.statements import nodes, quorum, ring, writes
-from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.interventions import FailSwitch, FlapLink
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.totem.effects import StateEntered, TokenReceived, TotemTimer
 from totemviz.totem.states import COMMIT, GATHER, RECOVERY
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
-
-Nodes = list[Actual]
-
-_UNITS_NS = {"ns": 1, "µs": 1000, "ms": MS, "s": SECOND, "min": 60 * SECOND, "h": 3600 * SECOND}
-
-
-class Span(NamedTuple):
-    """A duration in a sentence, and the value of its last digit."""
-
-    value_ns: float
-    precision_ns: float
-
-    @classmethod
-    def parse(cls, text: str) -> Span:
-        parts = re.findall(r"([\d.]+) (\w+)", text.replace(",", ""))
-        digits, unit = parts[-1]
-        precision_ns = _UNITS_NS[unit] / 10 ** len(digits.partition(".")[2])
-        return cls(sum(float(number) * _UNITS_NS[unit] for number, unit in parts), precision_ns)
-
-    def matches(self, actual_ns: int, tolerance_ns: int = 2 * MS) -> bool:
-        return abs(self.value_ns - actual_ns) <= self.precision_ns + tolerance_ns
-
-
-def each(is_true: Callable[[Actual], object]) -> Callable[..., bool]:
-    """Return a check that something is true of each node in the first group of a pattern."""
-    return lambda _, named, *__: all(map(is_true, named))
-
-
-def find_last_event(sample: Sample, node: Actual, *kinds: type) -> ev.Event:
-    return next(event for event in reversed(sample.list_events(*kinds)) if event.node == node.nodeid)
-
-
-def measure_timer_ns(node: Actual, timer: TotemTimer) -> int | None:
-    """Return the time until one of corosync's timers expires, or None if it isn't running."""
-    deadline_ns = node.host.processes.timers.get_deadline_ns("corosync", timer)
-    return None if deadline_ns is None else deadline_ns - node.world.now_ns
-
-
-def expires_in(node: Actual, timer: TotemTimer, left: Span) -> bool:
-    """Return whether a timer expires after `left`. A blocked corosync might be about to set it."""
-    left_ns = measure_timer_ns(node, timer)
-    return node.is_blocked("corosync") or (left_ns is not None and left.matches(left_ns))
-
-
-def find_statement(sample: Sample, kind: type) -> Any:
-    """Return the headline's statement of a type, for a sentence that doesn't name its subject."""
-    return next(statement for statement in sample.statements if isinstance(statement, kind))
-
 
 # Blocked and offline nodes
 
@@ -272,82 +232,6 @@ def uses_other_link_widely(sample: Sample, failed: str, used: str) -> bool:
     return len({frozenset((node.nodeid, peer)) for node, peer in switched}) > 1
 
 
-# Membership changes
-
-
-def has_just_entered_gather(sample: Sample, node: Actual, *triggers: str) -> bool:
-    """Return whether a node has just entered gather because of one of these timers or kinds of packet."""
-    entered = find_last_event(sample, node, StateEntered)
-    cause = sample.world.timeline[entered.cause].body
-    trigger = cause.timer if isinstance(cause, ev.TimerExpired) else getattr(cause, "kind", "")
-    return sample.now_ns - entered.time_ns < 100 * MS and trigger in triggers
-
-
-def excludes(sample: Sample, node: Actual, excluded: Nodes | None) -> bool:
-    """Return whether a node considers some nodes failed, and didn't do so in its previous state."""
-    *earlier, entered = (event.body for event in sample.list_events(StateEntered) if event.node == node.nodeid)
-    known = earlier[-1].failed if earlier and earlier[-1].state != "OPERATIONAL" else ()
-    return {peer.nodeid for peer in excluded or ()} == {*entered.failed} - {*known}
-
-
-def has_missed_token(sample: Sample, named: Nodes, waited: Span) -> bool:
-    node = named[0]
-    is_exact = node.is_blocked("corosync") or waited.matches(sample.now_ns - node.ring.token_accepted_ns, 60 * MS)
-    return is_exact and has_just_entered_gather(sample, node, TotemTimer.TOKEN_LOSS)
-
-
-def lacks_agreement(sample: Sample, named: Nodes, silent: Nodes) -> bool:
-    machine = named[0].ring
-    waiting = {*machine.proc} - {*machine.failed} - machine.consensus
-    return named[0].is_blocked("corosync") or waiting == {node.nodeid for node in silent}
-
-
-# The token
-
-
-def resends_token(sample: Sample, named: Nodes, interval: Span) -> bool:
-    left_ns = measure_timer_ns(named[0], TotemTimer.TOKEN_RETRANSMIT)
-    return named[0].is_blocked("corosync") or (left_ns is not None and left_ns <= interval.value_ns + MS)
-
-
-def has_nothing_to_send(sample: Sample, scope: str, named: Nodes) -> bool:
-    members = named[0].ring.members if scope == "member" else sample.actual
-    peers = (sample.actual[nodeid] for nodeid in members)
-    return not any(peer.has_queued_messages and peer.is_operational for peer in peers)
-
-
-def have_messages(sample: Sample, scope: str, seq: str) -> bool:
-    """Check the members of the ring whose token the headline describes. A node that has left it can't be asked."""
-    machine = sample.actual[find_statement(sample, ring.TokenLocated).position.node].ring
-    if machine is None:
-        return True
-    peers = [node for node in sample.actual.values() if node.is_operational and node.ring.ring_id == machine.ring_id]
-    is_everyone = len(machine.members) == len(sample.actual)
-    return (is_everyone or scope == "member") and all(node.has_message(int(seq)) for node in peers)
-
-
-# Writes
-
-
-def list_durable(sample: Sample) -> list[bool]:
-    """Return, for each node, whether its disk has the version of the write that has just advanced."""
-    step = sample.state.write_step
-    version = sample.state.writes[step.write].changes[step.change].version
-    return [node.durable_version >= version for node in sample.actual.values()]
-
-
-def is_stored(sample: Sample, named: Nodes) -> bool:
-    return list_durable(sample)[[*sample.actual].index(named[0].nodeid)]
-
-
-def is_only_in_ram(sample: Sample, named: Nodes) -> bool:
-    return sample.is_mid_step or not any(is_stored(sample, [node]) for node in named)
-
-
-def find_stage_node(sample: Sample) -> Actual:
-    return sample.actual[find_statement(sample, writes.WriteStageReached).node]
-
-
 def has_degraded_links(sample: Sample, *groups: Any) -> bool:
     """Return whether exactly the links that a sentence describes have that packet loss or delay."""
     direction, named, source, target, extent, up_to, percent, delay = groups
@@ -383,6 +267,36 @@ def is_switch_down(sample: Sample, named: Nodes | None = None) -> bool:
     return all(world.network.links[pair].cut for pair in pairs)
 
 
+# Membership changes
+
+
+def has_just_entered_gather(sample: Sample, node: Actual, *triggers: str) -> bool:
+    """Return whether a node has just entered gather because of one of these timers or kinds of packet."""
+    entered = find_last_event(sample, node, StateEntered)
+    cause = sample.world.timeline[entered.cause].body
+    trigger = cause.timer if isinstance(cause, ev.TimerExpired) else getattr(cause, "kind", "")
+    return sample.now_ns - entered.time_ns < 100 * MS and trigger in triggers
+
+
+def excludes(sample: Sample, node: Actual, excluded: Nodes | None) -> bool:
+    """Return whether a node considers some nodes failed, and didn't do so in its previous state."""
+    *earlier, entered = (event.body for event in sample.list_events(StateEntered) if event.node == node.nodeid)
+    known = earlier[-1].failed if earlier and earlier[-1].state != "OPERATIONAL" else ()
+    return {peer.nodeid for peer in excluded or ()} == {*entered.failed} - {*known}
+
+
+def has_missed_token(sample: Sample, named: Nodes, waited: Span) -> bool:
+    node = named[0]
+    is_exact = node.is_blocked("corosync") or waited.matches(sample.now_ns - node.ring.token_accepted_ns, 60 * MS)
+    return is_exact and has_just_entered_gather(sample, node, TotemTimer.TOKEN_LOSS)
+
+
+def lacks_agreement(sample: Sample, named: Nodes, silent: Nodes) -> bool:
+    machine = named[0].ring
+    waiting = {*machine.proc} - {*machine.failed} - machine.consensus
+    return named[0].is_blocked("corosync") or waiting == {node.nodeid for node in silent}
+
+
 def waits_for_first_token(sample: Sample, named: Nodes) -> bool:
     """Return whether a node is in recovery, and hasn't received a token of its new ring."""
     events = [event for event in sample.list_events(TokenReceived, ev.NodeBooted) if event.node == named[0].nodeid]
@@ -391,31 +305,28 @@ def waits_for_first_token(sample: Sample, named: Nodes) -> bool:
     return named[0].is_in(RECOVERY) and all(event.body.ring_id != named[0].ring.ring_id for event in tokens)
 
 
-def was_name_in_use(sample: Sample) -> bool:
-    """Return whether the node's client got EEXIST for the write that has just ended, or else for the latest write."""
-    results = [event for event in sample.list_events(ev.WriteFinished) if event.body.write > 0]
-    nodeid, latest = find_statement(sample, writes.WriteFailed).node, max(event.body.write for event in results)
-    return any(
-        (event.node, event.body.result) == (nodeid, -Errno.EEXIST)
-        for event in results
-        if event.time_ns == sample.now_ns or event.body.write == latest
-    )
+# The token
 
 
-def is_flushed_in_time(sample: Sample, named: Nodes, limit: Span) -> bool:
-    """Return whether the named node made the latest write, and some disk flushes its data within the limit.
+def resends_token(sample: Sample, named: Nodes, interval: Span) -> bool:
+    left_ns = measure_timer_ns(named[0], TotemTimer.TOKEN_RETRANSMIT)
+    return named[0].is_blocked("corosync") or (left_ns is not None and left_ns <= interval.value_ns + MS)
 
-    The limit must count down from the time at which the last node stored the write.
-    """
-    write = next(reversed(sample.state.writes))
-    if {event.node for event in sample.list_events(ev.WriteStarted) if event.body.write == write} != {named[0].nodeid}:
-        return False
-    progress = sample.state.writes[write]
-    age_ns = sample.state.time_ns - max(progress.finished_ns, *progress.changes[-1].applied.values())
-    if limit.value_ns > max(36 * SECOND - age_ns, 5 * SECOND):
-        return False
-    disks = [node for node in sample.actual.values() if node.has_dirty_data and not node.is_disk_hung]
-    return any(node.host.disk.get_next_writeback_ns(sample.now_ns) - sample.now_ns <= limit.value_ns for node in disks)
+
+def has_nothing_to_send(sample: Sample, scope: str, named: Nodes) -> bool:
+    members = named[0].ring.members if scope == "member" else sample.actual
+    peers = (sample.actual[nodeid] for nodeid in members)
+    return not any(peer.has_queued_messages and peer.is_operational for peer in peers)
+
+
+def have_messages(sample: Sample, scope: str, seq: str) -> bool:
+    """Check the members of the ring whose token the headline describes. A node that has left it can't be asked."""
+    machine = sample.actual[find_statement(sample, ring.TokenLocated).position.node].ring
+    if machine is None:
+        return True
+    peers = [node for node in sample.actual.values() if node.is_operational and node.ring.ring_id == machine.ring_id]
+    is_everyone = len(machine.members) == len(sample.actual)
+    return (is_everyone or scope == "member") and all(node.has_message(int(seq)) for node in peers)
 
 
 CAUSE = "(waits for (?:the|its) disk|is paused)"
@@ -574,40 +485,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     r"@ (?:has the token and )?multicasts messages? .* to all (node|member)s": lambda sample, named, scope: (
         scope == "member" or len(named[0].ring.members) == len(sample.actual)
     ),
-    # Writes
-    "The change to .* is now (?:also )?durable on @'s disk": lambda sample, named: (
-        is_stored(sample, named) and find_statement(sample, writes.WriteStageReached).operation in ("write", "rename")
-    ),
-    r"The (?:empty file|directory|[a-z ]+ of(?: the temporary file for)?) \S+ is now (?:also )?durable on @'s disk": (
-        is_stored
-    ),
-    r"On @, (?:message \d+|the change) is still only in RAM": is_only_in_ram,
-    "The page cache is in RAM, so a power failure would still lose this copy": lambda sample: is_only_in_ram(
-        sample, [find_stage_node(sample)]
-    ),
-    "This disk ignores fsync, so the change will stay in RAM": lambda sample: find_stage_node(sample).host.disk.lies,
-    "The change will be durable on @ when fsync returns": each(lambda node: not node.host.disk.lies),
-    "The change waits in the send queue for the token": lambda sample: (
-        sample.is_mid_step or find_stage_node(sample).has_queued_messages or not find_stage_node(sample).is_operational
-    ),
-    r"The \w+ isn't on any disk yet": lambda sample: not all(list_durable(sample)),
-    "The .* from @ is now safe on every node": lambda sample, named: (
-        all(list_durable(sample))
-        and any(
-            (event.node, event.body.write) == (named[0].nodeid, sample.state.write_step.write)
-            for event in sample.list_events(ev.WriteStarted)
-        )
-    ),
-    r"The \w+ is now safe on every node": lambda sample: all(list_durable(sample)),
-    ".* on @ stays in RAM until Linux flushes it within #": is_flushed_in_time,
-    "The name is already in use": was_name_in_use,
-    r"VMID (\d+) is already in use(?: on @)?": lambda sample, vmid, named: (
-        was_name_in_use(sample) and data.has_guest(sample, find_statement(sample, writes.WriteFailed).node, vmid, named)
-    ),
-    "The write reached only a temporary file, so it didn't change (.*)": data.ended_before_rename,
-    ".* on @ was aborted, because the node went offline": lambda sample, named: any(
-        event.node == named[0].nodeid and event.body.result is None for event in sample.list_events(ev.WriteFinished)
-    ),
+    **WRITE_SENTENCES,
 }
 """For each pattern, a function that returns whether such a sentence is true. The first pattern that matches applies."""
 
