@@ -1,4 +1,4 @@
-"""Tests that a frozen host starts nothing until the freeze ends."""
+"""Tests that a frozen host starts nothing, and stops no guest, until the freeze ends."""
 
 from __future__ import annotations
 
@@ -55,3 +55,19 @@ def test_a_guest_starts_after_the_freeze():
     time_s = dict(list_starts(crash, since_s=5, until_s=40))["guest"]
     starts = list_starts(crash, freeze(round(time_s - 0.1, 3), 2), since_s=5, until_s=40)
     assert dict(starts)["guest"] == pytest.approx(time_s + 1.9, abs=0.01)
+
+
+def list_guest_stops(*faults: str) -> list[tuple[str, float]]:
+    """Return the reason and the time in seconds of each stop of a guest."""
+    session = create_simulation(*build_scenario(ClusterOptions(fault=faults)))
+    session.advance(40 * SECOND)
+    stops = (event for event in session.timeline if isinstance(event.body, ev.GuestStopped))
+    return [(event.body.reason, event.time_ns / SECOND) for event in stops]
+
+
+@pytest.mark.parametrize("command", ["set vm:110 --state stopped", "crm-command relocate vm:110 pve2"])
+def test_a_guest_stops_after_the_freeze(command):
+    request = f'ha_manager node=1 command="{command}" at=5s'
+    ((_, time_s),) = list_guest_stops(request)
+    stops = list_guest_stops(request, freeze(round(time_s - 0.1, 3), 2))
+    assert stops == [("stopped", pytest.approx(time_s + 1.9, abs=0.01))]

@@ -140,21 +140,19 @@ class GuestManager:
 
         When the task ends, `on_done` is called with the result and the ID of the last event. The result is whether a
         migration succeeded, or None for a start or stop. A start that fails leaves the guest stopped. `on_done` isn't
-        called if the host loses power first.
+        called if the host loses power first. The task makes no progress while the host is frozen.
         """
         host, guest = self._clients.hosts[nodeid], call.service
         boot = host.reset_count
 
         def schedule(delay_ns: int, step: Callable[[], None]) -> None:
             def run_unless_rebooted() -> None:
-                if host.reset_count == boot:
+                if host.reset_count == boot and not host.defer_if_frozen(run_unless_rebooted):
                     step()
 
             host.scheduler.after(delay_ns, run_unless_rebooted)
 
         def start() -> None:
-            if host.defer_start(start):
-                return
             if self.is_running(guest, nodeid):
                 on_done(None, cause)
             elif {(guest, nodeid), (guest, 0)} & self.broken:

@@ -80,7 +80,7 @@ class HaDaemons:
         """
         if name in self._daemons or not self.processes.powered:
             return
-        if self.processes.defer_start(partial(self.start, name, cause, first_round_s)):
+        if self.processes.defer_if_frozen(partial(self.start, name, cause, first_round_s)):
             return
         if name == WATCHDOG_MUX and self.watchdog.has_clients:
             # `watchdog-mux.c: main` exits if /run/watchdog-mux.active is left over, so the reset can't be canceled.

@@ -98,7 +98,7 @@ class HostProcesses:
         self.record = record
         self.stall_causes = stall_causes
         self._frozen_until_ns = -1
-        self._deferred_starts: list[Callable[[], None]] = []
+        self._deferred_steps: list[Callable[[], None]] = []
         self.count_unread: Callable[[str], int] = lambda _: 0
         """Function that returns the number of unread IPC events of a process."""
         self.on_corosync_continued: Callable[[EventId], None] = lambda _: None
@@ -231,7 +231,7 @@ class HostProcesses:
         """Unblock all threads, discard their queued input, and increment `reset_count`, after a power loss."""
         self.reset_count += 1
         self._frozen_until_ns = -1
-        self._deferred_starts.clear()
+        self._deferred_steps.clear()
         for thread in self.threads.values():
             thread.blocked = thread.paused = False
             thread.wait = None
@@ -466,23 +466,23 @@ class HostProcesses:
                 is_recorded = not stops_corosync or not any(process in HA_DAEMONS for process in thread.processes)
                 self._stop(thread, duration_ns, cause, "the whole host is paused", is_recorded=is_recorded)
 
-    def defer_start(self, start: Callable[[], None]) -> bool:
-        """Postpone the start of a daemon or guest if the host is frozen. Postponed starts keep their order.
+    def defer_if_frozen(self, step: Callable[[], None]) -> bool:
+        """Postpone a step, such as a daemon's start or a guest's stop, if the host is frozen. Steps keep their order.
 
         Returns:
-            True if `start` will be called when the freeze ends, or False if the caller must start it now. A power
+            True if `step` will be called when the freeze ends, or False if the caller must do the work now. A power
             loss cancels the call.
         """
-        if not self.is_frozen and not self._deferred_starts:
+        if not self.is_frozen and not self._deferred_steps:
             return False
-        self._deferred_starts.append(start)
-        self.scheduler.at(self._frozen_until_ns, self._run_deferred_starts)
+        self._deferred_steps.append(step)
+        self.scheduler.at(self._frozen_until_ns, self._run_deferred_steps)
         return True
 
-    def _run_deferred_starts(self) -> None:
-        starts, self._deferred_starts = self._deferred_starts, []
-        for start in starts:  # If another freeze has extended the first one, each start is postponed again.
-            start()
+    def _run_deferred_steps(self) -> None:
+        steps, self._deferred_steps = self._deferred_steps, []
+        for step in steps:  # If another freeze has extended the first one, each step is postponed again.
+            step()
 
     def record_start(self, process: str, pid: int, cause: EventId) -> EventId:
         """Record that corosync or pmxcfs has started, and that it is blocked if its thread is still paused."""
