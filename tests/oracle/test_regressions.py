@@ -41,6 +41,8 @@ ARTICLE = HostModel.ARTICLE
 WITH_POLICY = "reboot=true policy=conditional"
 """The parameters of a reboot that first writes to datacenter.cfg."""
 
+CREATE_ON_CEPH = "action=create_guest storage=ceph"
+
 KILLED_DURING_REBOOT = make_run(
     36, (8, "Break the watchdog", 2), (14, "Reboot", 1, WITH_POLICY), (27, "Kill corosync", 1), nodes=2, seed=4040
 )
@@ -197,7 +199,7 @@ LINES = {
 }
 """Runs in which a line of an explanation gave a false reason, or didn't lead to the next line."""
 
-REGRESSIONS: dict[str, tuple[Run, Check]] = {
+REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     **{name: (run, check_causes) for name, run in CAUSES.items()},
     **{name: (run, check_lines) for name, run in LINES.items()},
     **{name: (run, check_forecasts_come_true) for name, run in FORECASTS.items()},
@@ -515,14 +517,29 @@ REGRESSIONS: dict[str, tuple[Run, Check]] = {
     "a node delivers past a gap": (make_random_run(143004)._replace(duration_s=200), find_false_fields),
     "a blocked node's only peer has moved on": (make_random_run(140046)._replace(duration_s=96), check_removed_nodes),
     "the QDevice's vote expires in a block": (make_random_run(140046)._replace(duration_s=96), check_labels_are_true),
+    "commands wait for a lock": (
+        make_run(
+            20,
+            (5, "Run any", 1, f"{CREATE_ON_CEPH} duration=12s vmid=200"),
+            (6, "Run any", 2, f"{CREATE_ON_CEPH} duration=12s vmid=201"),
+        ),
+    ),
+    "a creation waits for a storage lock": (
+        make_run(
+            55,
+            (5, "Run any", 2, f"{CREATE_ON_CEPH} vmid=305 duration=15s"),
+            (7, "Run any", 3, f"{CREATE_ON_CEPH} vmid=306"),
+        ),
+    ),
 }
+"""Each run, followed by its check. A run without a check gets all checks."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", REGRESSIONS)
 def test_views_match_simulated_daemons(name: str) -> None:
-    run, check = REGRESSIONS[name]
-    assert [str(mismatch) for mismatch in find_mismatches(run, [check])] == []
+    run, *checks = REGRESSIONS[name]
+    assert [str(mismatch) for mismatch in find_mismatches(run, checks)] == []
 
 
 @pytest.mark.slow
@@ -554,13 +571,6 @@ def test_views_match_a_node_that_is_added_during_a_fault(fault: str, has_qdevice
 @pytest.mark.slow
 def test_views_match_links_with_jitter() -> None:
     run = make_run(30, (5, "Run any", 3, "action=delay nodes=3 delay=1ms jitter=900ms"))
-    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
-
-
-@pytest.mark.slow
-def test_views_match_commands_that_wait_for_a_lock() -> None:
-    create = "action=create_guest storage=ceph duration=12s vmid="
-    run = make_run(20, (5, "Run any", 1, f"{create}200"), (6, "Run any", 2, f"{create}201"))
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
 
 
@@ -621,13 +631,6 @@ def test_views_match_a_command_that_is_discarded_during_a_migration() -> None:
 )
 def test_views_match_ha_that_does_not_fence(duration_s: int, first: str, second: str) -> None:
     run = make_run(duration_s, (5, "Run any", 1, f"action={first}"), (40, "Run any", 1, f"action={second}"))
-    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
-
-
-@pytest.mark.slow
-def test_views_match_a_creation_that_waits_for_a_storage_lock() -> None:
-    create = "action=create_guest storage=ceph vmid="
-    run = make_run(55, (5, "Run any", 2, f"{create}305 duration=15s"), (7, "Run any", 3, f"{create}306"))
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []
 
 
