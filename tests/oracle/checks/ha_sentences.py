@@ -395,7 +395,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The disks? on <nodes> <is> too slow" + _NO_RENEWAL: lambda claim: (
         has_blocked_daemon(claim.node) and True in claim.node.quorum_verdicts
     ),
-    "Without .*, there is no quorum": is_needed_for_quorum,
+    "The cluster will lose quorum if .* (?:is|are) fenced": is_needed_for_quorum,
     "pmxcfs is waiting for the disk": lambda claim: claim.node.find_disk_user("pmxcfs") == "pmxcfs",
     "corosync is waiting for the disk": lambda claim: claim.node.find_disk_user("corosync") == "corosync",
     **{

@@ -130,13 +130,13 @@ def test_pmxcfs_without_quorum_is_not_a_second_problem() -> None:
 
 def test_node_that_has_lost_quorum_is_not_called_the_missing_vote() -> None:
     session = simulate(31, do.PauseProcess(at=at(20), node=2, duration=at(12)), nodes=2, ha=True)
-    assert "A has no quorum" in read_headline(session, 400) and "Without A" not in read_headline(session, 400)
+    assert "A has no quorum" in read_headline(session, 400) and "if A is fenced" not in read_headline(session, 400)
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_warning_says_if_the_reset_costs_quorum(nodes: int) -> None:
     session = simulate(20, do.InjectDiskFault(at=at(6), node=2, fault="stuck"), nodes=nodes, ha=True)
-    assert ("Without B, there is no quorum" in read_headline(session)) == (nodes == 2)
+    assert ("The cluster will lose quorum if B is fenced" in read_headline(session)) == (nodes == 2)
 
 
 def test_partitions_are_numbered_before_their_rows_are_sorted() -> None:
