@@ -318,7 +318,7 @@ def list_link_repairs(sample: Sample, words: re.Match[str]) -> list[Report]:
         elif body.action == "heal":
             is_partial = any(map(body.arguments.get, ("nodes", "source", "target")))
             has_cut = any(is_cut.values()) or event.time_ns < switch_back_ns
-            if words[0].startswith("network" if not has_cut else "selected" if is_partial else "cut"):
+            if words[0].startswith("no cut" if not has_cut else "selected" if is_partial else "cut"):
                 reports.append(Report(event.time_ns, ()))
             switch_back_ns *= is_partial
     return reports
@@ -375,7 +375,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES pmxcfs fails": reported(pmxcfs.DfsmModeChanged, lambda body, _: body.mode == "ERROR"),
     "NODES (?:boots?|had booted)": reported(ev.NodeBooted),
     "NODES disk (?:repaired|needs no repair)": list_disk_repairs,
-    "(?:(?:cut|selected) links restored|network has no cut link)": list_link_repairs,
+    "(?:(?:cut|selected) links restored|no cut links to restore)": list_link_repairs,
     "NODES can't boot": reported(ev.BootStalled),
     "(?:switch|(?:NIC on|switch port for) NODES) (?:works again|had recovered)": list_link_changes,
     "(?:OTHERS)?(?P<qdevice>(?: and )?QDevice)? (?:isolated|split off)": list_partitions,

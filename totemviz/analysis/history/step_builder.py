@@ -270,7 +270,7 @@ class StepBuilder:
         elif body.action == "partition" and is_described:
             process = self._data.format_nodes([node if node != "qnetd" else 0 for node in body.arguments["nodes"]])
         elif body.action == "heal" and not self._cut_links and event.time_ns >= self._switch_back_ns:
-            process, detail = "network", "has no cut link"
+            process, detail = "no cut links", "to restore"
         elif body.action in _LINK_SETTINGS and is_described:
             process = self._name_links(body)
         ends = (event.node, *body.arguments.get("nodes", ()), *map(body.arguments.get, ("source", "target")))
