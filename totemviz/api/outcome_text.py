@@ -279,8 +279,8 @@ def _describe_watchdogs(outcome: Outcome) -> str:
     if margin_s is None or not 0 < margin_s < USUAL_WATCHDOG_MARGIN_S:
         return ""
     return (
-        f"The closest watchdog had {format_time(margin_s)} of its {CLIENT_TIMEOUT_S} s left. An interruption that much "
-        "longer could fence a node. With other timing, the margin can be about 10 s smaller."
+        f"The closest watchdog came within {format_time(margin_s)} of its {CLIENT_TIMEOUT_S} s timeout. An "
+        "interruption that much longer could fence a node. With other timing, the margin can be about 10 s smaller."
     )
 
 

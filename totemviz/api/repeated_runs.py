@@ -240,7 +240,7 @@ def _iter_ranges(outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]]:
 
     margins_s = [outcome.watchdog_margin_s for outcome in outcomes if outcome.watchdog_margin_s]
     if not outcomes[0].fenced and min(margins_s, default=USUAL_WATCHDOG_MARGIN_S) < USUAL_WATCHDOG_MARGIN_S:
-        yield "Watchdogs", f"The closest watchdog had {format_time_range(margins_s)} left."
+        yield "Watchdogs", f"The closest watchdog came within {format_time_range(margins_s)} of its timeout."
     if pending := sum(bool(outcome.pending_resets_s) for outcome in outcomes):
         yield "Watchdogs", f"In {format_count(pending, 'run')}, a watchdog was still counting down at the end."
     if any(outages_s := find_longest(outcome.without_quorum_s for outcome in outcomes)):
