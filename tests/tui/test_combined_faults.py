@@ -206,6 +206,12 @@ def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:
     assert re.search(r"expires in \d+ s", read_cluster(session))
 
 
+def test_the_time_left_on_a_card_counts_to_the_reset_even_if_the_repair_comes_early() -> None:
+    session = simulate(35, "pause node=2 duration=40s at=10s")
+    label = build_scene(RenderContext(session, session.now_ns)).nodes[2].watchdog
+    assert label.wordings == ("expires in 31 s", "43 s left", "43 s")
+
+
 def test_headline_warns_that_quorum_can_return_too_late() -> None:
     session = simulate(59, "fail_switch duration=52s at=8s", nodes=5)
     assert "unless they renew their HA locks within 5 to 7 s." in read_headline(session)
@@ -485,7 +491,7 @@ def test_majority_that_cannot_form_after_a_one_way_cut_is_warned(nodes: int) -> 
 
 def test_one_way_cut_takes_the_link_down_in_both_directions() -> None:
     session = simulate(30, "partition_one_way source=1 target=2 at=20s")
-    assert "cut A → B, so knet link down both ways" in read_cluster(session)
+    assert "A → B is cut, so the link is down both ways" in read_cluster(session)
     assert "no link to A" in read_timeline(session)
 
 
@@ -612,7 +618,7 @@ def test_an_added_node_has_kept_quorum_only_if_it_joined_before_the_fault(added_
 @pytest.mark.parametrize(
     ("fault", "on_card", "on_page"),
     [
-        ("cut nodes=2 at=10s", r"fences B in (\d+ s)", "({} left)"),
+        ("cut nodes=2 at=10s", r"fences B in (\d+ s)", "({} until the reset)"),
         ("cut nodes=3 at=10s", r"renewed (\d+ s) ago", "HA lock {} ago"),
         ("pause node=2 duration=60s at=10s", r"(?:paused|blocked)\D*(\d+ s)", "corosync for {}:"),
     ],

@@ -56,11 +56,13 @@ def find_missing_words(sample: Sample, nodeid: int, text: str, size: tuple[int, 
         r"twice|\d{3}×\d": is_twice,
     }
     # A narrow card can count the guests, or name only the one that has a problem and count the others.
-    count = rf"\b{len(node.guests)} (running|frozen)|● {len(node.guests)}\b|\+\d"
+    count = rf"\b{len(node.guests)} (running|frozen|run twice|started twice)|● {len(node.guests)}\b|\+\d"
     # In the smallest terminal, the guests give way to a write as long as nothing is wrong with them.
     shows_guests = size != SMALLEST_SIZE or sample.scene.expands_ha or not sample.scene.write
     vmids = [guest.partition(":")[2] for guest in node.guests]
-    required |= {rf"● ?(VM |CT )?{vmid}\b|{vmid}( twice|×)|{count}": shows_guests for vmid in vmids}
+    required |= {
+        rf"● ?(VM |CT )?{vmid}\b|{vmid}(( runs| started)? twice| to move|×)|{count}": shows_guests for vmid in vmids
+    }
     yield from (pattern for pattern, is_required in required.items() if is_required and not re.search(pattern, text))
 
 

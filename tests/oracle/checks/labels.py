@@ -108,9 +108,13 @@ def lists_guests(shown: Shown) -> bool:
 
 
 def shows_duplicate(shown: Shown) -> bool:
-    """Return whether a guest has several instances, of which none is frozen if the label says that they run."""
-    nodes = [shown.sample.actual[nodeid] for nodeid in shown.sample.find_guest_nodes(shown.value)]
-    return lists_guests(shown) and len(nodes) > 1 and ("runs" in shown.text) != any(node.is_frozen for node in nodes)
+    """Return whether exactly the guests before "twice" have several instances, and none is frozen if they "run"."""
+    sample = shown.sample
+    twice = {guest for guest in shown.node.guests if len(sample.find_guest_nodes(guest)) > 1}
+    named = {*re.findall(r"\d+", shown.text.partition(" twice")[0])}
+    is_frozen = any(sample.actual[nodeid].is_frozen for guest in twice for nodeid in sample.find_guest_nodes(guest))
+    is_exact = named == {guest.partition(":")[2] for guest in twice} and twice == {*shown.value}
+    return lists_guests(shown) and is_exact and (" run" in shown.text) != is_frozen
 
 
 def is_to_be_moved(shown: Shown) -> bool:

@@ -181,13 +181,28 @@ def test_paused_crm_on_standby_is_not_blamed_for_a_countdown() -> None:
 
 def test_narrow_card_names_the_guest_that_runs_twice_and_counts_the_others() -> None:
     session = simulate(230, do.BreakWatchdog(at=at(5), node=3), do.KillProcess(at=at(6), node=3), ha=True)
-    assert get_scene(session).nodes[1].guests.fit(10) == "130×2 +1"
+    label = get_scene(session).nodes[1].guests
+    assert label.fit(10) == "130×2 +1"
+    assert (label.fit(18), label.fit(40)) == ("130 runs twice +1", "● VM 130 runs twice, ● VM 110")
+
+
+def test_a_card_names_every_guest_that_runs_twice() -> None:
+    command = do.RunHaManager(at=at(5), node=1, command="crm-command migrate vm:120 pve3")
+    faults = do.BreakWatchdog(at=at(5), node=3), do.KillProcess(at=at(40), node=3)
+    label = get_scene(simulate(230, command, *faults, ha=True)).nodes[3].guests
+    assert (label.fit(14), label.fit(40)) == ("2 run twice", "● VM 120 and ● VM 130 run twice")
 
 
 def test_a_guest_that_is_to_be_moved_is_shown_on_a_small_screen() -> None:
     command = do.RunHaManager(at=at(10), node=1, command="crm-command migrate vm:130 pve1")
     canvas = draw_scene(get_scene(simulate(19, command, ha=True)), 80, 17)
     assert "130 to move" in "".join(map(canvas.get_text, range(canvas.height)))
+
+
+def test_the_guests_that_stay_are_listed_after_a_guest_that_is_to_be_moved() -> None:
+    there = do.RunHaManager(at=at(5), node=1, command="crm-command migrate vm:130 pve1")
+    back = do.RunHaManager(at=at(40), node=1, command="crm-command migrate vm:130 pve3")
+    assert get_scene(simulate(49, there, back, ha=True)).nodes[1].guests.fit(20) == "●130 to move, ●110"
 
 
 def test_an_offline_node_shows_no_client_even_if_its_write_was_lost() -> None:

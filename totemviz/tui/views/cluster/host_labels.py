@@ -125,6 +125,19 @@ def _format_guests(guests: list[GuestSnapshot]) -> tuple[str, str]:
     return long, " ".join(f"{mark}{guest.vmid}" for mark, guest in marked)
 
 
+def _format_other_guests(others: list[GuestSnapshot]) -> tuple[str, str, str]:
+    """Return a long list, a short list, and a count of the guests that follow a status, which doesn't apply to them."""
+    long, short = _format_guests(others)
+    return (f", {long}", f", {short}", f" +{len(others)}") if others else ("", "", "")
+
+
+def _label_leaving_guest(guest: GuestSnapshot, others: list[GuestSnapshot]) -> Label:
+    (name, vmid), (long, short, more) = _format_guests([guest]), _format_other_guests(others)
+    wordings = [f"{name} is to be moved{long}", f"{name} to move{long}", f"{vmid} to move{short}"]
+    wordings += [f"{guest.vmid} to move{more}", f"{vmid} ▸{more}", f"{guest.vmid} ▸"]
+    return create_label("guest_leaves", Tone.DATA, *wordings, value=guest.name)
+
+
 def _label_creation(write: WriteProgress) -> Label | None:
     """Return the label for a successful write whose OK would wrongly suggest that a guest has been created, or None."""
     if write.awaited_lock:
@@ -211,7 +224,8 @@ class HostLabels:
     def label_guests(self) -> Label:
         """Return the label that lists the guests that run on the node or belong to it, or says "none".
 
-        A guest that runs on two nodes, is down unexpectedly, or is about to be moved is listed last, with its status.
+        A guest that runs on two nodes or is about to be moved is listed first, with its status. A guest that is down
+        unexpectedly has a mark of its own, and is listed last.
         A recording shows only the guests that something happened to, so its lists are marked as incomplete.
         """
         state = self._state
@@ -228,8 +242,10 @@ class HostLabels:
     def _label_known_guests(self, guests: list[GuestSnapshot]) -> Label:
         twice = [guest for guest in guests if len(guest.runs_on) > 1 and not self._node.is_frozen]
         down = [guest for guest in guests if classify_guest(guest) in ("waits", "starting")]
-        if troubled := twice or down:
-            return self._label_troubled_guest(troubled[0], [guest for guest in guests if guest is not troubled[0]])
+        if twice:
+            return self._label_duplicates(twice, [guest for guest in guests if guest not in twice])
+        if down:
+            return self._label_down_guest(down[0], [guest for guest in guests if guest is not down[0]])
         if not guests:
             return create_label("guests", Tone.FAINT, "none", value=())
         running = tuple(guest.name for guest in guests if guest.runs_on)
@@ -240,27 +256,30 @@ class HostLabels:
             )
         pending = (guest for guest in guests if guest.is_migration_pending)
         if leaving := next((guest for guest in pending if guest.migration_source == self._nodeid), None):
-            long, short = _format_guests([*(guest for guest in guests if guest is not leaving), leaving])
-            wordings = [
-                f"{long} is to be moved",
-                f"{long} to move",
-                f"{short} to move",
-                f"{short} ▸",
-                f"{leaving.vmid} ▸",
-            ]
-            return create_label("guest_leaves", Tone.DATA, *wordings, value=leaving.name)
+            return _label_leaving_guest(leaving, [guest for guest in guests if guest is not leaving])
         wordings = [*_format_guests(guests), f"{len(running)} running", f"{len(running)} ●"]
         return create_label("guests", Tone.TEXT, *wordings, value=running)
 
-    def _label_troubled_guest(self, guest: GuestSnapshot, others: list[GuestSnapshot]) -> Label:
+    def _label_duplicates(self, twice: list[GuestSnapshot], others: list[GuestSnapshot]) -> Label:
+        first, *rest = twice
+        are_running = all(read_guest_fact(self._state, guest).status is Status.RUNS_TWICE for guest in twice)
+        status = f"{'started' if not are_running else 'run' if rest else 'runs'} twice"
+        names, vmids = (" and ".join(each) for each in zip(*(_format_guests([guest]) for guest in twice), strict=True))
+        long, short, more = _format_other_guests(others)
+        wordings = [f"{names} {status}{long}", f"{vmids} {status}{short}"]
+        if rest:
+            wordings += [f"{len(twice)} {status}{more}"]
+        else:
+            wordings += [f"{first.vmid} {status}{more}", f"{first.vmid} twice{more}"]
+        *_, more = _format_other_guests([*rest, *others])
+        wordings += [f"{first.vmid}×{len(first.runs_on)}{more}", "twice"]
+        value = tuple(guest.name for guest in twice)
+        return create_label("guest_twice", Tone.PROBLEM, *wordings, solid=True, value=value)
+
+    def _label_down_guest(self, guest: GuestSnapshot, others: list[GuestSnapshot]) -> Label:
         running = [other for other in others if other.runs_on]
-        lists = long, short = _format_guests([*running, *(other for other in others if not other.runs_on), guest])
+        lists = _, short = _format_guests([*running, *(other for other in others if not other.runs_on), guest])
         more = f" +{len(others)}" if others else ""
-        if guest.runs_on:
-            verb = "runs" if read_guest_fact(self._state, guest).status is Status.RUNS_TWICE else "started"
-            wordings = [f"{long} {verb} twice", f"{short} twice", f"{guest.vmid} twice{more}"]
-            wordings += [f"{guest.vmid}×{len(guest.runs_on)}{more}", "twice"]
-            return create_label("guest_twice", Tone.PROBLEM, *wordings, solid=True, value=guest.name)
         downtime_ns = self._now_ns - guest.down_since_ns
         wordings = [f"{names} down for {format_seconds(downtime_ns)}" for names in lists if downtime_ns >= SECOND]
         wordings += [*(f"{names} down" for names in lists), short, f"○{guest.vmid}{more}"]
@@ -306,13 +325,15 @@ class HostLabels:
         return create_label("watchdog_idle", Tone.FAINT, "not armed", "idle")
 
     def _label_countdown(self, left_ns: int) -> Label:
-        """Return the time until the reset or, if the fault ends early, the time in which an update still counts."""
+        """Return the time until the reset or, if the fault ends early, the time in which an update still counts.
+
+        Only a wording that says "expires" has the second time, so "left" always counts to the reset, as the bar does.
+        """
         left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
         if self._early_repair is None:
             wordings = [f"fences {name} in {left}", f"fence in {left}"]
         elif self._early_repair.lead_ns:
-            left = format_seconds(self._early_repair.get_time_to_update_ns(self._now_ns))
-            wordings = [f"expires in {left}"]
+            wordings = [f"expires in {format_seconds(self._early_repair.get_time_to_update_ns(self._now_ns))}"]
         else:
             wordings = [f"{name} has {left} left"]
         return create_label("watchdog_fences", Tone.PROBLEM, *wordings, f"{left} left", left, value=left_ns)

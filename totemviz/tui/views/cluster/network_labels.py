@@ -254,7 +254,7 @@ class NetworkLabels:
             direction = f"{peers} → {format_node(state, nodeid)}"
             wordings = [f"✕ one-way cut {direction}", f"✕ cut {direction}", "✕ one-way"]
             if all(is_link_down_both_ways(state, nodeid, source) for source in sources):
-                wordings = [f"✕ cut {direction}, so knet link down both ways", f"✕ cut {direction}, down both ways"]
+                wordings = [f"✕ {direction} is cut, so the link is down{extent}" for extent in (" both ways", "")]
                 wordings += [f"✕ {direction} cut, link down", f"✕ cut {direction}", "✕ link down"]
         return create_label("link_cut", Tone.PROBLEM, *wordings, value=tuple(sources))
 

@@ -244,7 +244,7 @@ def _draw_ha_status(node: NodeSnapshot, now_ns: int) -> Line:
         text += f", renewed its HA lock {format_time_ago(now_ns - node.ha_lock_renewed_ns)}"
     watchdog = read_watchdog(node, now_ns)
     if watchdog.is_counting_down:
-        text += f", watchdog counting down ({format_seconds(watchdog.get_left_ns(now_ns))} left)"
+        text += f", watchdog counting down ({format_seconds(watchdog.get_left_ns(now_ns))} until the reset)"
     return _draw_field("LRM", text, Tone.PROBLEM if watchdog.is_counting_down else Tone.TEXT)
 
 
