@@ -80,7 +80,8 @@ def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
     """Create the finding for a node whose log shows that it lost the QDevice."""
     asked = host.select(*catalog.WAITING_FOR_QDEVICE).find_within(lines[0].time_ns, SERIES_S, 0)
     waited_ms = (lines[0].time_ns - asked[-1].time_ns) / 1e6 if asked else 0.0
-    if host.select(*catalog.SYNC_COMPLETED).has_any_within(lines[0].time_ns, waited_ms / 1000, -SAME_MOMENT_S):
+    done = host.select(*catalog.SYNC_COMPLETED).find_first_since(asked[-1].time_ns) if asked else None
+    if done is not None and done.time_ns <= lines[0].time_ns - SAME_MOMENT_S * SECOND:
         waited_ms = 0.0  # That vote arrived.
     if any(phrases.CERTIFICATE.search(entry.text) for entry in lines):
         return make_finding([host.name], lines, "certificate", is_explained=True)
