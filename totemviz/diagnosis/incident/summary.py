@@ -272,7 +272,12 @@ def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> st
     if not others:
         return ""
     worst = min(others, key=lambda finding: (finding.type.rank, finding.time_ns))
-    when = _format_time(worst, spans_multiple_days(diagnosis.events))
+    dates = spans_multiple_days(diagnosis.events)
+    when = _format_time(worst, dates)
+    last = _find_last_onset(diagnosis.history, [worst])
+    if worst.time_ns != NO_TIME and not can_share_time(worst, last):
+        since, until = _format_time(worst, dates, "").rstrip(", "), _format_time(last, dates, "")
+        when = f"at different times between {since} and {until}"
     opening = "In addition" if worst.type.is_fault else "Separately"
     return finish_sentence(diagnosis.history, f"{opening}, {when}{describe_briefly(diagnosis, [worst])}")
 

@@ -148,13 +148,23 @@ def _add_stated(episodes: EpisodeBuilder, finding: Finding, body_type: type[ev.B
 
 
 def _add_disk_fault(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Add a disk fault, and add it again after each restart, because a restart would otherwise seem to repair it."""
+    host = episodes.history.find_host(finding.writer)
+    periods: dict[int, list[LogEntry]] = {}
+    for entry in finding.evidence:
+        periods.setdefault(id(host and host.starts.find_last_before(entry.time_ns)), []).append(entry)
+    for lines in periods.values():
+        _add_disk_errors(episodes, finding, lines)
+
+
+def _add_disk_errors(episodes: EpisodeBuilder, finding: Finding, lines: list[LogEntry]) -> None:
     errors = [
         entry
-        for entry in finding.evidence
+        for entry in lines
         if entry.template not in catalog.HUNG_TASK and (entry.process != PMXCFS or all(entry.values))
     ]
     if not errors:  # A task can hang for other reasons than its disk, and pmxcfs might not say why a write failed.
-        episodes.add_card(finding)
+        episodes.add_card(finding, replace(finding, evidence=lines))
         return
     is_full = errors[0].template in catalog.DISK_FULL or phrases.DISK_IS_FULL.search(errors[0].text)
     body = ev.DiskFaulted("full" if is_full else "io_error")
@@ -180,7 +190,8 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     card.inferred |= stops[0].process == PMXCFS  # Its line doesn't say that the stop was requested.
     is_host = finding.case in HOST_SHUTDOWN_CASES and "command" not in finding.values
     text = "{node} is shutting down cleanly" if is_host else "corosync on {node} is being stopped cleanly"
-    words = {"subject": "{node}", "summary": "shuts down"} if is_host else {}
+    summary = "begins shutdown" if finding.earlier_ms else "shuts down"  # The report dates a long shutdown by its end.
+    words = {"subject": "{node}", "summary": summary} if is_host else {}
     card.body = replace(card.body, description=text, **words)  # The finding's own text would reveal how the stop ended.
     episodes.add_episode(finding, [card])
     for entry in stops:
