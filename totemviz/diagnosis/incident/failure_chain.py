@@ -26,6 +26,7 @@ _ABSENCES = (
     "fenced_by_watchdog",
     "node_crashed",
 )
+_CERTAIN_PARTITIONS = ("smaller", "majority_continued", "halves_running")
 _CASES_WITH_REJOIN = ("kept_running", "rejoined_immediately", "corosync_restart")
 
 
@@ -107,13 +108,15 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
 
 
 def _select_effects(diagnosis: Diagnosis, cause: list[Finding], failures: list[Finding]) -> list[list[Finding]]:
-    """Return the two most severe kinds of failure, and any loss of quorum or of another node."""
+    """Return the two most severe kinds of failure, any loss of quorum or of another node, and a separate split."""
     groups = sorted(_group_by_kind(failures), key=lambda group: group[0].type.rank)
     resolve = diagnosis.history.resolve_names
     named = resolve(node for finding in chain(cause, *groups[:2]) for node in finding.nodes)
     lost = (each for each in chain(*groups[2:]) if each.kind in _NODE_LOSSES)
     lost = (each for each in lost if each.kind == "corosync_gave_up" or not named & resolve(each.nodes))
-    return [*groups[:2], *_group_by_kind(lost), *(group for group in groups[2:] if group[0].kind == "quorum_lost")]
+    splits = (each for each in chain(*groups[2:]) if each.kind == "split" and each.case in _CERTAIN_PARTITIONS)
+    separate = _group_by_kind([*lost, *(each for each in splits if not diagnosis.graph.find_causes(each))])
+    return [*groups[:2], *separate, *(group for group in groups[2:] if group[0].kind == "quorum_lost")]
 
 
 def find_recoveries(

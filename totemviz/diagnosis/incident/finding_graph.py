@@ -89,6 +89,8 @@ class FindingGraph:
         is_before_fencing = absence.kind == "fenced_by_watchdog" and finding.time_ns < absence.time_ns
         if finding.kind == "node_vanished" and is_before_fencing:
             return True  # The node had dropped out before its watchdog expired.
+        if finding.kind == "node_vanished" and self._is_exit_of_later_process(absence, finding.time_ns):
+            return True
         if finding.kind == "node_vanished" and not absence.nodes:  # Only the time can tell.
             return abs(finding.time_ns - absence.time_ns) > REACTION_S * SECOND
         if isinstance(update, TimeRelativeToEntry):
@@ -96,6 +98,12 @@ class FindingGraph:
                 return True  # Something else had already stopped the updates of the watchdog.
             return sign.time_ns < update.time_ns and bool(self._history.find_full_ring(update.time_ns, sign.time_ns))
         return self._history.find_full_ring(finding.time_ns, sign.time_ns) is not None
+
+    def _is_exit_of_later_process(self, absence: Finding, time_ns: int) -> bool:
+        """Return whether a finding is the exit of a corosync process that started after a time."""
+        host = self._history.find_host(absence.writer) if absence.kind == "corosync_gave_up" else None
+        start = host.starts.find_first_since(time_ns) if host is not None else None
+        return start is not None and start.time_ns <= absence.time_ns and start not in absence.evidence
 
     def find_causes(self, effect: Finding) -> list[Finding]:
         """Return every finding that can explain `effect`. Of several repeats, only the nearest one is included."""
