@@ -85,6 +85,7 @@ SILENT = f"{DEAD}, {PAUSED}, {CUT}"
 STOPPED = "stops, corosync stopped"
 NO_QUORUM = "quorate: False, corosync runs: False"
 GUEST_DOWN = "guest down, guest stopped, guest awaiting_fencing, guest recovering, guest frozen_with_node"
+OUTSIDE_GROUP = "pmxcfs killed, pmxcfs crashed, pmxcfs stopped, pmxcfs failed, pmxcfs disconnected, pmxcfs connecting"
 NOT_WRITABLE = (
     f"{SILENT}, {STOPPED}, quorum no_quorum, pmxcfs killed, pmxcfs crashed, pmxcfs stopped, "
     "pmxcfs failed, pmxcfs paused, pmxcfs blocked_in_fsync, pmxcfs blocked_by_disk, "

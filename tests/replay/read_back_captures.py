@@ -16,7 +16,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from tests.replay.captured_runs import CapturedRun, Viewpoint, capture_run, choose_captured_options
-from tests.replay.exported_runs import ExportedRun, name_fact
+from tests.replay.exported_runs import OUTSIDE_GROUP, ExportedRun, name_fact
 from tests.replay.read_back_causes import CUT, DEAD, DETECTION_S, PAUSED, SILENT, STOPPED
 from totemviz.analysis.history import History
 from totemviz.diagnosis.incident import Finding
@@ -129,7 +129,6 @@ def _are_memberships(judge: Judge, change: FactChange) -> bool:
     return all(map(judge.is_membership, change.fact.memberships))
 
 
-_OUTSIDE_GROUP = "pmxcfs killed, pmxcfs crashed, pmxcfs stopped, pmxcfs failed, pmxcfs disconnected, pmxcfs connecting"
 LANES: dict[str, Check] = {
     "host online": _own("host online, host shutting_down"),
     "corosync running": _own("corosync running"),
@@ -137,7 +136,7 @@ LANES: dict[str, Check] = {
     "corosync stalled": _own(PAUSED),
     "corosync silent": lambda judge, change: judge.are_silent([change.key.owner]),
     "pmxcfs blocked": _own("pmxcfs paused, pmxcfs blocked_in_fsync, pmxcfs blocked_by_disk"),
-    "pmxcfs left_group": _own(_OUTSIDE_GROUP),
+    "pmxcfs left_group": _own(OUTSIDE_GROUP),
     "quorum quorate": _own("quorum quorate"),
     "quorum no_quorum": _own("quorum no_quorum"),
     "network isolated": _own(CUT, 3),
@@ -230,7 +229,7 @@ CARDS: dict[str, Check] = {
     "token_timeout": _all("times out"),
     "corosync_restarted": _all("starts"),
     "pmxcfs_blocked": _all("pmxcfs paused, pmxcfs blocked_in_fsync, pmxcfs blocked_by_disk"),
-    "pmxcfs_left": _all(_OUTSIDE_GROUP),
+    "pmxcfs_left": _all(OUTSIDE_GROUP),
     "resumed": _all(f"{PAUSED}, pmxcfs paused, pmxcfs blocked_in_fsync, pmxcfs blocked_by_disk"),
     "removed": _all("is removed, loses peers"),
     "split": _all("is removed"),
@@ -261,10 +260,10 @@ FINDINGS: dict[str, Check] = {
     "node_vanished.new_process": _all(DEAD),
     "node_vanished.restarted_in_capture": _all(DEAD, 0, 150),
     "node_vanished.heard_nothing": _all(CUT),
-    "pmxcfs_missing.left_group": _all(_OUTSIDE_GROUP),
+    "pmxcfs_missing.left_group": _all(OUTSIDE_GROUP),
     "node_left_in_order": _all(STOPPED),
     "node_left_in_order.leave_message": lambda judge, found: (
-        judge.each(found.nodes, "leaves") and judge.each(found.nodes, STOPPED, DETECTION_S)
+        judge.each(found.nodes, "leaves, stops") and judge.each(found.nodes, STOPPED, DETECTION_S)
     ),
     "file_written": lambda judge, found: any(re.match("edit_conf|write", fault) for fault in judge.truth.options.fault),
     "qdevice_unreachable": _is_vote_missing,

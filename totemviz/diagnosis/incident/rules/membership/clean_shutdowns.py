@@ -25,6 +25,7 @@ from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.logcatalog.phrases import phrases
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import RECORD_CHANNEL
+from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.units import MS, SECOND
@@ -50,15 +51,25 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
             }
             if left and not host.is_stopping(ring.time_ns, after_s=0):
                 frozen = find_guest_freezes(history, ring)
-                yield make_finding(
-                    sorted(left), [*frozen[:1], *ring.entries], "restarted" if frozen else "leave_message"
-                )
+                earlier = frozen[:1] or _find_earlier_departure(host, ring, left)
+                yield make_finding(sorted(left), [*earlier, *ring.entries], "restarted" if frozen else "leave_message")
         for entry in host.iter_entries(*catalog.SHUT_DOWN_BY_ADMIN):
             if (
                 not host.is_stopping(entry.time_ns)
                 and history.names.get(entry.values[0], entry.values[0]) not in reported
             ):
                 yield make_finding([entry.values[0]], [entry])
+
+
+def _find_earlier_departure(host: HostLog, ring: RingChange, left: set[str]) -> list[LogEntry]:
+    """Return the line in which a node's links went down, if another failure delayed the membership that it left."""
+    if len(left) > 1 or not ring.unannounced:
+        return []
+    lines = host.select(*catalog.NO_ACTIVE_LINKS, *catalog.LINK_UP).find_within(ring.time_ns, INCIDENT_S, 0)
+    previous = host.rings.find_last_before(ring.time_ns)
+    since_ns = previous.time_ns if previous is not None else NO_TIME
+    last = [line for line in lines if line.values[0] in left and since_ns < line.time_ns < ring.time_ns][-1:]
+    return [line for line in last if line.template in catalog.NO_ACTIVE_LINKS]
 
 
 def _group_by_stop(host: HostLog) -> Iterator[Sequence[LogEntry]]:

@@ -46,9 +46,10 @@ def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> 
     were_stopped = all(_was_stopped(history, node, ring) for node in ring.gone)
     is_filtered = not (ring.completed or has_sign or were_stopped) and ring.quorate is None
     ends_here = is_filtered or (ring.entries[-1].template in catalog.NEW_RING and host.entries[-1] is ring.entries[-1])
-    late = host.select(*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES).has_any_within(
-        ring.time_ns, 2 * get_failure_detection_s(history), 0
-    )
+    late_s = 2 * get_failure_detection_s(history)
+    if ring.completed and (previous := host.rings.find_last_before(ring.time_ns - SECOND)) and previous.unannounced:
+        late_s = min(late_s, (ring.time_ns - previous.time_ns) / SECOND)  # That failure explains the earlier warnings.
+    late = host.select(*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES).has_any_within(ring.time_ns, late_s, 0)
     # Several nodes don't shut down at exactly the same moment.
     if ends_here or late or len(ring.gone) > 1 or _follows_token_loss(history, host, ring):
         return frozenset()
