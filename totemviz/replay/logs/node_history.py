@@ -237,11 +237,12 @@ class NodeRejoin(NamedTuple):
 
     Attributes:
         entry: The log entry that lists the node's pmxcfs as a member again.
-        has_restarted: Whether pmxcfs has a new process ID, which means that the node restarted.
+        has_restarted: Whether pmxcfs has a new process ID, which means that the node restarted. It is None if the
+            old process had exited before the node dropped out.
     """
 
     entry: LogEntry
-    has_restarted: bool
+    has_restarted: bool | None
 
 
 class TimeRelativeToEntry(NamedTuple):
@@ -417,17 +418,19 @@ class LogHistory(msgspec.Struct, dict=True):
         """
         ids = {nodeid for nodeid, name in self.names.items() if node in (nodeid, name)} or {node}
         for host in self.hosts:
-            old_pid, seen_ns = "", NO_TIME
+            old_pid, seen_ns, had_exited = "", NO_TIME, False
             for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
                 listed = dict(member.split("/", 1) for member in entry.values[0].split(", ") if "/" in member)
                 pid = next((listed[nodeid] for nodeid in ids if nodeid in listed), "")
                 if pid and entry.time_ns < missed_ns:
-                    old_pid, seen_ns = pid, entry.time_ns
-                elif pid and old_pid:
+                    old_pid, seen_ns, had_exited = pid, entry.time_ns, False
+                elif not pid:
+                    had_exited |= entry.time_ns < missed_ns - 2 * SECOND
+                elif old_pid:
                     earlier = host.rings.find_within(seen_ns + SECOND, 0, (missed_ns - seen_ns) / SECOND - 2)
                     if pid != old_pid and any(ids & ring.joined for ring in earlier):
                         break  # The restart might belong to an earlier absence.
-                    return NodeRejoin(entry, pid != old_pid)
+                    return NodeRejoin(entry, None if had_exited and pid != old_pid else pid != old_pid)
         return None
 
     def is_captured(self, time_ns: int) -> bool:

@@ -84,7 +84,7 @@ def is_reset_confirmed(history: LogHistory, host: HostLog, reset: WatchdogReset)
     rings = (ring for other in history.hosts for ring in other.rings.find_within(reset.time_ns, 0, _REMOVAL_S))
     return (
         signs.find_first_since(since_ns) is not None
-        or (rejoin is not None and rejoin.has_restarted)
+        or (rejoin is not None and bool(rejoin.has_restarted))
         or host.select(TOKEN_DELAYED).has_any_within(reset.time_ns, 2, 2)
         or any(host.name in history.resolve_names(ring.gone) for ring in rings)
     )

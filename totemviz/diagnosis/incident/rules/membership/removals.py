@@ -30,6 +30,7 @@ from totemviz.diagnosis.incident.rules.ring_instability import (
 from totemviz.diagnosis.incident.time_windows import (
     REACTION_S,
     SETTLING_S,
+    get_failure_detection_s,
     get_membership_change_s,
     get_partition_window_s,
 )
@@ -37,7 +38,7 @@ from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, TypedNodeDeletionCommand
 from totemviz.replay.logs.membership_changes import RingChange
-from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
 from totemviz.units import MS, SECOND
 
 _SILENCE_CASES = {"ended": "new_process", "silent": "answered_again", "gone": "went_silent", "cut off": "heard_nothing"}
@@ -81,7 +82,7 @@ def _classify_vanished_node(
             "has_booted": has_booted or None,
         }
     rejoin = history.find_rejoin(node, ring.time_ns)
-    if rejoin is None:
+    if rejoin is None or rejoin.has_restarted is None:
         observer = history.find_host(ring.host)
         later = observer.rings.find_within(ring.time_ns, 0, SETTLING_S) if observer is not None else ()
         rejoined = next((other for other in later if node in other.joined and other.seq > ring.seq), None)
@@ -109,6 +110,12 @@ def _make_vanished_finding(
     )
 
 
+def _has_outlasted_timeouts(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
+    """Return whether a node formed a membership right after a pause that was long enough for its own removal."""
+    pauses = host.select(*catalog.NOT_SCHEDULED).find_within(ring.time_ns, get_membership_change_s(history), 0)
+    return any(parse_number(pause.values[-2]) > 1000 * get_failure_detection_s(history) for pause in pauses)
+
+
 @register_host_rule("node_vanished")
 def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     """Detect a node that dropped out without a leave message, and isn't known to have kept running.
@@ -121,6 +128,8 @@ def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding
             ring.time_ns, get_membership_change_s(history), REACTION_S
         ):
             continue  # This node was isolated itself, or it left the membership on its own.
+        if ring.size == 1 and _has_outlasted_timeouts(history, host, ring):
+            continue  # Its peers had removed this node, which finds them gone when it resumes.
         dead = frozenset(node for node in gone if not did_node_keep_running(history, node, ring))
         if dead and not is_split_unlike_links(history, host, ring):
             late = find_late_silences(history, ring, dead) or host.find_late_failures(ring)
