@@ -75,6 +75,8 @@ def describe_change(
         labels = tuple(label for label in labels if "name" in _list_fields(label))
     elif fact.status is Status.KNET_LINK_DOWN and not fact.nodes:  # Peers also lose their links to a dead node.
         labels = ("unreachable: the node or its link is down", "unreachable", "no reply")
+    elif fact.status is Status.KNET_LINK_DOWN and is_total_unknown:  # "link down" would blame this node's own link.
+        labels = ("knet link to {nodes} down", "no contact with {nodes}", "no contact")
     elif fact.status is Status.LINKS_CUT and fact.name:  # The other direction still works.
         labels = (*(label for label in labels if "name" in _list_fields(label)), "one-way cut")
     if fact.status in _STATUSES_WITH_FIELDS:
