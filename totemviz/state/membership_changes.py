@@ -96,7 +96,7 @@ class MembershipChanges:
             left=tuple(sorted(left)),
             rejoined=tuple(sorted(rejoined)) if is_merge and not _gains_only(state, members, joined) else (),
             joined=joined,
-            is_split=bool(removed) and (running - outsiders | members) <= self.departed,
+            is_split=bool(removed & running) and (running - outsiders | members) <= self.departed,
             removed_by=body.members if is_already_split and state.is_simulated else (),
         )
 
