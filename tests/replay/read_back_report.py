@@ -19,6 +19,7 @@ from tests.replay.exported_runs import (
     LOCK_S,
     NOT_WRITABLE,
     OFF,
+    OUTSIDE_GROUP,
     PAUSED,
     SILENT,
     STOPPED,
@@ -81,6 +82,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "no leave message arrived, so the token timed out on N": ("times out, token_timeout", 0, 0),
     "(pmxcfs on N couldn't write its database|N reported disk errors).*": ("disk disk_fails, disk disk_full", 0, 0),
     "pmxcfs wasn't running on N": ("pmxcfs killed, pmxcfs crashed, pmxcfs stopped", 0, 0),
+    "pmxcfs on N left its CPG group, while corosync kept running": (OUTSIDE_GROUP, 0, 0),
     "N returned as the leader and sent .*": ("overwrites", 0, 0),
     "pmxcfs on N was stopped cleanly.*": ("pmxcfs stopped", 0, 0),
     "N returned as the leader and overwrote .*": ("overwrites", 0, 0),
@@ -140,11 +142,35 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
             verdicts = [_is_true(run, each, period_s[0] - early_s, period_s[1] + REACTION_S) for each in clauses]
             if not all(verdicts):
                 yield f"summary{' without a check' * (None in verdicts)}: {sentence}"
+    for text in report.get_texts("guests"):
+        if "after the node was back" in text and not _is_late_start_true(run, text):
+            yield f"guest downtime: {text}"
     for advice in report.get_texts("advice"):
         for condition, recovery in _RECOVERIES.items():
             for stuck in re.finditer(condition.replace("N", f"({_NODE_LIST})"), advice):
                 if any(_shows_recovery(run, node, *recovery) for node in _parse_nodes(stuck[1])):
                     yield f"advice after a recovery: {stuck[0]}"
+
+
+def _is_late_start_true(run: ExportedRun, text: str) -> bool:
+    """Return whether the guests stopped in a shutdown of their node, and stayed down that long after it had booted.
+
+    For several guests, the stated time is that of the first one to start.
+    """
+    match = re.search(rf"began when ({_NODE_LIST}) was shut down, and it continued for about {_DURATION}", text)
+    if match is None:
+        return False
+    (node,), stated_s = _parse_nodes(match[1]), 60 * int(match[2] or 0) + float(match[3] or 0)
+    for boot_s, _ in run.periods.get((node, "node_booted"), ()):
+        waits_s = []
+        for guest in re.findall(r"vm:\d+", text):
+            stop_s = max((at_s for at_s, _ in run.periods.get((guest, "stops"), ()) if at_s < boot_s), default=inf)
+            starts_s = (at_s for at_s, _ in run.periods.get((guest, "starts on a node"), ()) if at_s > stop_s)
+            is_planned = run.holds(node, "host shutting_down", stop_s, stop_s)
+            waits_s.append(min(starts_s, default=inf) - boot_s if is_planned else -inf)
+        if waits_s and abs(min(waits_s) - stated_s) <= 2 * TOLERANCE_S:
+            return True
+    return False
 
 
 def _sharpen_downtime(diagnosis: Diagnosis, clause: str) -> str:

@@ -21,6 +21,7 @@ from tests.replay.exported_runs import (
     NO_QUORUM,
     NOT_WRITABLE,
     OFF,
+    OUTSIDE_GROUP,
     PAUSED,
     SILENT,
     STOPPED,
@@ -77,6 +78,7 @@ _LANES = {
     (Component.COROSYNC, Status.SILENT): f"{SILENT}, {STOPPED}",
     (Component.PMXCFS, Status.RUNNING): "is off: False",
     (Component.PMXCFS, Status.NOT_RUNNING): "pmxcfs killed, pmxcfs crashed, pmxcfs stopped",
+    (Component.PMXCFS, Status.LEFT_GROUP): OUTSIDE_GROUP,
     (Component.QUORUM, Status.QUORATE): "quorate: True",
     (Component.QUORUM, Status.QUORUM_PENDING): "quorate: True",  # The clients still have the previous status.
     (Component.QUORUM, Status.NO_QUORUM): NO_QUORUM,

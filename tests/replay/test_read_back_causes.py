@@ -4,6 +4,7 @@ import pytest
 
 from tests.replay.exported_runs import choose_options, export_run
 from tests.replay.read_back_causes import find_false_claims, iter_readings, list_subsets
+from tests.replay.read_back_report import find_false_sentences
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.trace.events import NodeSilent
 from totemviz.units import SECOND
@@ -63,6 +64,16 @@ def test_pause_is_not_blamed_for_effects_of_an_earlier_crash() -> None:
     run = export_run(ClusterOptions(nodes=5, ha=True, fault=faults, seed=194010), 25)
     readings = [(run, run.nodes), (run, [1, 2, 3, 5]), (run.cut("whole seconds", [1]), [1])]
     assert [claim for excerpt, nodes in readings for claim in find_false_claims(excerpt, nodes)] == []
+
+
+@pytest.mark.slow
+def test_downtime_after_a_reboot_is_compared_with_the_boot() -> None:
+    faults = "shutdown node=1 reboot=true at=13s", "power_loss node=3 at=41s"
+    run = export_run(ClusterOptions(nodes=4, ha=True, fault=faults, seed=5076), 200)
+    diagnosis = run.open_logs([1]).diagnosis
+    assert [*find_false_sentences(run, diagnosis)] == []
+    later_boot = run._replace(periods=run.periods | {(1, "node_booted"): [(150, 150)]})
+    assert any("after the node was back" in text for text in find_false_sentences(later_boot, diagnosis))
 
 
 @pytest.mark.slow

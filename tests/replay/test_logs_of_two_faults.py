@@ -1,0 +1,140 @@
+"""Tests that the report and the cards of logs keep two faults apart, and don't let one of them hide the other."""
+
+import pytest
+
+from tests.replay.exported_runs import ExportedRun, export_run
+from tests.replay.test_log_claims import QUORATE_PAIR, SYNCED, diagnose, read_history, replay
+from tests.replay.test_shown_facts import draw_lanes
+from totemviz.analysis.history import History
+from totemviz.analysis.history.lane_wording import describe_change
+from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.state.facts import Component
+from totemviz.units import SECOND
+
+COROSYNC = "pve1 corosync[5]:"
+
+
+def export(count: int, after_s: int, *faults: str, has_qdevice: bool = False) -> ExportedRun:
+    return export_run(ClusterOptions(nodes=count, qdevice=has_qdevice, ha=True, fault=faults, seed=1), after_s)
+
+
+def test_failed_commit_after_a_restart_has_a_card_and_a_time() -> None:
+    lines = (
+        "00:10 pve1 pmxcfs[9]: [database] crit: commit transaction failed: ",
+        "00:12 pve1 pmxcfs[9]: [database] crit: commit transaction failed: ",
+        "00:20 pve3 pmxcfs[7]: [status] notice: node lost quorum",
+        "02:00 pve1 corosync[6]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+        "02:05 pve1 pmxcfs[8]: [database] crit: commit transaction failed: ",
+    )
+    first_ns, second_ns = (step.time_ns for step in read_history(*lines).steps if step.kind == "finding:disk_fault")
+    assert second_ns - first_ns == 115 * SECOND
+    assert "between 10:00:10 and 10:02:05" in summarize_incident(diagnose(*lines))
+
+
+def test_node_that_loses_all_peers_is_not_said_to_have_its_link_down() -> None:
+    history = read_history(
+        f"00:00 {COROSYNC} [QUORUM] Members[3]: 1 2 3",
+        *(f"00:10 {COROSYNC} [KNET  ] link: host: {peer} link: 0 is down" for peer in (2, 3)),
+        *(f"00:10 {COROSYNC} [KNET  ] host: host: {peer} has no active links" for peer in (2, 3)),
+    )
+    *_, change = (change for change in history.data.facts.changes if change.key == (1, Component.NETWORK))
+    labels = describe_change(change, history.data.format_nodes, is_total_unknown=True).labels
+    assert labels == ("knet link to nodes 2, 3 down", "no contact with nodes 2, 3", "no contact")
+
+
+@pytest.mark.parametrize("millisecond", [462, 463, 467])
+def test_vote_that_arrived_immediately_is_not_awaited_until_a_later_outage(millisecond: int) -> None:
+    diagnosis = diagnose(
+        *QUORATE_PAIR,
+        f"00:41.{millisecond} {COROSYNC} [VOTEQ ] waiting for quorum device Qdevice poll (but maximum for 30000 ms)",
+        f"00:41.{millisecond} {COROSYNC} [MAIN  ] Completed service synchronization, ready to provide service.",
+        "01:25 pve1 corosync-qdevice[2]: Server didn't send echo reply message on time",
+    )
+    assert [finding.case for finding in diagnosis.events if finding.kind == "qdevice_unreachable"] == [""]
+
+
+def test_clean_leave_is_dated_by_its_links_if_another_failure_delayed_the_membership() -> None:
+    summary = summarize_incident(
+        diagnose(
+            f"00:00 {COROSYNC} [QUORUM] Members[4]: 1 2 3 4",
+            f"00:10 {COROSYNC} [KNET  ] host: host: 4 has no active links",
+            f"02:00 {COROSYNC} [TOTEM ] A new membership (1.10) was formed. Members left: 3 4",
+            f"02:00 {COROSYNC} [TOTEM ] Failed to receive the leave message. failed: 3",
+        )
+    )
+    assert "t 10:00:10, corosync on node 4 was probably stopped cleanly" in summary
+
+
+@pytest.mark.parametrize(("exit_time", "has_restarted"), [("00:10", False), ("00:30", True)])
+def test_pmxcfs_that_exited_before_a_removal_does_not_show_a_restart(exit_time: str, has_restarted: bool) -> None:
+    lines = (
+        f"00:00 {COROSYNC} [QUORUM] Members[3]: 1 2 3",
+        "00:00 pve1 pmxcfs[9]: [dcdb] notice: members: 1/9, 2/20, 3/30",
+        f"{exit_time} pve1 pmxcfs[9]: [dcdb] notice: members: 1/9, 2/20",
+        f"00:30 {COROSYNC} [TOTEM ] A new membership (1.10) was formed. Members left: 3",
+        f"00:30 {COROSYNC} [TOTEM ] Failed to receive the leave message. failed: 3",
+        "02:00 pve1 pmxcfs[9]: [dcdb] notice: members: 1/9, 2/20, 3/31",
+    )
+    (finding,) = (each for each in diagnose(*sorted(lines)).events if each.kind == "node_vanished")
+    assert (finding.case == "crashed") == has_restarted
+
+
+def test_card_of_a_long_shutdown_says_that_it_shows_the_beginning() -> None:
+    lines = (
+        "00:00 pve1 systemd-logind[3]: System is rebooting.",
+        f"01:50 {COROSYNC} [MAIN  ] Node was shut down by a signal",
+        f"01:50 {COROSYNC} [MAIN  ] Corosync Cluster Engine exiting normally",
+    )
+    assert "10:01:50" in summarize_incident(diagnose(*lines))
+    assert "begins shutdown" in draw_lanes(replay(*lines))
+
+
+def test_paused_node_does_not_blame_its_last_peer() -> None:
+    summary = summarize_incident(
+        diagnose(
+            *QUORATE_PAIR,
+            f"01:00 {COROSYNC} [MAIN  ] Corosync main process was not scheduled (@1) for 52113.0060 ms (threshold is "
+            "2500.0000 ms). Consider token timeout increase.",
+            f"01:00 {COROSYNC} [QUORUM] Sync members[1]: 1",
+            f"01:00 {COROSYNC} [TOTEM ] A new membership (1.10) was formed. Members left: 2",
+            f"01:00 {COROSYNC} [TOTEM ] Failed to receive the leave message. failed: 2",
+        )
+    )
+    assert "was paused for 52 s" in summary
+    assert "lost contact" not in summary
+
+
+def test_clean_leave_soon_after_a_failure_is_not_a_link_problem() -> None:
+    diagnosis = diagnose(
+        f"00:00 {COROSYNC} [QUORUM] Members[5]: 1 2 3 4 5",
+        f"00:14 {COROSYNC} [TOTEM ] Token has not been received in 2531 ms",
+        f"00:19 {COROSYNC} [TOTEM ] A new membership (1.10) was formed. Members left: 5",
+        f"00:19 {COROSYNC} [TOTEM ] Failed to receive the leave message. failed: 5",
+        f"00:19 {SYNCED}",
+        f"00:24 {COROSYNC} [TOTEM ] A new membership (1.14) was formed. Members left: 2",
+        f"00:24 {SYNCED}",
+        f"00:25 {COROSYNC} [KNET  ] host: host: 2 has no active links",
+    )
+    assert [finding.kind for finding in diagnosis.events if finding.nodes == ("2",)] == ["node_left_in_order"]
+
+
+@pytest.mark.slow
+def test_exit_after_a_reboot_does_not_hide_the_earlier_removal() -> None:
+    run = export(3, 45, "disk_fault node=2 fault=io_error at=12s", "power_loss node=1 at=100s")
+    run = run._replace(files={name: text for name, text in run.files.items() if name.startswith("corosync")})
+    assert "pve2 dropped out" in summarize_incident(run.open_logs(run.nodes).diagnosis)
+
+
+@pytest.mark.slow
+def test_summary_names_an_isolation_that_follows_another_fault() -> None:
+    run = export(3, 100, "kill node=3 process=pmxcfs at=12s", "partition nodes=1 at=30s")
+    assert "pve1 was isolated" in summarize_incident(run.open_logs(run.nodes).diagnosis)
+
+
+@pytest.mark.slow
+def test_power_loss_in_one_partition_is_not_another_split() -> None:
+    run = export(4, 15, "partition nodes=3,4 at=12s", "power_loss node=1 at=40s", has_qdevice=True)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    assert [step.kind for step in history.steps if step.kind in ("split", "removed")] == ["split", "removed"]
