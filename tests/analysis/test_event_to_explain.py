@@ -103,7 +103,9 @@ def test_the_other_actions_during_a_chain_are_named_but_writes_are_not():
     actions = do.CutPower(at=START, node=3), do.WriteFile(at=seconds(6), node=1), do.CutPower(at=seconds(7), node=2)
     lines = list_lines(simulate(20, *actions), 20)
     assert lines[0] == "you: cut the power to C"
-    assert [line for line in lines if "meanwhile" in line] == ["(meanwhile, you: cut the power to B)"]
+    assert [line for line in lines if "meanwhile" in line] == [
+        "(meanwhile, you: cut the power to B; this might have contributed)"
+    ]
 
 
 @pytest.mark.slow

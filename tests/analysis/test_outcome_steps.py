@@ -146,7 +146,8 @@ def test_the_start_that_restores_quorum_is_a_cause_of_a_recovery_but_a_second_fa
 def list_side_actions(history: History, event_id: int) -> list[str]:
     chain = build_causal_chain(history.graph, event_id)
     cause_ids = history.find_side_causes(step.event for step in chain.steps)
-    return [action.body.action for action in chain.other_actions if action.id in cause_ids]
+    causes = (action.body for action in chain.other_actions if action.id in cause_ids)
+    return [body.action for body in causes if isinstance(body, ev.Intervened)]
 
 
 @pytest.mark.slow
@@ -163,3 +164,27 @@ def test_a_power_loss_during_a_split_that_heals_is_a_cause_of_the_recovery():
     faults = do.CutLinks(at=START, nodes=(3,)), do.CutPower(at=seconds(20), node=3), do.RestoreLinks(at=seconds(25))
     history = simulate(150, *faults, ha=HA)
     assert "power_loss" in list_side_actions(history, history.data.chain.get_latest("guest_recovered").event_id)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("second", "is_needed_for_fence"),
+    [
+        (do.CutLinks(at=seconds(32), nodes=(3,)), True),
+        (do.StopClusterServices(at=seconds(20), node=3), True),
+        (do.PauseProcess(at=seconds(28), node=3, process="host", duration=seconds(25)), False),
+    ],
+    ids=["isolation", "stop", "freeze"],
+)
+def test_a_fault_that_prolongs_a_brief_outage_is_a_cause(second: do.AnyIntervention, is_needed_for_fence: bool):
+    history = simulate(150, do.FailSwitch(at=START, node=3, duration=seconds(25)), second, ha=HA)
+    for kind in ("guest_recovered", "fenced")[: 1 + is_needed_for_fence]:
+        assert second.__struct_config__.tag in list_side_actions(history, history.data.chain.get_latest(kind).event_id)
+
+
+@pytest.mark.slow
+def test_a_kill_on_an_isolated_node_is_not_a_cause_of_the_fence():
+    history = simulate(
+        80, do.CutLinks(at=START, nodes=(3,)), do.KillProcess(at=seconds(30), node=3, process="corosync"), ha=HA
+    )
+    assert not list_side_actions(history, history.data.chain.get_latest("fenced").event_id)

@@ -173,6 +173,7 @@ def narrate_chain(
     The event is None for a note about the root cause or other actions, and for a line that counts omitted routine
     events. Each event is described with the state of the cluster at its own time. `cursor` is any cursor on the chain's
     timeline, and doesn't move. `cause_ids` contains the IDs of other actions that are also known causes.
+    The rules don't find every cause, so the remaining actions are described as possible causes.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
     # Exclude resets, which would appear to cause the lock expiry that follows them.
@@ -187,9 +188,10 @@ def narrate_chain(
                 before_ns = action.time_ns
                 yield action, f"{describe_event(action, state)} (another cause)"
             elif not is_too_long:
-                yield None, f"(meanwhile, {describe_event(action, state)})"
+                doubt = "; this might have contributed" if isinstance(action.body, ev.Intervened) else ""
+                yield None, f"(meanwhile, {describe_event(action, state)}{doubt})"
         if is_too_long:
-            yield None, f"(meanwhile, there were {count} other actions)"
+            yield None, f"(meanwhile, there were {count} other actions that might have contributed)"
         if step.collapsed:
             label = format_collapsed_steps(step.collapsed)
             yield None, f"⋮ {label}"

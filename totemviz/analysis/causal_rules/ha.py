@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left, bisect_right
-from collections import Counter
 from collections.abc import Iterator
-from itertools import islice
+from itertools import accumulate, islice
 from posixpath import basename
 
 from totemviz.analysis.causal_index import AVAILABILITY_KEY, AVAILABILITY_STATES, FENCED_NODE_KEY
@@ -152,29 +151,55 @@ class HaRules(MembershipRules, WriteRules):
         return earlier or self._find_obstacle_to_writes(event, silent_ns)
 
     def _also_watchdog_expired(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
-        """Find a kill of a daemon, or an isolation, that has kept an LRM from regaining the lock that it had lost."""
-        lost = self._find_previous(ev.LrmStateChanged, event.node, event)
-        if not self._is_simulated or lost < 0 or self.timeline[lost].body.new != "lost_agent_lock":
-            return
-        for key in ((daemon, event.node) for daemon in DAEMONS):
-            killed = self._find_latest(ev.ProcessKilled, [key], event, body.silent_s * SECOND)
-            if killed > max(lost, self._find_previous(ev.ProcessStarted, key, event)):
-                yield self.timeline[killed].cause
-        yield from self._find_outlasting_isolation(event, lost)
+        """Find the later faults that have kept a node from renewing its HA lock after the first fault had ended.
 
-    def _find_outlasting_isolation(self, expiry: Event, lost: int) -> Iterator[int]:
-        """Yield the ID of a fault that has kept a node from a majority since an earlier cut of its links ended.
-
-        That cut must have ended after the event `lost`, and early enough for the LRM to try for its lock again.
+        What counts is the oldest obstacle at the LRM's last chance to renew the lock, which is one round earlier.
         """
-        votes: Counter[int] = Counter()
-        for peer in self._votes.keys() - {expiry.node}:
-            if (outage := self._find_outage((expiry.node, peer), expiry)) > lost:
-                change = self.timeline[outage]
-                was_masked = change.cause >= 0 and self.timeline[change.cause].time_ns < change.time_ns
-                if was_masked and change.time_ns + ROUND_S * SECOND < expiry.time_ns:
-                    votes[change.cause] += self._votes[peer]
-        yield from (fault for fault, count in votes.items() if 2 * count >= sum(self._votes.values()))
+        if not self._is_simulated:
+            return
+        overdue_ns = event.time_ns - body.silent_s * SECOND + _OVERDUE_NS
+        overdue, last_chance = (
+            self.timeline[max(0, self.timeline.position_at(time_ns))]
+            for time_ns in (overdue_ns, event.time_ns - ROUND_S * SECOND)
+        )
+        obstacles = [[self._find_downtime(daemon, event.node, last_chance)] for daemon in DAEMONS]
+        obstacles.append(self._find_lack_of_majority(event.node, last_chance))
+        oldest = min((each for each in obstacles if each and each[-1] >= 0), key=max, default=())
+        lost = self._find_latest(ev.LrmStateChanged, [event.node], overdue, _OVERDUE_NS)
+        yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
+
+    def _find_downtime(self, daemon: str, node: int, before: Event) -> int:
+        """Return the ID of the exit or the block that has kept a daemon from running until `before`, or -1."""
+        ended = self._find_previous(_EXIT_EVENTS, (daemon, node), before)
+        if ended > self._find_previous(ev.ProcessStarted, (daemon, node), before):
+            return ended
+        return self._find_ongoing_block(daemon, node, before)
+
+    def _find_absence(self, node: int, peer: int, before: Event) -> int:
+        """Return the ID of the oldest outage, exit, or block that still separates a peer from a node, or -1."""
+        outages = (self._find_outage(pair, before) for pair in ((node, peer), (peer, node)))
+        return min((one for one in (*outages, self._find_downtime("corosync", peer, before)) if one >= 0), default=-1)
+
+    def _find_lack_of_majority(self, node: int, before: Event) -> list[int]:
+        """Return the IDs of the oldest absences that are enough to keep a node without quorum, in time order."""
+        verdict = self._find_previous(corosync.QuorumChanged, node, before)
+        if verdict < 0 or self.timeline[verdict].body.quorate:
+            return []
+        starts = sorted((self._find_absence(node, peer, before), peer) for peer in self._votes.keys() - {node})
+        absences = [(start, self._votes[peer]) for start, peer in starts if start >= 0]
+        for count, votes in enumerate(accumulate(votes for _, votes in absences), 1):
+            if 2 * votes >= sum(self._votes.values()):
+                return [start for start, _ in absences[:count]]
+        return []
+
+    def _resolve_to_fault(self, start_id: int) -> int:
+        """Return the ID of the intervention or the reset behind an outage, an exit, or a block."""
+        start: Event = self.timeline[start_id]
+        trigger = self.timeline[start.cause].body
+        if isinstance(start.body, ev.LinkChanged) or isinstance(trigger, ev.Intervened | ev.NodeFenced):
+            return start.cause
+        stop = self._find_stop({start.node}, start) if isinstance(start.body, _EXIT_EVENTS) else -1
+        return stop if stop >= 0 else start_id
 
     def _find_earlier_obstacle(self, effect: int, updated_ns: int) -> Cause | None:
         """Find a blocked or failed pmxcfs that had stopped the watchdog's updates long before the event `effect`."""
@@ -366,19 +391,24 @@ class HaRules(MembershipRules, WriteRules):
             yield reset  # The HA master recovers only the guests of a node that has left.
         if (stop := self._find_previous(ev.GuestStopped, body.name, event)) > started:
             yield self._find_arming(event, stop)
-            yield self._find_decisive_power_loss(event, self.timeline[stop])
+        if started >= 0:
+            yield self._find_prolonged_absence(event, body.name, self.timeline[started])
         if started >= 0 and lost > shared:
             verdicts = self._event_ids[corosync.QuorumChanged, event.node]
             yield from verdicts[bisect_right(verdicts, lost) :][:1]
 
-    def _find_decisive_power_loss(self, recovery: Event, stop: Event) -> int:
-        """Return the ID of the power loss that stopped a guest whose node had left but could have rejoined, or -1."""
-        power_loss = self._find_previous(ev.Intervened, ("power_loss", stop.node), stop)
-        departure = self._find_departure(recovery, stop.node)
-        if departure is None or not departure.event_id < power_loss == stop.cause:
+    def _find_prolonged_absence(self, recovery: Event, guest: str, start: Event) -> int:
+        """Return the ID of a later fault that kept a guest's node away until the HA master fenced it, or -1.
+
+        The node must already have left because of an earlier fault, since the guest's `start`.
+        """
+        fence = self._find_previous(ev.HaStateChanged, (guest, "fence"), recovery)
+        if fence < start.id or (absence := self._find_absence(recovery.node, start.node, self.timeline[fence])) < 0:
             return -1
-        pairs = (recovery.node, stop.node), (stop.node, recovery.node)
-        return power_loss if all(self._find_outage(pair, recovery) < 0 for pair in pairs) else -1
+        left = self._find_previous(
+            totem.MembershipInstalled, (recovery.node, "left", start.node), self.timeline[absence]
+        )
+        return self._resolve_to_fault(absence) if left > start.id else -1
 
     def _find_departure(self, event: Event, nodeid: int | None) -> Cause | None:
         """Find the membership in which a node left the node of the event, unless it has rejoined since.
