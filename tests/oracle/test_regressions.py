@@ -20,7 +20,7 @@ from tests.oracle.checks.details import find_false_fields
 from tests.oracle.checks.explanations import check_lines
 from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.ha_sentences import check_ha_sentences_are_true
-from tests.oracle.checks.headline import check_visible_headline
+from tests.oracle.checks.headline import check_statements_are_true, check_visible_headline
 from tests.oracle.checks.labels import check_labels_are_true
 from tests.oracle.checks.lanes import check_drawn_lanes, check_guest_lanes, check_node_lanes, check_sound_network
 from tests.oracle.checks.outcome import check_outcome
@@ -661,3 +661,9 @@ def test_views_match_a_node_that_is_back_before_the_token_timeout() -> None:
 def test_views_match_a_new_node_that_gives_half_of_the_cluster_quorum() -> None:
     steps = (5, "Run any", 2, "action=partition nodes=1"), (16, "Run any", 1, "action=add_node")
     assert [str(mismatch) for mismatch in find_mismatches(make_run(26, *steps, nodes=2))] == []
+
+
+@pytest.mark.slow
+def test_the_headline_is_true_while_a_guest_waits_for_its_rebooting_node() -> None:
+    steps = (10, "Reboot", 3, "reboot=true"), (28, "Freeze all", 2, "35s")
+    assert not list(find_mismatches(make_run(160, *steps, seed=5039), [check_statements_are_true]))

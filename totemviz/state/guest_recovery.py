@@ -58,6 +58,7 @@ class RecoveryObstacle(StrEnum):
         OWN_LOCK: The guest's node is a member, but an HA lock that its LRM can't renew hasn't expired.
         LRM_START: That lock isn't in the way, but the LRM doesn't hold it.
         NO_MASTER: No node of the quorate partition is the HA master.
+        REBOOT: There is no HA master either, but the guest's node is rebooting, and can then start the guest itself.
         MASTER_STALLED: The HA master is blocked, although pmxcfs works.
         MIGRATING: The guest is being moved.
         LRM_ROUND: The LRM on the guest's node holds its lock, and can start the guest.
@@ -84,6 +85,7 @@ class RecoveryObstacle(StrEnum):
     OWN_LOCK = "own_lock"
     LRM_START = "lrm_start"
     NO_MASTER = "no_master"
+    REBOOT = "reboot"
     MASTER_STALLED = "master_stalled"
     MIGRATING = "migrating"
     LRM_ROUND = "lrm_round"
@@ -180,6 +182,8 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
         return GuestWait(RecoveryObstacle.MASTER_ROUND if is_fenced else RecoveryObstacle.UNKNOWN, guest.home)
     if all(node.info.nodeid in guest.config_missing_on for node in members):
         return GuestWait(RecoveryObstacle.CONFIG_LOST, guest.home)
+    if _is_waiting_for_reboot(state, guest, members):
+        return GuestWait(RecoveryObstacle.REBOOT, guest.home)
     is_home_back = home in members and guest.state not in ("fence", "recovery")
     wait = (_find_own_start_wait if is_home_back else _find_failover_wait)(guest, home, members, now_ns)
     is_predictable = guest.state in ("started", "fence") and _is_undisturbed(state, members, now_ns)
@@ -247,6 +251,17 @@ def find_master(members: list[NodeSnapshot]) -> NodeSnapshot | None:
     """Return the node that became the HA master last, or None. An earlier master might not have noticed that yet."""
     masters = (node for node in members if node.crm_state == "master")
     return max(masters, key=lambda node: node.crm_since_ns, default=None)
+
+
+def _is_waiting_for_reboot(state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]) -> bool:
+    """Return whether a guest's node will rejoin after its reboot, while there is no HA master to move the guest.
+
+    An LRM needs no master to start a guest that is in the `started` state (`LRM.pm: manage_resources`).
+    """
+    home = state.nodes[guest.home]
+    if guest.state != "started" or not home.is_returning or home in members or find_master(members):
+        return False
+    return find_unreachable_peers(state, guest.home).isdisjoint(node.info.nodeid for node in members)
 
 
 def _find_own_start_wait(

@@ -36,6 +36,7 @@ _SHARED_OBSTACLES = (
     *(RecoveryObstacle.NO_QUORUM, RecoveryObstacle.NO_MASTER, RecoveryObstacle.MIGRATING, RecoveryObstacle.GIVEN_UP),
     *(RecoveryObstacle.FENCE_DELAY, RecoveryObstacle.NODE_LOCK, RecoveryObstacle.MASTER_ROUND),
     *(RecoveryObstacle.OWN_LOCK, RecoveryObstacle.SYNCING, RecoveryObstacle.CONFIG_LOST, RecoveryObstacle.UNNOTICED),
+    RecoveryObstacle.REBOOT,
 )
 """The obstacles for which one sentence covers the guests of several nodes."""
 
