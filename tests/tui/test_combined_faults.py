@@ -11,6 +11,7 @@ from tests.sim.runs import find_events
 from tests.tui.cluster.test_combined_states import draw
 from tests.tui.harness import drive
 from tests.tui.timeline.situations import show
+from tests.tui.timeline.test_cards import list_cards, select
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.api.outcome import build_outcome
@@ -639,3 +640,32 @@ def test_the_disk_that_keeps_a_guest_down_after_a_fence_fits_in_the_headline() -
     assert first.startswith("VM 140 has been down for ")
     assert second == "HA needs /etc/pve on D, but the disk there is full."
     assert "The disk on D" not in read_headline(session)
+
+
+def test_a_guest_waits_for_its_rebooting_node_and_not_only_for_a_master():
+    faults = "shutdown node=3 reboot=true at=10s", "pause node=2 process=host duration=35s at=28s"
+    session = simulate(140, *faults, seed=5039)
+    text = " ".join(map(str, narrate(RenderContext(session, session.now_ns))))
+    assert "To start VM 110, HA needs A to finish rebooting, or else a new master." in text
+    assert "To start VM 130, HA needs a new master." in text
+
+
+async def test_why_keeps_the_card_of_an_action_that_is_not_a_known_cause():
+    session = simulate(80, "partition nodes=3 at=6s", "set_disk node=1 profile=usb-stick at=20s")
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("2", "y")
+        await user.wait_until(lambda: "known and possible causes" in user.text)
+        assert "A disk" in "\n".join(user.lines[:10])
+
+
+def test_a_fence_and_its_reason_keep_their_cards_longer_than_minor_steps():
+    session = simulate(
+        330, "qdevice_power at=9s", "shutdown node=2 reboot=true at=42s", nodes=2, qdevice=True, seed=5054
+    )
+    history = index_world(session.world)
+    lost = next(step for step in history.steps if step.kind == "lock_lost")
+    narrow = list_cards(draw_timeline(select(show(history), history.find_number(lost)), 80, 24).canvas)
+    assert any("fenced" in text for _, text in narrow)
+    wide = " ".join(text for _, text in list_cards(draw_timeline(show(history), 100, 30).canvas))
+    assert "no quorum" in wide
+    assert "timeout" not in wide

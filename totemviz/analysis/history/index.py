@@ -10,7 +10,7 @@ from typing import Any, TypeAlias
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.causal_index import INDEXED_EVENTS
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
-from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep
+from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep, StepRole
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES, describe_change
 from totemviz.analysis.history.plot_builder import PlotBuilder
 from totemviz.analysis.history.step_builder import StepBuilder, split_description
@@ -199,6 +199,20 @@ class History(IncrementalIndex):
             subject, verb = split_description(description)
             step = IncidentStep("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(step, includes_ended=True)
+
+    def add_possible_causes(self, steps: list[IncidentStep], others: Iterable[Event]) -> list[IncidentStep]:
+        """Return a result of `explain` with the steps of the actions that might also have led to its event.
+
+        These are the actions among `others`, and the earlier actions of the same incident. No rule can exclude them.
+        Only a recovery of nodes omits the earlier actions, because they explain the problem instead of its end.
+        """
+        *result, last = steps
+        listed = (self.data.chain.by_event.get(event.id) for event in others)
+        incident = () if last.is_recovery and not last.guests else self.find_incident(last.time_ns)
+        for step in dict.fromkeys((*incident, *filter(None, listed))):
+            if step.type.role is StepRole.ACTION and step.order < last.order and step not in steps:
+                result.insert(next((i for i, one in enumerate(result) if one.order > step.order), len(result)), step)
+        return [*result, last]
 
     def find_side_causes(self, events: Iterable[Event]) -> set[int]:
         """Return the event IDs of the steps that are secondary causes of `events`, and of those steps' ancestors."""

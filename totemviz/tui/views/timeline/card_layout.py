@@ -12,8 +12,9 @@ from statistics import fmean
 from rich.cells import cell_len
 
 from totemviz.analysis.history.history_data import TimelineSource
-from totemviz.analysis.history.incident_steps import FULLY_COUNTED_KINDS, IncidentStep, StepRole
+from totemviz.analysis.history.incident_steps import FULLY_COUNTED_KINDS, STEP_TYPES, IncidentStep, StepRole
 from totemviz.analysis.history.state_lanes import LaneSeverity
+from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
 from totemviz.totem.effects import MembershipInstalled
@@ -45,6 +46,9 @@ _DATED_BY_A_LATER_SIGN = frozenset({"booted", "corosync_restarted"})
 
 _WORST_OUTCOMES = frozenset({"fenced", "corosync_exited", "guest_duplicated", "guest_given_up", "write_lost"})
 """The kinds of steps whose cards are among the last to collapse."""
+
+_REASONS_FOR_FENCING = frozenset({"quorum_lost", "lock_lost"})
+"""The kinds of steps whose cards stay open longer if they have led to a fencing."""
 
 _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
 """The badges of cards that aren't steps of the run, by kind. Any other such card gets a bullet."""
@@ -184,9 +188,9 @@ def arrange_key(cards: list[StepCard], width: int, max_rows: int) -> list[list[S
 def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCard], list[StepCard]]:
     """Return the cards that should stay open and then all others, each from the most to the least important.
 
-    The selected card, the action that led to the last problem, the root cause with the most effects, the last card,
-    the worst outcomes, the first card, the neighbors of the selected card, the user's actions, and the ends of network
-    faults should stay open.
+    The selected card, the action that led to the last problem, the root cause with the most effects, the worst
+    outcomes, the last card, the first card, the neighbors of the selected card, the user's actions, and the ends of
+    network faults should stay open.
     """
     scene, effect_counts = surface.scene, Counter(cause for card in cards for cause in card.step.causes)
     descendants = Counter(card.step.root for card in cards if card.step.causes)
@@ -203,11 +207,14 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
     own_actions = [card for card in actions if threatened.intersection(card.step.nodes)]
     forecast = (cards[-1], *own_actions) if own_actions and roots[0] not in own_actions else ()
-    is_last_minor = surface.data.is_simulation and cards[-1].step.kind != "watchdog_due"
-    endings = (*worst, cards[-1]) if is_last_minor and not cards[-1].step.type.is_outcome else (cards[-1], *worst)
+    is_ending_first = not surface.data.is_simulation or cards[-1].step.kind == "watchdog_due"
+    before_ending = worst[-1:] if cards[-1].step.type.is_outcome else worst
+    endings = (cards[-1], *worst) if is_ending_first else (*before_ending, cards[-1], *worst)
     anchors = [*(cards[index] for index in selected), *forecast, *roots, *endings, cards[0], *neighbors, *actions]
     essential = list(dict.fromkeys(anchors))
     matched = {*scene.matches, *scene.matches.values()}
+    fences = (card.step for card in worst if card.step.kind == "fenced")
+    reasons = {step for fence in fences for step in trace_ancestors(fence) if step.kind in _REASONS_FOR_FENCING}
 
     def get_importance(card: StepCard) -> int:
         step, weight = card.step, card.step.type.weight
@@ -221,6 +228,8 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         # The step is another root cause, or explains why a repair didn't help.
         if descendants[step] or is_despite_repair:
             return weight + 4
+        if step in reasons:
+            return STEP_TYPES["fenced"].weight + 1
         if effect_counts[step] > 1:  # Two chains begin here.
             return weight + 2
         is_side_effect = not effect_counts[step] and not step.type.is_outcome and surface.data.is_simulation

@@ -35,6 +35,8 @@ from totemviz.tui.views.timeline.plots import Plot, TokenPlot, choose_plots, dra
 from totemviz.tui.views.timeline.run_canvas import RunCanvas
 from totemviz.units import SECOND
 
+_CAUSES_NOTICES = "Only the causes of one event are shown", "Causes only"
+_POSSIBLE_CAUSES_NOTICES = "Only known and possible causes of one event are shown", "Possible causes"
 _READING_NOTICES = "Still reading the events…", "Reading…"
 
 _RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
@@ -268,7 +270,7 @@ class PanelRenderer:
         if surface.scene.explanation is not None and surface.run is surface.scene.runs[0]:
             if not self._has_problem_or_action():
                 return ["Nothing has gone wrong" if surface.data.is_simulation else "No problem so far"]
-            return ["Only the causes of one event are shown", "Causes only"]
+            return [*(_POSSIBLE_CAUSES_NOTICES if surface.scene.explanation.has_possible_causes else _CAUSES_NOTICES)]
         if not surface.data.has_times:
             return ["The log has no times", "No times"]
         steps = [step for step in self._steps if step.type.is_outcome and step.time_ns <= surface.cursor_ns]

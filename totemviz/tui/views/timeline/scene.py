@@ -96,10 +96,12 @@ class EventExplanation(NamedTuple):
     Attributes:
         steps: The main steps that led to the event, followed by the event itself. They are drawn as cards.
         lines: The detailed chain of causes as lines of text, which also ends with the event.
+        has_possible_causes: Whether `steps` also has actions that aren't known to be causes.
     """
 
     steps: list[IncidentStep]
     lines: list[TimedTextLine]
+    has_possible_causes: bool = False
 
 
 @dataclass(frozen=True)

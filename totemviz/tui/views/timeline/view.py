@@ -9,6 +9,7 @@ from textual.reactive import var
 from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
+from totemviz.analysis.history.incident_steps import StepRole
 from totemviz.narration.event_text import describe_event
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
@@ -147,7 +148,10 @@ class TimelineView(CanvasWidget, Navigable):
             for event, text in narrate_chain(chain, context.session.cursor, cause_ids)
         ]
         steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state, context.timeline))
-        self._explanation, self._scrolled_rows = EventExplanation(steps, lines), 0
+        # An action needs no other cause.
+        is_action = steps[-1].type.role is StepRole.ACTION
+        shown = steps if is_action else history.add_possible_causes(steps, chain.other_actions)
+        self._explanation, self._scrolled_rows = EventExplanation(shown, lines, len(shown) > len(steps)), 0
         self._viewport.reset()
         return self._explanation
 
