@@ -119,6 +119,23 @@ def test_clean_leave_soon_after_a_failure_is_not_a_link_problem() -> None:
     assert [finding.kind for finding in diagnosis.events if finding.nodes == ("2",)] == ["node_left_in_order"]
 
 
+def test_node_that_rejoined_within_a_second_is_not_isolated_in_its_next_removal() -> None:
+    peer = "pve3 corosync[7]:"
+    diagnosis = diagnose(
+        f"00:00 {COROSYNC} [QUORUM] Members[3]: 1 2 3",
+        f"00:00 {peer} [QUORUM] Members[3]: 1 2 3",
+        f"00:10 {peer} [QUORUM] Sync members[1]: 3",
+        f"00:10 {peer} [TOTEM ] A new membership (3.10) was formed. Members left: 1 2",
+        f"00:10 {peer} [TOTEM ] Failed to receive the leave message. failed: 1 2",
+        f"00:10 {peer} [QUORUM] Sync members[3]: 1 2 3",
+        f"00:10 {peer} [TOTEM ] A new membership (1.14) was formed. Members joined: 1 2",
+        f"00:20 {COROSYNC} [QUORUM] Sync members[2]: 1 2",
+        f"00:20 {COROSYNC} [TOTEM ] A new membership (1.18) was formed. Members left: 3",
+        f"00:20 {COROSYNC} [TOTEM ] Failed to receive the leave message. failed: 3",
+    )
+    assert [finding.kind for finding in diagnosis.events if finding.writer == "pve1"] == ["node_vanished"]
+
+
 @pytest.mark.slow
 def test_exit_after_a_reboot_does_not_hide_the_earlier_removal() -> None:
     run = export(3, 45, "disk_fault node=2 fault=io_error at=12s", "power_loss node=1 at=100s")

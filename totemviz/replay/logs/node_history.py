@@ -386,11 +386,15 @@ class LogHistory(msgspec.Struct, dict=True):
         """
         first, second = one.members or frozenset(), other.members or frozenset()
         members = first | second if first and second else self.ids
+        earlier, later = sorted((one, other), key=lambda ring: ring.time_ns)
+        # In a log with whole seconds, only its ring ID shows that a merge followed the earlier membership.
+        same_time = (ring for host in self.hosts for ring in host.rings.find_within(earlier.time_ns, 0, 0))
+        immediate = [ring for ring in same_time if earlier.ring_id and earlier.seq < ring.seq < later.seq]
         return any(
             ring.size == len(self.ids)
             or members <= (together := ring.members or frozenset())
             or (first.isdisjoint(second) and first & together and second & together)
-            for ring in self._iter_new_rings(one.time_ns, other.time_ns)
+            for ring in (*immediate, *self._iter_new_rings(one.time_ns, other.time_ns))
         )
 
     def _iter_new_rings(self, one_ns: int, other_ns: int) -> Iterator[RingChange]:
