@@ -113,7 +113,7 @@ def format_time_left(forecasts: Sequence[Forecast], now_ns: int) -> str:
     return about + format_seconds_range(min(left_ns), max(left_ns))
 
 
-def format_seconds_range(shortest_ns: int, longest_ns: int) -> str:
+def format_seconds_range(shortest_ns: int, longest_ns: int, separator: str = " to ") -> str:
     """Return a range in whole seconds, such as `40 to 47 s`, or a single number if both ends are the same."""
     first_s, last_s = shortest_ns // SECOND, longest_ns // SECOND
-    return f"{f'{first_s} to ' if first_s < last_s else ''}{format_seconds(longest_ns)}"
+    return f"{f'{first_s}{separator}' if first_s < last_s else ''}{format_seconds(longest_ns)}"

@@ -533,3 +533,10 @@ def test_the_order_log_highlights_only_writes_to_the_file_on_the_cards() -> None
     y, line = next((y, canvas.get_text(y)) for y in range(canvas.height) if " on A " in canvas.get_text(y) and y > 20)
     senders = (line.rindex("A", 0, line.index(label)) for label in ("write first.cfg", "second: 2"))
     assert [canvas.get_cell(x, y)[1] == scene.get_sender_tone(1) for x in senders] == [False, True]
+
+
+def test_a_card_has_the_same_range_as_the_headline_if_the_crm_might_disarm_its_watchdog() -> None:
+    session = simulate(30, do.SetLinkDelay(at=at(8), nodes=(3,), delay=at(0.7)), seed=5110, ha=True)
+    assert "will fence A, B and C in 45 to 48 s" in read_narration(session)
+    assert "fences A in 45–48 s" in draw(session)
+    assert "fences B in 46 s" in draw(session)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node, format_seconds
 from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
@@ -175,6 +176,7 @@ class HostLabels:
         self._watchdog = read_watchdog(node, now_ns)
         self._threat = explain_late_update(node, now_ns) if forecast else self._watchdog.cause
         self._early_repair = forecast if forecast is not None and forecast.is_repair_early else None
+        self._slack_ns = 0 if forecast is None else forecast.slack_ns
         self._pmxcfs_stall = find_process_stall(node, "pmxcfs", now_ns)
         step = state.write_step
         self._step = step if step and step.node == self._nodeid and now_ns == state.time_ns else None
@@ -328,8 +330,10 @@ class HostLabels:
         """Return the time until the reset or, if the fault ends early, the time in which an update still counts.
 
         Only a wording that says "expires" has the second time, so "left" always counts to the reset, as the bar does.
+        If the CRM might still disarm its watchdog, the time is a range, like the one in the headline.
         """
-        left, name = format_seconds(left_ns), format_node(self._state, self._nodeid)
+        left = format_seconds_range(left_ns, left_ns + self._slack_ns, "–")
+        name = format_node(self._state, self._nodeid)
         if self._early_repair is None:
             wordings = [f"fences {name} in {left}", f"fence in {left}"]
         elif self._early_repair.lead_ns:
