@@ -211,8 +211,8 @@ def test_a_dropped_token_that_the_hold_timer_replaces_has_a_card_and_an_explanat
 def test_a_split_after_the_end_of_a_pause_is_due_to_the_link_that_is_still_down():
     history = simulate(9.7, do.PauseProcess(at=seconds(3), node=2, duration=seconds(6)), cluster=ClusterSpec(nodes=2))
     assert {
-        "B corosync paused > knet marks a link down",
-        "knet marks a link down > cluster splits",
+        "B corosync paused > knet on B marks a link down",
+        "knet on B marks a link down > cluster splits",
         "token timeout > cluster splits",
     } <= {*list_arrows(history)}
 

@@ -117,7 +117,10 @@ def test_an_added_node_has_a_card_when_it_joins():
 
 def test_a_delay_loses_the_token_only_through_a_link_that_knet_marks_down():
     arrows = list_arrows(simulate(12, do.SetLinkDelay(at=START, delay=seconds(0.9))))
-    assert arrows[1:3] == ["network 900 ms delay > knet marks a link down", "knet marks a link down > token lost"]
+    assert arrows[1:3] == [
+        "network 900 ms delay > knet on C marks a link down",
+        "knet on C marks a link down > token lost",
+    ]
 
 
 @pytest.mark.slow

@@ -384,7 +384,7 @@ REPORTS: dict[str, Reporter] = {
     r"link (?P<link>\d) up again": reported(
         ev.HostLinkChanged, lambda body, words: body.change == "up" and body.link == int(words["link"])
     ),
-    "knet marks a link down": reported(ev.HostLinkChanged, lambda body, _: body.change == "down"),
+    "knet on NODES marks a link down": reported(ev.HostLinkChanged, lambda body, _: body.change == "down"),
     "packets lost": reported(ev.DatagramDropped, lambda body, _: body.reason == ev.RANDOM_LOSS_REASON),
     "token lost": list_lost_tokens,
     "token lost for OTHERS": require_whole_ring(list_lost_tokens),

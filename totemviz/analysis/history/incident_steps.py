@@ -511,7 +511,7 @@ class StepChain:
             case ev.HostLinkChanged(change="down") if not event.inferred:
                 causes = [(one.kind == "resumed" and one.ends) or one for one in self.find_causes(event)]
                 if any(cause.kind in _INDIRECT_LINK_FAULTS for cause in causes):
-                    return self.add("link_down", event, causes=causes)
+                    return self.add("link_down", event, [event.node], causes=causes)
         return None
 
 
