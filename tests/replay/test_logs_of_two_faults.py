@@ -3,6 +3,7 @@
 import pytest
 
 from tests.replay.exported_runs import ExportedRun, export_run
+from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_log_claims import QUORATE_PAIR, SYNCED, diagnose, read_history, replay
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
@@ -155,3 +156,43 @@ def test_power_loss_in_one_partition_is_not_another_split() -> None:
     history = History(run.open_logs(run.nodes).timeline)
     history.update()
     assert [step.kind for step in history.steps if step.kind in ("split", "removed")] == ["split", "removed"]
+
+
+def list_removal(time: str, ring: str, members: str, node: int, writer: str = COROSYNC) -> list[str]:
+    return [
+        f"{time} {writer} [QUORUM] Sync members[{len(members.split())}]: {members}",
+        f"{time} {writer} [TOTEM ] A new membership ({ring}) was formed. Members left: {node}",
+        f"{time} {writer} [TOTEM ] Failed to receive the leave message. failed: {node}",
+    ]
+
+
+@pytest.mark.parametrize(("lost_peers", "causes"), [((5,), ["node_silent"]), ((4, 5), [])])
+def test_timeout_has_no_cause_if_a_remaining_member_failed_too(lost_peers: tuple[int, ...], causes: list[str]) -> None:
+    history = read_history(
+        f"00:00 {COROSYNC} [QUORUM] Members[5]: 1 2 3 4 5",
+        *(f"00:31 {COROSYNC} [KNET  ] link: host: {peer} link: 0 is down" for peer in lost_peers),
+        *(f"00:31 {COROSYNC} [KNET  ] host: host: {peer} has no active links" for peer in lost_peers),
+        f"00:33 {COROSYNC} [TOTEM ] A processor failed, forming new configuration: token timed out (3375ms), waiting "
+        "4050ms for consensus.",
+        *list_removal("00:37", "1.1d", "1 2 3 4", 5),
+    )
+    found = {step.kind: [cause.kind for cause in step.causes] for step in history.steps}
+    assert found["token_timeout"] == causes
+    assert found["removed"]
+
+
+@pytest.mark.slow
+def test_removal_is_not_attributed_to_the_timeouts_from_another_flapping_link() -> None:
+    faults = "flap_link node=4 duration=40s at=20.7s", "partition nodes=5 at=30.7s", "heal at=35.7s"
+    run = export_run(ClusterOptions(nodes=5, fault=faults, seed=7100), 25)
+    assert find_false_claims(run, run.nodes) == []
+
+
+@pytest.mark.parametrize(("rejoin_time", "is_silent"), [("00:10", False), ("01:10", True)])
+def test_node_that_returns_immediately_is_not_silent_without_a_failed_link(rejoin_time: str, is_silent: bool) -> None:
+    history = read_history(
+        *list_removal("00:10", "1.45", "1 2 3", 4),
+        f"{rejoin_time} {COROSYNC} [QUORUM] Sync members[4]: 1 2 3 4",
+        f"{rejoin_time} {COROSYNC} [TOTEM ] A new membership (1.49) was formed. Members joined: 4",
+    )
+    assert any(step.kind == "node_silent" for step in history.steps) == is_silent

@@ -172,7 +172,7 @@ class EpisodeBuilder:
         """Return whether `draft`, an event of a cause of `finding`, might have led to its event `effect`."""
         is_timeout, is_silence = _is_token_timeout(effect.body), isinstance(effect.body, ev.NodeSilent)
         is_foreign = isinstance(effect.body, ev.LrmStateChanged) and draft.node != effect.node
-        if is_foreign and isinstance(draft.body, ev.NodeFenced):
+        if (is_foreign and isinstance(draft.body, ev.NodeFenced)) or (is_timeout and self.is_ambiguous(effect)):
             return False
         if isinstance(draft.body, _DETECTION_EVENTS):  # `draft` and `effect` might be symptoms of the same failure.
             is_earlier = finding.type.is_fault or finding.kind == "write_lost"  # The detection only reveals these.
@@ -244,7 +244,8 @@ class EpisodeBuilder:
     def find_blameless_nodes(self, nodes: Collection[int], membership: DraftEvent) -> set[int]:
         """Return those `nodes` that the link failures before a membership change don't identify as faulty.
 
-        If links flap or lose packets, the node that corosync removes needn't be the one with the fault.
+        If links flap or lose packets, the node that corosync removes needn't be the one with the fault. An excerpt
+        can omit the link failures, so without them, a node that returns immediately isn't blamed either.
         """
         until_ns, body = membership.time_ns, get_membership_event_body(membership)
         earlier = select_draft_events_between(self._memberships, until_ns - 2 * self.change_ns, until_ns - SECOND)
@@ -252,9 +253,16 @@ class EpisodeBuilder:
         recent = select_draft_events_between(self._links, since_ns, until_ns)
         links = [link.body for link in recent if link.node in body.members]
         lost = {link.host for link in links if isinstance(link, ev.HostLinkChanged) and link.change == "down"}
-        kept = set(body.left) - lost if links else set()
+        kept = set(body.left) - lost if links else self._find_prompt_returns(membership)
         has_lost_all = body.members[1:] and lost >= {*body.members} - {*body.joined, membership.node} | {*body.left}
         return set(nodes) if (kept if membership.node in nodes else has_lost_all) else kept
+
+    def _find_prompt_returns(self, removal: DraftEvent) -> set[int]:
+        """Return the IDs of the removed nodes that are members again a moment later, in the same log."""
+        soon = select_draft_events_between(self._memberships, removal.time_ns, removal.time_ns + SAME_MOMENT_S * SECOND)
+        later = (each for each in soon if each.node == removal.node and each.order > removal.order)
+        joined = {node for each in later for node in get_membership_event_body(each).joined}
+        return joined.intersection(get_membership_event_body(removal).left)
 
     def find_later_failures(self, nodes: Collection[int], membership_ns: int) -> dict[int, DraftEvent]:
         """Return the first failed link to each removed node that still answered after another one had stopped.
@@ -271,6 +279,29 @@ class EpisodeBuilder:
         firsts = {host: draft for (_, host), draft in reversed(failed.items())}
         limit_ns = min((draft.time_ns for draft in firsts.values()), default=0) + self._token_ns // 2 + SECOND
         return {host: draft for host, draft in sorted(firsts.items()) if draft.time_ns > limit_ns}
+
+    def is_ambiguous(self, timeout: DraftEvent) -> bool:
+        """Return whether either of two faults might have caused a token timeout.
+
+        That is the case if a node lost its links both to a peer that was then removed and to a peer that wasn't. A
+        node that lost all of its links has only one fault, which is its own.
+        """
+        later = select_draft_events_between(self._memberships, timeout.time_ns + 1, timeout.time_ns + self.change_ns)
+        for membership in (each for each in later if each.time_ns - later[0].time_ns < SAME_MOMENT_S * SECOND):
+            body, since_ns = get_membership_event_body(membership), timeout.time_ns - self._token_ns
+            kept = {*body.members} - {*body.joined, membership.node}
+            lost_first = self._find_lost_peers(membership.node, since_ns, timeout.time_ns + SECOND)
+            lost = self._find_lost_peers(membership.node, since_ns, membership.time_ns)
+            if kept & lost_first and kept - lost and lost.intersection(body.unannounced) - kept:
+                return True
+        return False
+
+    def _find_lost_peers(self, node: int, since_ns: int, until_ns: int) -> set[int]:
+        """Return the IDs of the peers to which a node logged a failed link in a period."""
+        links = (
+            link.body for link in select_draft_events_between(self._links, since_ns, until_ns) if link.node == node
+        )
+        return {link.host for link in links if isinstance(link, ev.HostLinkChanged) and link.change == "down"}
 
     def is_after_token_loss(self, draft: DraftEvent, timeout: DraftEvent | None) -> bool:
         """Return whether the token that timed out was already missing at the time of an event."""

@@ -412,6 +412,8 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         later = episodes.find_later_failures(nodes, logged_ns)
         causes += _add_silences(episodes, finding, unexplained, later, is_isolated=is_isolated)
     timeout = episodes.find_token_timeout(logged_ns) if memberships else None
+    if causes and timeout is not None and episodes.is_ambiguous(timeout):
+        timeout = None
     for cause in sorted(causes, key=partial(episodes.is_after_token_loss, timeout=timeout)):
         episodes.add_episode(finding, [cause, timeout, *memberships])
     if not causes:
