@@ -196,3 +196,17 @@ def test_node_that_returns_immediately_is_not_silent_without_a_failed_link(rejoi
         f"{rejoin_time} {COROSYNC} [TOTEM ] A new membership (1.49) was formed. Members joined: 4",
     )
     assert any(step.kind == "node_silent" for step in history.steps) == is_silent
+
+
+def test_second_removal_is_not_an_isolation_if_the_excerpt_omits_the_merge() -> None:
+    peer = "pve3 corosync[7]:"
+    diagnosis = diagnose(
+        f"00:00 {COROSYNC} [QUORUM] Members[3]: 1 2 3",
+        f"00:00 {peer} [QUORUM] Members[3]: 1 2 3",
+        f"00:10 {peer} [QUORUM] Sync members[1]: 3",
+        f"00:10 {peer} [TOTEM ] A new membership (3.10) was formed. Members left: 1 2",
+        f"00:10 {peer} [TOTEM ] Failed to receive the leave message. failed: 1 2",
+        *list_removal("00:10", "1.10", "1 2", 3),
+        *list_removal("00:20", "1.18", "1 2", 3),
+    )
+    assert [finding.kind for finding in diagnosis.events if finding.writer == "pve1"] == ["split", "node_vanished"]

@@ -269,6 +269,17 @@ def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> b
             # This is an earlier ring that contained both nodes.
             together = bool(other.members and ring.members) and not apart
             is_isolated = lost or (host is node_log and not together and find_unclean_leavers(history, host, other))
-            if is_isolated and not history.have_merged_between(ring, other):  # They might be two failures.
+            if is_isolated and not _are_separate_failures(history, node, ring, other):
                 return True
     return False
+
+
+def _are_separate_failures(history: LogHistory, node: str, ring: RingChange, other: RingChange) -> bool:
+    """Return whether a node rejoined between its removal in `ring` and its own membership `other`.
+
+    An excerpt can omit the merge, but a node that is removed twice must have rejoined.
+    """
+    observer = history.find_host(ring.host)
+    earlier = observer.rings.find_within(ring.time_ns, get_partition_window_s(history), 0) if observer else ()
+    is_second_removal = any(node in each.gone and 0 < other.seq <= each.seq < ring.seq for each in earlier)
+    return is_second_removal or history.have_merged_between(ring, other)
