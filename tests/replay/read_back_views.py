@@ -92,9 +92,11 @@ _LANES = {
 _NODE_STATEMENTS: dict[type, str] = {
     quorum.NodesWithoutQuorum: NO_QUORUM,
     quorum.QdeviceLossLogged: "loses the QDevice",
-    watchdog.WatchdogsAtRisk: NOT_UPDATED,
+    watchdog.LockLossLogged: NOT_UPDATED,
 }
 """The conditions for each node of a statement."""
+_PAST_STATEMENTS_S: dict[type, float] = {quorum.QdeviceLossLogged: inf, watchdog.LockLossLogged: LOCK_S}
+"""The maximum age of a loss whose words say neither when it happened nor that it lasts."""
 _HA_STATES = {
     RecoveryObstacle.UNMANAGED: "ignored",
     RecoveryObstacle.GIVEN_UP: "error",
@@ -203,8 +205,7 @@ def _list_statement_claims(statement: Statement, state: ClusterState, ids: dict[
     """Return what a statement claims. A kind of statement that isn't listed here claims something that never holds."""
     named = [ids[node] for node in getattr(statement, "nodes", ())]
     if conditions := _NODE_STATEMENTS.get(type(statement)):
-        # The words about the QDevice say neither when the loss happened nor that it lasts.
-        before_s = inf if isinstance(statement, quorum.QdeviceLossLogged) else DETECTION_S
+        before_s = _PAST_STATEMENTS_S.get(type(statement), DETECTION_S)
         return [Claim(node, conditions, before_s) for node in named]
     match statement:
         case EventOccurred() | EventRecalled() | ring.TokenLocated() | watchdog.WatchdogTimingExplained():

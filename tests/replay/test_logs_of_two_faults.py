@@ -10,6 +10,9 @@ from totemviz.analysis.history import History
 from totemviz.analysis.history.lane_wording import describe_change
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.narration.headline import select_statements
+from totemviz.narration.statements import watchdog
+from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component
 from totemviz.units import SECOND
 
@@ -210,3 +213,12 @@ def test_second_removal_is_not_an_isolation_if_the_excerpt_omits_the_merge() -> 
         *list_removal("00:20", "1.18", "1 2", 3),
     )
     assert [finding.kind for finding in diagnosis.events if finding.writer == "pve1"] == ["split", "node_vanished"]
+
+
+def test_headline_does_not_say_that_a_logged_loss_of_a_lock_lasts() -> None:
+    state = ClusterState()
+    for event in replay(*QUORATE_PAIR, "00:10 pve1 pve-ha-lrm[4]: status change active => lost_agent_lock"):
+        state.apply(event)
+    shown = {type(statement) for statement in select_statements(state)}
+    assert watchdog.WatchdogsAtRisk not in shown
+    assert watchdog.LockLossLogged in shown

@@ -40,7 +40,12 @@ MERGE_DETECT = "memb_merge_detect"
 
 _MEMBERSHIP_STATEMENTS = (ring.NodeGathering, ring.MembershipForming, ring.RingFormed)
 _WARNINGS = (watchdog.GuestsRunningTwice, watchdog.FencingPredicted)
-_PREDICTIONS = (watchdog.FencingPredicted, watchdog.WatchdogsAtRisk, watchdog.WatchdogTimingExplained)
+_PREDICTIONS = (
+    watchdog.FencingPredicted,
+    watchdog.WatchdogsAtRisk,
+    watchdog.LockLossLogged,
+    watchdog.WatchdogTimingExplained,
+)
 _STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 
 

@@ -274,6 +274,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
             quorum.HalfOfNodesRemain,
             nodes.NicsFailed,
             quorum.QdeviceLossLogged,
+            watchdog.LockLossLogged,
             quorum.QdeviceVoteMissing,
         ),
         lambda statement, truth: False,

@@ -95,6 +95,12 @@ class WatchdogsAtRisk(Statement, frozen=True):
     nodes: tuple[int, ...]
 
 
+class LockLossLogged(Statement, frozen=True):
+    """A statement that the nodes with the IDs `nodes` lost their HA locks. An excerpt can omit that they recovered."""
+
+    nodes: tuple[int, ...]
+
+
 class WatchdogsNotArmed(Statement, frozen=True):
     """A statement that the nodes with the IDs `nodes` run HA-managed guests without quorum, but won't be fenced."""
 
@@ -195,7 +201,7 @@ def explain_watchdog_timing(state: ClusterState, warnings: list[Statement]) -> I
         yield WatchdogTimingExplained()
 
 
-def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[WatchdogsAtRisk]:
+def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[WatchdogsAtRisk | LockLossLogged]:
     """Yield a statement about the nodes whose watchdogs will start counting down unless something changes, if any.
 
     A node on which a service is restarting is left out, because HA normally renews its lock in the next round.
@@ -204,7 +210,7 @@ def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[Watch
     at_risk = {nodeid for nodeid, node in state.nodes.items() if read_watchdog(node, now_ns).risk}
     restarting = {nodeid for nodeid, node in state.nodes.items() if node.restarting or node.is_starting(now_ns)}
     if nodeids := tuple(sorted(at_risk - warned - (restarting if state.is_simulated else set()))):
-        yield WatchdogsAtRisk(nodeids)
+        yield WatchdogsAtRisk(nodeids) if state.is_simulated else LockLossLogged(nodeids)
 
 
 def report_unarmed_watchdogs(state: ClusterState, now_ns: int) -> Iterator[WatchdogsNotArmed]:
