@@ -125,8 +125,7 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
     if node.is_fenced:
         forget_host(state, node, event.time_ns)
     for peer in state.nodes.values():
-        if peer is not node:
-            end_silence(state, peer, event.time_ns)
+        end_silence(state, peer, event.time_ns)
 
 
 def apply_planned_stop(state: ClusterData, event: ev.Event) -> None:
