@@ -29,9 +29,10 @@ def add_nic_failures(episodes: EpisodeBuilder, finding: Finding) -> None:
         interface = match[match.lastindex or 0] if match is not None else "?"
         if entry.template in (*catalog.NIC_UP, *catalog.NIC_SLOW):
             # A bond works again as soon as one of its NICs does.
-            for name in sorted(name for name in failed if name in (interface, "?") or name.startswith("bond")):
+            repaired = {name for name in failed if name in (interface, "?") or name.startswith("bond")}
+            for name in (interface, *sorted(repaired - {interface})) if repaired else ():
                 episodes.events.add(entry, node, ev.NicChanged(name, "up"), inferred=name != interface)
-                failed.remove(name)
+            failed -= repaired
         elif interface not in failed or entry.template in catalog.NIC_HANGS:  # A bridge reports its NIC's failure too.
             failed.add(interface)
             body = ev.NicChanged(interface, "hung" if entry.template in catalog.NIC_HANGS else "down")
