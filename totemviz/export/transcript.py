@@ -16,7 +16,7 @@ from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_count
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.state.cluster import ClusterState
-from totemviz.totem.effects import Log, RingId, TokenReceived
+from totemviz.totem.effects import Log, MembershipInstalled, RingId, TokenReceived
 from totemviz.totem.wire import Mcast, WireError, decode
 from totemviz.trace.events import (
     DatagramSent,
@@ -33,7 +33,7 @@ MAX_DISPLAYED_BYTES = 16
 OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
-    *((Intervened, "arguments"), (QuorumChanged, "is_undated")),
+    *((Intervened, "arguments"), (QuorumChanged, "is_undated"), (MembershipInstalled, "is_undated")),
 }
 """The (body type, field) pairs that transcripts omit.
 

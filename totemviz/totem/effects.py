@@ -331,7 +331,7 @@ class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
     failed: tuple[int, ...]
 
 
-class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_installed"):
+class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_installed", omit_defaults=True):
     """The new membership `ring_id` became operational on a node.
 
     Attributes:
@@ -340,6 +340,7 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
         left: The nodes of the previous ring that didn't move to the new one with this node. A node that has restarted
             is in both `left` and `joined`.
         unannounced: The nodes in `left` that didn't send a leave message.
+        is_undated: Whether the membership is logged without a timestamp, so its time is inferred.
     """
 
     ring_id: RingId
@@ -347,6 +348,7 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
     joined: tuple[int, ...]
     left: tuple[int, ...]
     unannounced: tuple[int, ...]
+    is_undated: bool = False
 
 
 class MessageSubmitted(Observation, frozen=True, gc=False, tag="message_submitted"):

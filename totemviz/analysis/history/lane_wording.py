@@ -9,6 +9,7 @@ from pathlib import Path
 from string import Formatter
 
 from totemviz.analysis.history.state_lanes import LaneSeverity, LaneState, SpecialLaneState
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.formatting import format_count, format_duration
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import OFFLINE_STATUSES, Component, Fact, Status
@@ -89,4 +90,6 @@ def describe_change(
             labels = (*(f"node {label}" for label in labels), labels[-1])
     # A capture implies all of its events, so only the beginning of a problem is worth the mark.
     is_onset_inferred = template.is_problem and change.event is not None and change.event.inferred
+    if change.event is not None and isinstance(change.event.body, QuorumChanged) and change.event.body.is_undated:
+        is_onset_inferred = False  # A line states the change, and only its time is missing.
     return LaneState(severity, labels, template.mark, fact.is_inferred or is_onset_inferred)

@@ -195,7 +195,7 @@ class NodesOffline(Statement, frozen=True):
             `reset` or `reset_on_hung_disk` (fenced), `rebooting` (as planned), `booting`, `boot_stalled`, `old_conf`
             (outdated corosync.conf), `bad_disk` (corosync can't write to the disk), `removed` (down, and no longer a
             member), `out` (removed for an unknown reason), or `vanished` (last captured without quorum).
-        ago_ns: How long ago the nodes went offline, or -1 if that happened at different times.
+        ago_ns: How long ago the nodes went offline, or -1 if that happened at different or unknown times.
         is_powered_off: Whether the whole hosts are off, and not only corosync.
         has_token: Whether the token is in flight to the only node.
         has_quorate_peer: Whether another node has quorum, so that the cluster can work without these.
@@ -281,6 +281,8 @@ def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffl
         ago_ns = min(ages_ns.values()) if len({age_ns // SECOND for age_ns in ages_ns.values()}) == 1 else -1
         if 0 < ago_ns < SECOND and max(ages_ns.values()) > 1.1 * ago_ns:
             ago_ns = 0  # Times under one second are shown precisely, so one value wouldn't fit all nodes.
+        if cause in ("out", "left_cleanly") and state.latest_membership and state.latest_membership.is_undated:
+            ago_ns = -1
         yield NodesOffline(tuple(ages_ns), cause, ago_ns, is_powered_off, False, has_quorate_peer, lowered_votes)
         lowered_votes = 0  # Once is enough.
 

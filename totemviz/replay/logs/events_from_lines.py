@@ -438,7 +438,7 @@ class _LineReader:
             self._unreachable[host.name].remove(peer)
             yield ev.LinkChanged(node, peer, False, 0.0, 0), True
         yield (
-            MembershipInstalled(ring_id, members, joined, left, unannounced),
+            MembershipInstalled(ring_id, members, joined, left, unannounced, ring.time_ns == NO_TIME),
             host.name not in self._with_known_members,
         )
         yield StateEntered("OPERATIONAL", ev.UNKNOWN, "", ring_id, members, ()), False
