@@ -210,7 +210,7 @@ def test_stop_that_only_pmxcfs_implies_is_inferred() -> None:
 def test_label_of_a_past_problem_does_not_describe_an_unknown_period() -> None:
     shutdown = "00:01 pve1 systemd-logind[9]: System is rebooting."
     lanes = draw_lanes(replay(*ISOLATION, shutdown, "00:50 pve1 kernel: Linux version 6.8.12-4-pve"))
-    assert "◂ earlier: no quorum" in lanes
+    assert "◂ no quorum, then unknown" in lanes
 
 
 def test_exit_of_an_ha_daemon_is_no_expiry() -> None:

@@ -295,7 +295,10 @@ def find_misleading_labels(picture: scene_renderer.RenderedTimeline, y: int) -> 
     for match in re.finditer(r"◂ (?:(earlier|was): )?(?:≈ )?([^\s│]+(?: [^\s│]+)*)", row):
         bars = [spot for spot in stretches if 0 <= match.start() - spot.region.right <= 3]
         is_after_end = stretches[-1] in bars
-        if not ((match[1] or is_after_end) and any(describes(match[2], bar) for bar in bars)):
+        text, is_open, _ = match[2].partition(", then ")
+        if is_open and any(spot.region.x == bar.region.right for bar in bars[-1:] for spot in stretches):
+            yield f"“{match[0]}” is followed by a known state in “{row}”"
+        if not ((match[1] or is_after_end or is_open) and any(describes(text, bar) for bar in bars)):
             yield f"“{match[0]}” doesn't describe the previous stretch as over in “{row}”"
     for match in re.finditer(r"\b(?:now|latest): (?:≈ )?([^\s│▸]+(?: [^\s│▸]+)*)", row):
         if not describes(match[1], stretches[-1]):

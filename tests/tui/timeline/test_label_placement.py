@@ -14,6 +14,7 @@ from tests.tui.timeline.test_pictures import get_text
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component
+from totemviz.tui.views.timeline import lane_rows
 from totemviz.tui.views.timeline.scene import TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
@@ -57,3 +58,7 @@ def test_a_complete_split_is_not_called_partial() -> None:
     cut = do.CutLinks(at=seconds(3), nodes=(1, 3, 5, 7, 9, 11))
     labels = get_lane(simulate(4, cut, cluster=ClusterSpec(nodes=12)), 1, Component.NETWORK).current.labels
     assert labels[-2:] == ("no link to 6 nodes", "links cut")
+
+
+def test_every_label_of_a_partly_shared_countdown_names_the_countdown() -> None:
+    assert all("counting" in label for label in lane_rows._PARTLY_COUNTING.labels)

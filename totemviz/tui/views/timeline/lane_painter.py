@@ -1,7 +1,8 @@
 """The drawing of state lanes.
 
 A plain label lies only over the period that it describes. A label that doesn't fit there goes next to that period, and
-starts with a word that says when it applies, such as `earlier:` or `now:`.
+starts with a word that says when it applies, such as `earlier:` or `now:`. If a recording stops showing a state during
+a problem, the label says so, because a blank period would suggest that the problem had ended.
 """
 
 from __future__ import annotations
@@ -29,6 +30,9 @@ _LABEL_MARGINS = 7
 _MAX_ARROW_GAP = 3
 """The number of columns between a bar and a label that points to it, which leaves room for a step's number."""
 
+_UNKNOWN_LABELS = ("then unknown", "unknown", "?")
+"""The labels of a period that follows a problem, and in which a recording doesn't show the state."""
+
 _GLOSSARY_TERMS = {Component.HOST: "fencing", Component.GUEST: "guests"}
 """The glossary entries of the lanes whose entry doesn't have the same name."""
 
@@ -53,6 +57,12 @@ def _list_labels(state: LaneState) -> tuple[str, ...]:
 def _is_plain(state: LaneState) -> bool:
     """Return whether the label of a neighboring bar can be drawn over a state without seeming to describe it."""
     return state.severity is LaneSeverity.HEALTHY or not (state.labels or state.is_problem)
+
+
+def _continues(previous: _Label, label: _Label) -> bool:
+    """Return whether two adjacent spans have the same state, although only one of them might be inferred."""
+    is_adjacent = (previous.y, previous.span.end) == (label.y, label.span.start)
+    return is_adjacent and previous.span.state._replace(inferred=label.span.state.inferred) == label.span.state
 
 
 class LanePainter:
@@ -99,12 +109,17 @@ class LanePainter:
                     self._fill(y - 1, span, Tone.DIM, 0.16)
             elif state.severity is LaneSeverity.HEALTHY:
                 self._draw_line(y, row, span)
+            elif before is not None and before.state.is_problem and self._is_unrecorded(span):
+                self._labels.append(_Label(span, y, _UNKNOWN_LABELS, Tone.DIM))
             else:
                 self._labels.append(_Label(span, y, state.labels, Tone.FAINT))
             if state.labels and span.since_ns != BEGINNING_NS:
                 since = surface.scene.format_time(span.since_ns - surface.run.origin_ns)
                 region = Region(surface.left + span.start, y, span.end - span.start, 1)
                 surface.canvas.hotspots.append(Hotspot(region, tooltip=f"{row.name}: {state.labels[0]}\nsince {since}"))
+
+    def _is_unrecorded(self, span: LaneSegment) -> bool:
+        return span.state.severity is LaneSeverity.UNKNOWN and not self._surface.data.is_simulation
 
     def _draw_line(self, y: int, row: LaneRow, span: LaneSegment) -> None:
         surface = self._surface
@@ -160,9 +175,11 @@ class LanePainter:
             if unlabeled and (unlabeled.y, unlabeled.span.end) == (label.y, span.start) and _is_plain(span.state):
                 span = self._label_from_right(unlabeled, span)
             rest = label._replace(span=span)
-            is_drawn = self._label_inside(rest)
+            # The label of the bar already says that the state is unknown.
+            is_drawn = (span != label.span and self._is_unrecorded(span)) or self._label_inside(rest)
             if not is_drawn and self._is_latest(span) and not self._label_after_end(rest):
                 self._label_from_left(label, previous)
+            is_drawn |= previous is not None and unlabeled is None and _continues(previous, label)
             unlabeled = label if span.state.is_problem and not is_drawn else None
 
     def _is_latest(self, span: LaneSegment) -> bool:
@@ -196,14 +213,15 @@ class LanePainter:
         """Return the texts for a lane's last state outside of its span. They say `now` only if the cursor is in it."""
         surface, span = self._surface, label.span
         is_now = span.since_ns <= surface.cursor_ns and surface.cursor_column <= span.end
-        return [f"{'now' if is_now else 'latest'}: {choice}" for choice in label.choices[-2:]]
+        choices = ("unknown",) if self._is_unrecorded(span) and label.choices else label.choices[-2:]
+        return [f"{'now' if is_now else 'latest'}: {choice}" for choice in choices]
 
     def _label_after_end(self, label: _Label) -> bool:
         """Draw the label of a lane's last state in the columns after the end of the run, and return whether it fits."""
         surface, span = self._surface, label.span
         room = surface.find_room(label.y, max(span.start, span.end + 1), surface.axis.width)
         text = choose_label(self._list_latest_labels(label), len(room))
-        if not text and span.start < span.end:  # No period is here, so an arrow is enough.
+        if not text and span.start < span.end and not self._is_unrecorded(span):  # An arrow is enough here.
             room = surface.find_room(label.y, span.end, surface.axis.width)
             width = len(room) if room.start <= span.end + _MAX_ARROW_GAP else 0
             text = choose_label((f"◂ {choice}" for choice in label.choices[-2:]), width)
@@ -225,8 +243,8 @@ class LanePainter:
     def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
         """Draw the label of a short bar at the start of the following span, and return the rest of that span.
 
-        The label points to the bar and says that its state is over. If only one label fits, the label of a fault
-        replaces that of the following span. The label of a warning is omitted instead.
+        The label points to the bar and says that its state is over, or that the next state is unknown. If only one
+        label fits, the label of a fault replaces that of the following span. The label of a warning is omitted instead.
         """
         surface = self._surface
         end = surface.axis.width if self._is_latest(following) else following.end
@@ -238,6 +256,9 @@ class LanePainter:
         choices = (bar.choices[1:2] or bar.choices) if is_warning else bar.choices[-2:]
         texts = [f"◂ {word}: {choice} " for word in ("earlier", "was") for choice in choices]
         text = choose_label(texts, spare) or ("" if is_warning else choose_label(texts[-1:], len(room)))
+        if self._is_unrecorded(following):
+            texts = [f"◂ {choice}, then {word} " for word in _UNKNOWN_LABELS[1:] for choice in choices]
+            text = choose_label(texts, len(room))
         if not text or room.start > following.start + _MAX_ARROW_GAP:
             return following
         surface.put(room.start, bar.y, text, Tone.FAINT if bar.color is Tone.FAINT else Tone.DIM)

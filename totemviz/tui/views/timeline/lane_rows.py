@@ -48,7 +48,9 @@ _ROUND_NS = ROUND_S * SECOND
 _PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",))
 """The state of a shared row while only some of its nodes use the component. A gap would mean that none does."""
 
-_PARTLY_COUNTING = LaneState(LaneSeverity.WARNING, ("counting down on some nodes", "some counting down", "some"))
+_PARTLY_COUNTING = LaneState(
+    LaneSeverity.WARNING, ("counting down on some nodes", "some counting down", "some counting")
+)
 """The state of a shared row while the watchdog counts down on only some of its nodes."""
 
 _IDLE_STATES = tuple(LANE_TEMPLATES[status] for status in (Status.UNUSED, Status.NO_COROSYNC, Status.CONNECTING))

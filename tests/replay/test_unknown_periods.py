@@ -1,0 +1,77 @@
+"""Tests that the views distinguish what a recording shows from the periods and times that it doesn't show."""
+
+import re
+
+import pytest
+
+from tests.diagnosis.incident.test_evidence import diagnose_text
+from tests.oracle.checks.lanes import find_misleading_labels
+from tests.replay.exported_runs import export_run
+from tests.replay.test_log_claims import ISOLATION, replay
+from tests.replay.test_read_back import fold
+from tests.replay.test_shown_facts import draw_lanes
+from totemviz.analysis.history import History
+from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
+from totemviz.lessons.recordings import find_recording
+from totemviz.narration.headline import render_headline
+from totemviz.replay.logs.to_timeline import build_log_timeline
+from totemviz.state.facts import Component, FactKey
+from totemviz.trace.timeline import Timeline
+from totemviz.tui.svg.timeline import build_incident_scene
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+from totemviz.units import SECOND
+
+
+@pytest.fixture(scope="module", params=[3, 4])
+def fenced_cluster(request: pytest.FixtureRequest) -> Timeline:
+    """Only the corosync logs of a cluster whose nodes were all fenced during a switch outage."""
+    options = ClusterOptions(nodes=request.param, ha=True, fault=("fail_switch duration=75s at=20s",), seed=5188)
+    run = export_run(options, 150)
+    return run.cut("corosync", run.nodes).open_logs(run.nodes).timeline
+
+
+def test_nodes_with_the_same_gap_in_their_logs_get_the_same_bar(fenced_cluster: Timeline) -> None:
+    history = History(fenced_cluster)
+    history.update()
+    lanes = [history.data.lanes[FactKey(node, Component.NETWORK)] for node in history.data.names]
+    ends_ns = [
+        max(ns for state, ns in zip(one.states, one.times_ns[1:], strict=False) if state.is_problem) for one in lanes
+    ]
+    assert max(ends_ns) - min(ends_ns) < SECOND
+
+
+@pytest.mark.parametrize("width", [80, 120])
+def test_problem_before_a_gap_does_not_seem_to_have_ended(fenced_cluster: Timeline, width: int) -> None:
+    picture = draw_timeline(build_incident_scene(fenced_cluster), width, 30)
+    for name in ("network", "quorum", "membership"):
+        y = next(y for y in range(30) if picture.canvas.get_text(y)[: picture.left].endswith(f" {name} "))
+        assert "then unknown" in picture.canvas.get_text(y)
+        assert not [*find_misleading_labels(picture, y)]
+
+
+def test_lane_shows_the_recovery_after_a_stall_that_is_partly_inferred() -> None:
+    timeline = find_recording("corosync-paused").open_session().timeline
+    canvas = draw_timeline(build_incident_scene(timeline), 110, 28).canvas
+    assert re.search(r"≈ stalled[^◂\n]* running", "\n".join(map(canvas.get_text, range(canvas.height))))
+
+
+def test_lines_without_a_timestamp_are_neither_recent_nor_inferred() -> None:
+    lines = [
+        "[434] pve1 corosyncnotice  [TOTEM ] A new membership (10.0.0.166:507) was formed. Members left: 4 3",
+        "[434] pve1 corosyncnotice  [TOTEM ] Failed to receive the leave message. failed: 4 3",
+        f"[434] pve1 corosyncnotice  {ISOLATION[-1].partition(': ')[2]}",
+        "[434] pve1 corosyncnotice  [QUORUM] Members[2]: 2 1",
+        "Dec 20 15:24:09 [501] pve1 crmd: warning: pcmk_quorum_notification: Quorum lost | membership=507 members=2",
+    ]
+    timeline = build_log_timeline(derive_timeline_events(diagnose_text("\n".join(lines))))
+    assert "removed from the membership." in render_headline(fold(timeline))
+    assert re.search(r"quorum .*[^≈] no quorum", draw_lanes(timeline))
+
+
+def test_logged_return_of_a_nic_in_a_bond_has_an_exact_time() -> None:
+    down = "00:01 pve1 kernel: bond0: now running without any active interface!"
+    up = "01:25 pve1 kernel: igc nic0: NIC Link is Up 2500 Mbps"
+    lanes = draw_lanes(replay(down, *(line.replace("00:00", "00:09") for line in ISOLATION), up))
+    assert "link up" in lanes
+    assert "≈ 10:01:25" not in lanes
