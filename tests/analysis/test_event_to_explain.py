@@ -14,6 +14,7 @@ from totemviz.debugger.cursor import Cursor
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.trace import events as ev
+from totemviz.units import MS
 
 HA = HaSpec(nodes=(1, 2, 3))
 START = seconds(5)
@@ -229,3 +230,13 @@ def test_the_problem_in_the_headline_is_explained_instead_of_an_old_unrelated_ac
     history = simulate(32, *faults, do.SkewClock(at=seconds(20), node=1, offset=seconds(2)))
     assert ask_why(history, 22).first.time_ns == seconds(20)
     assert ask_why(history, 32).first.time_ns == START
+
+
+@pytest.mark.parametrize(("delay_ms", "is_suspected"), [(0, False), (20, True)])
+def test_a_fault_is_a_possible_cause_of_a_successful_write_only_if_that_was_delayed(delay_ms, is_suspected):
+    writes = do.WriteFile(at=START, node=2, count=4)
+    history = simulate(12, writes, do.SetLinkDelay(at=seconds(6), nodes=(3,), delay=delay_ms * MS + 50_000))
+    finished = [event for event, body in find_events(history.timeline, ev.WriteFinished) if body.write > 0][-1]
+    chain, known = build_causal_chain(history.graph, finished.id), history.explain(finished.id, "the write returns")
+    assert bool(chain.other_actions) == is_suspected
+    assert (history.add_possible_causes(known, chain.other_actions) != known) == is_suspected

@@ -324,3 +324,18 @@ def test_the_longest_waiter_is_named_only_if_another_wait_ended_meanwhile() -> N
     assert waits.find_longest_waiter(18000 * MS, 19000 * MS) == 2
     waits.stop(2, 20000 * MS)
     assert waits.find_longest_waiter(18000 * MS, 19000 * MS) == 2
+
+
+@pytest.mark.parametrize(
+    ("description", "card"),
+    [
+        ("the write to 100.conf on B returns to the client after 430 µs", None),
+        ("the write to 100.conf on B is aborted after 12.0 s, because the host went down", "after 12.0 s"),
+        ("B delivers a change to 100.conf from B to group pve_dcdb_v1 (seq 190)", "to group pve_dcdb_v1"),
+        (f"the write to {'long' * 20}.conf on B returns after 2 s", "the event that is explained below"),
+    ],
+)
+def test_the_card_of_an_explained_event_ends_with_a_complete_clause(description, card) -> None:
+    history = simulate(6, do.WriteFile(at=START, node=2))
+    *_, (finished, _) = find_events(history.timeline, ev.WriteFinished)
+    assert " ".join(history.describe(history.explain(finished.id, description)[-1])).endswith(card or description)

@@ -13,6 +13,7 @@ import msgspec
 from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
 from totemviz.analysis.causal_rules.ha import HA_DELAY_NS
 from totemviz.analysis.causal_rules.network import is_random_loss
+from totemviz.analysis.causal_rules.writes import is_prompt_write
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.debugger.cursor import Cursor
@@ -72,6 +73,7 @@ class CausalChain(msgspec.Struct, frozen=True):
             doesn't show it), or `far` (the step limit was reached).
         other_actions: The faults, repairs, and commands between the first and the last step that aren't steps
             themselves, and the reset of a node whose HA lock expires. The event might depend on them too.
+            A write that has succeeded without a delay has none.
     """
 
     steps: tuple[ChainStep, ...]
@@ -116,7 +118,7 @@ def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_C
             collapsed += 1
     root = steps[0].event
     root_kind = "far" if len(chain) == max_steps and root.cause >= 0 else _classify_root_cause(root)
-    between = graph.list_interventions(root, steps[-1].event)
+    between = () if is_prompt_write(steps[-1].event) else graph.list_interventions(root, steps[-1].event)
     actions = (one for one in between if getattr(one.body, "action", "") not in ROUTINE_ACTIONS)
     resets = graph.list_resets(step.event for step in steps)  # These resets make it safe to recover the guests.
     others = [*actions, *(reset for reset in resets if all(step.event.id != reset.id for step in steps))]

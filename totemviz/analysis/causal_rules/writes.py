@@ -15,10 +15,21 @@ from totemviz.state.fact_log import BRIEF_NS
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 MAX_HOPS_PER_WRITE = 100
 """An upper limit on the token hops that a write needs, used to decide whether latency explains a slow write."""
+
+PROMPT_WRITE_NS = 10 * MS
+"""A write that completes within this time counts as not delayed."""
+
+
+def is_prompt_write(event: Event) -> bool:
+    """Return whether an event is the end of a write that has succeeded without a delay."""
+    body = event.body
+    if not isinstance(body, ev.WriteFinished) or body.result is None:
+        return False
+    return body.result >= 0 and body.took_ns < PROMPT_WRITE_NS
 
 
 class WriteRules(NetworkRules, ProcessRules):

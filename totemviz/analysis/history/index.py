@@ -9,6 +9,7 @@ from typing import Any, TypeAlias
 
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.causal_index import INDEXED_EVENTS
+from totemviz.analysis.causal_rules.writes import is_prompt_write
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep, StepRole
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES, describe_change
@@ -188,7 +189,7 @@ class History(IncrementalIndex):
 
         The last entry is the step that stands for the event. The immediate effect of an intervention is represented
         by the intervention's step. For any other event without a step, a temporary one is created, whose text is
-        the beginning of `description`.
+        `description` or its main clause.
         """
         event, chain = self.timeline[event_id], self.data.chain
         step, action = chain.by_event.get(event_id), chain.find_causing_action(event)
@@ -196,7 +197,7 @@ class History(IncrementalIndex):
             step = action
         if step is None:
             causes = [cause for cause in chain.find_causes(event, can_add=False) if cause.time_ns <= event.time_ns]
-            subject, verb = split_description(description)
+            subject, verb = split_description(description, ("the event that is", "explained below"))
             step = IncidentStep("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(step, includes_ended=True)
 
@@ -205,8 +206,11 @@ class History(IncrementalIndex):
 
         These are the actions among `others`, and the earlier actions of the same incident. No rule can exclude them.
         Only a recovery of nodes omits the earlier actions, because they explain the problem instead of its end.
+        A write that has succeeded without a delay has no possible causes, because they would seem to have delayed it.
         """
         *result, last = steps
+        if last.event_id >= 0 and is_prompt_write(self.timeline[last.event_id]):
+            return steps
         listed = (self.data.chain.by_event.get(event.id) for event in others)
         incident = () if last.is_recovery and not last.guests else self.find_incident(last.time_ns)
         for step in dict.fromkeys((*incident, *filter(None, listed))):

@@ -6,6 +6,7 @@ rule here. The rules for memberships are in `membership_steps` and `departure_st
 
 from __future__ import annotations
 
+import re
 import textwrap
 from itertools import islice
 
@@ -59,7 +60,11 @@ from totemviz.units import SECOND
 SLOW_WRITE_NS = 2 * SECOND
 """A write that takes this long is a step. The default detail of `write_slow` repeats this number."""
 
-MAX_CARD_TEXT_WIDTH = 28
+CARD_TEXT_WIDTH = 28
+MAX_CARD_TEXT_WIDTH = 44
+"""A card that is made from a sentence is wider than `CARD_TEXT_WIDTH` only if the main clause needs the room."""
+
+_SUBORDINATE_PART = re.compile(r",? because |, (?:so|which) | \([^()]*\)$")
 
 
 MAX_REBOOT_NS = 600 * SECOND
@@ -262,7 +267,7 @@ class StepBuilder:
         # The event files of earlier versions lack the arguments that the templates need.
         is_described = bool(body.arguments) or "{{" not in style.process + style.detail
         lines = (ENGINE.render(template, variables) for template in (style.process, style.detail))
-        process, detail = lines if is_described else split_description(body.text)
+        process, detail = lines if is_described else split_description(body.text, ("action", body.action))
         if body.action == "restart" and facts.get_fact(event.node, Component.HOST).status not in OFFLINE_STATUSES:
             process, detail = "services", "start requested"  # They might all be running already.
         elif body.action == "repair_disk" and not facts.state.nodes[event.node].has_disk_fault(event.time_ns):
@@ -546,11 +551,19 @@ class StepBuilder:
         return [cause for step in islice(later, 1) for cause in step.causes if cause.kind == "expected_votes"]
 
 
-def split_description(text: str) -> tuple[str, str]:
-    """Return the two lines of a card for a text. They have similar lengths, and a long text is shortened."""
-    width = min(MAX_CARD_TEXT_WIDTH, len(text) // 2 + 6)
-    first, second, *_ = *textwrap.wrap(text, width, max_lines=2, placeholder="…"), "", ""
-    return first, second
+def split_description(text: str, fallback: tuple[str, str]) -> tuple[str, str]:
+    """Return two lines of similar length for the card of a text, or `fallback` if even its main clause is too long.
+
+    A clause is never cut, because the time below the lines would seem to complete it.
+    """
+    main_clause = _SUBORDINATE_PART.split(text, maxsplit=1)[0]
+    for wording, max_width in ((text, CARD_TEXT_WIDTH), (main_clause, MAX_CARD_TEXT_WIDTH)):
+        for width in range(min(max_width, len(wording) // 2 + 6), max_width + 1):
+            lines = textwrap.wrap(wording, width, break_long_words=False, break_on_hyphens=False)
+            if len(lines) <= 2 and all(len(line) <= width for line in lines):
+                first, second, *_ = *lines, "", ""
+                return first, second
+    return fallback
 
 
 def _ends_fault(body: ev.Intervened) -> bool:
