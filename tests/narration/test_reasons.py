@@ -77,7 +77,7 @@ def test_loss_of_all_nodes_matters_more_than_the_last_guest() -> None:
 
 
 def test_late_fence_delay_is_attributed_to_the_new_master() -> None:
-    assert "The new HA master gives A a minute to return." in read(
+    assert "The new HA master gives A a minute from its takeover to return." in read(
         simulate(160, do.CutPower(at=seconds(10), node=1)), 160
     )
 
@@ -194,3 +194,18 @@ def test_master_that_took_over_after_its_clock_was_set_back_does_not_stop_ha() -
 def test_advice_follows_the_outage_that_it_repairs() -> None:
     faults = do.CutPower(at=seconds(3), node=2), do.CutPower(at=seconds(3), node=3)
     assert "B and C are offline. To restore quorum, start B or C." in read(simulate(16, *faults), 15)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "qdevice", "faults", "advice"),
+    [
+        (3, False, ("power_loss node=2",), "start A or B, and wait for C to boot."),
+        (2, True, ("qdevice_power",), "start A or the QDevice, and wait for B to boot."),
+        (4, False, ("power_loss node=2",), "start A or B, and wait for C and D to boot."),
+    ],
+)
+def test_advice_names_the_fenced_nodes_whose_votes_it_counts(nodes, qdevice, faults, advice) -> None:
+    timed = tuple(f"{fault} at=5s" for fault in ("power_loss node=1", *faults))
+    simulation = Simulation(*build_scenario(ClusterOptions(nodes=nodes, qdevice=qdevice, fault=timed)))
+    simulation.advance(91 * SECOND)
+    assert f"To restore quorum, {advice}" in read(Cursor(simulation.timeline), 90)

@@ -50,10 +50,16 @@ def count_reachable_votes(state: ClusterState, nodeid: int, excluded: Collection
     return sum(peer.info.votes for peer in peers if peer.state != "DOWN") + qdevice_votes
 
 
+def list_returning_peers(state: ClusterState, nodeid: int) -> tuple[int, ...]:
+    """Return the IDs of the nodes that will start corosync automatically, and that a node can reach."""
+    unreachable = find_unreachable_peers(state, nodeid)
+    return tuple(peer_id for peer_id, peer in state.nodes.items() if peer_id not in unreachable and peer.is_returning)
+
+
 def count_missing_votes(state: ClusterState, nodeid: int) -> int:
     """Return how many votes a node without quorum will still lack once the nodes that are booting have joined it."""
     node, unreachable = state.nodes[nodeid], find_unreachable_peers(state, nodeid)
-    returning = [peer_id for peer_id, peer in state.nodes.items() if peer_id not in unreachable and peer.is_returning]
+    returning = list_returning_peers(state, nodeid)
     has_qdevice = state.qdevice is not None and state.qdevice.powered and QDEVICE_NODEID not in unreachable
     qdevice_votes = count_qdevice_votes(state) if has_qdevice and node.state == "DOWN" else 0
     # Only `two_node` makes half of the votes enough, and it implies `wait_for_all`.

@@ -40,7 +40,7 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
-_FENCE_DELAY = "gives <nodes> a minute to return"
+_FENCE_DELAY = "gives <nodes> a minute from its takeover to return"
 _MISSING_MINUTE = r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> so far\))?"
 _SECOND_DELAY = "The HA master took over again, so it gives <nodes> another minute to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"

@@ -165,7 +165,11 @@ def has_no_other_quorum(sample: Sample, named: Nodes) -> bool:
 
 
 def would_restore_quorum(sample: Sample, text: str) -> bool:
-    """Check that the nodes can start, and that they have enough votes with the nodes that run or are returning."""
+    """Check that the nodes can start, and that they have enough votes with the nodes that run or are awaited."""
+    text, _, wait = text.partition(", and wait for ")
+    awaited = parse_nodes(sample, wait)
+    if any(node.ring or not sample.state.nodes[node.nodeid].is_returning for node in awaited):
+        return False
     device_votes, everyone = sample.world.conf.quorum.device or 0, [*sample.actual.values()]
     majority = (count_votes(sample, everyone) + device_votes) // 2 + 1
     needed = min((node.host.daemon.votequorum.quorum for node in everyone if node.ring), default=majority)
@@ -175,9 +179,7 @@ def would_restore_quorum(sample: Sample, text: str) -> bool:
         started = parse_nodes(sample, option)
         if any(node.ring or node.is_disk_hung or node.disk_faults & {"full", "io_error"} for node in started):
             return False
-        present = [
-            node for node in everyone if node.ring or node in started or sample.state.nodes[node.nodeid].is_returning
-        ]
+        present = [node for node in everyone if node.ring or node in started or node in awaited]
         has_device = device_votes and ("QDevice" in option or everyone[0].host.qdevice._server.powered)
         votes = max(
             count_votes(sample, [peer for peer in present if can_reach(node, peer.nodeid)])

@@ -24,6 +24,7 @@ from totemviz.state.votes import (
     has_degraded_link,
     is_awaiting_qdevice_vote,
     is_connected_to_qdevice,
+    list_returning_peers,
 )
 from totemviz.totem.effects import RingId
 from totemviz.units import SECOND
@@ -86,11 +87,13 @@ class NodesToStart(Statement, frozen=True):
         nodes: The IDs of these nodes, with 0 for the QDevice.
         needs_all: Whether all of these nodes are needed. Otherwise, any one of them is enough.
         online: The IDs of those nodes that have power, so that only corosync must be started there.
+        booting: The IDs of the nodes that start automatically, if their votes are needed too.
     """
 
     nodes: tuple[int, ...]
     needs_all: bool
     online: tuple[int, ...] = ()
+    booting: tuple[int, ...] = ()
 
 
 class QuorumLossPredicted(Statement, frozen=True):
@@ -213,9 +216,9 @@ def report_half_of_nodes(state: ClusterState, now_ns: int) -> Iterator[Statement
 def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: int) -> Iterator[Statement]:
     """Yield a statement that names the fewest offline nodes whose start would make one of `nodeids` quorate.
 
-    Nodes that start automatically are left out, as are those that couldn't join. Nothing is yielded for a
-    recording, if no votes are missing, if the offline nodes have too few votes, or if a stalled corosync or a degraded
-    link can keep a membership from forming.
+    Nodes that start automatically are listed separately, and those that couldn't join are left out. Nothing is
+    yielded for a recording, if no votes are missing, if the offline nodes have too few votes, or if a stalled corosync
+    or a degraded link can keep a membership from forming.
     """
     if not state.is_simulated or _find_stalled_nodes(state, now_ns) or has_degraded_link(state, {*state.nodes}):
         return
@@ -236,7 +239,10 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
         count = 1 + sum(total < missing_votes for total in accumulate(votes[peer_id] for peer_id in by_votes))
         chosen = enough or tuple(by_votes[:count])
         online = tuple(peer for peer in chosen if peer in state.nodes and not state.nodes[peer].is_powered_off)
-        yield NodesToStart(chosen, needs_all=not enough, online=online)
+        added_votes = (min if enough else sum)([votes[peer_id] for peer_id in chosen])
+        booting = list_returning_peers(state, nodeid)
+        is_sufficient = added_votes >= missing_votes + count_votes(state, booting)
+        yield NodesToStart(chosen, needs_all=not enough, online=online, booting=() if is_sufficient else booting)
 
 
 def _find_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
