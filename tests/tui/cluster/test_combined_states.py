@@ -540,3 +540,11 @@ def test_a_card_has_the_same_range_as_the_headline_if_the_crm_might_disarm_its_w
     assert "will fence A, B and C in 45 to 48 s" in read_narration(session)
     assert "fences A in 45–48 s" in draw(session)
     assert "fences B in 46 s" in draw(session)
+
+
+def test_an_unnamed_old_write_is_not_shown_as_applied_beside_a_backlog() -> None:
+    stall = do.StallDisk(at=at(19), node=3, duration=45 * SECOND)
+    session = simulate(55, do.MigrateGuest(at=at(12), node=2, vmid=120, target=3), stall, ha=True)
+    text = draw(session, 110, 26)
+    assert "changes not applied" in text
+    assert "delivered applied" not in text

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from textual.geometry import Region
 
+from totemviz.state.host_status import count_unapplied_changes
 from totemviz.state.order_table import list_order_blocks
 from totemviz.state.write_checklist import Mark, Obstacle, WriteChecklist
 from totemviz.tui.drawing.canvas import Canvas
@@ -72,6 +73,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     is_writing = Layer.CHECKLIST in scene.layers and scene.verdict.kind not in ("", "write_lost")
     # Unless the footer names the write, the table would seem to be about an earlier write in the order log.
     is_ambiguous = not has_footer and (scene.write.kind == "write_by_node" or _has_failed_before_sending(scene))
+    is_ambiguous |= not has_footer and _has_later_backlog(scene)
     # The order log shows a lost write, whose sequence numbers can be the same as those of the write that has survived.
     is_ambiguous |= find_displayed_loss(scene.state) is not None
     if is_writing and not is_ambiguous and region.width - _CHECKLIST_WIDTH - name_width - 2 >= _MIN_ORDER_WIDTH:
@@ -88,6 +90,16 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
 def _has_failed_before_sending(scene: ClusterScene) -> bool:
     checklists = (node.checklist for node in scene.nodes.values())
     return all(each.has_failed and all(marks.seq < 0 for marks in each.messages) for each in checklists)
+
+
+def _has_later_backlog(scene: ClusterScene) -> bool:
+    """Return whether a node has applied the write but not later changes, so that its line would seem to cover them."""
+    return any(
+        count_unapplied_changes(scene.state, scene.state.nodes[nodeid])
+        for nodeid, node in scene.nodes.items()
+        if node.checklist.messages and node.checklist.messages[-1].applied is Mark.DONE
+        if "pmxcfs" in scene.state.nodes[nodeid].waits
+    )
 
 
 def _draw_checklist(canvas: Canvas, scene: ClusterScene, region: Region, name_width: int, has_footer: bool) -> None:
