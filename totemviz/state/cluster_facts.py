@@ -79,7 +79,14 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
         return Fact(Status.NO_MEMBERS) if is_down else UNKNOWN_FACT
     lacks_quorum = all(nodes[group.witness].quorate is False for group in rings)
     status = Status.SPLIT if rings[1:] else Status.INCOMPLETE
-    return Fact(status, missing, memberships=memberships, lacks_quorum=lacks_quorum, is_size_known=is_size_known)
+    fact = Fact(status, missing, memberships=memberships, lacks_quorum=lacks_quorum, is_size_known=is_size_known)
+    return _note_forming_nodes(state, fact, active)
+
+
+def _note_forming_nodes(state: ClusterState, fact: Fact, groups: list[RingGroup]) -> Fact:
+    """Return `fact`, and if it is a split, note whether its memberships omit one of `groups` that is still forming."""
+    is_any_forming = any(state.nodes[group.witness].state in FORMING_STATES for group in groups)
+    return replace(fact, are_others_forming=is_any_forming and fact.status is Status.SPLIT)
 
 
 def _list_missing_nodes(state: ClusterState, rings: list[RingGroup]) -> tuple[int, ...]:

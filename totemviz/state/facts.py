@@ -184,6 +184,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
         lacks_quorum: Whether none of these memberships has quorum.
         is_inferred: Whether a recording only implies the fact.
         is_size_known: Whether the first membership is known to have no other members.
+        are_others_forming: Whether nodes outside the memberships of a split are forming another one.
     """
 
     status: Status
@@ -195,6 +196,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
     lacks_quorum: bool = False
     is_inferred: bool = False
     is_size_known: bool = True
+    are_others_forming: bool = False
 
 
 UNKNOWN_FACT = Fact(Status.UNKNOWN)

@@ -258,6 +258,8 @@ def check_membership_lane(sample: Sample) -> Iterator[str]:
             yield f"the membership lane says {fact.status}, but corosync is still synchronizing its services"
     elif (fact.status, {*fact.memberships}) != (status if rings else Status.NO_MEMBERS, rings):
         yield f"the membership lane says {fact.status} {fact.memberships}, but the memberships are {rings}"
+    elif fact.are_others_forming:
+        yield "the membership lane says that other nodes are forming a membership, but all nodes are operational"
 
 
 def check_qdevice_lane(sample: Sample) -> Iterator[str]:
