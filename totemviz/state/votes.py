@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from totemviz.corosync.effects import QuorumChanged, VotesChanged
 from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.state.cluster import ClusterState
-from totemviz.state.stall_detection import STALL_NS
+from totemviz.state.stall_detection import STALL_NS, find_process_stall
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -83,14 +84,40 @@ def can_keep_quorum(state: ClusterState, nodeid: int, excluded: Collection[int] 
     return "quorum" in state.missing_rules or count_reachable_votes(state, nodeid, excluded) >= needed
 
 
-def does_quorum_depend_on(state: ClusterState, nodeids: Collection[int]) -> bool:
-    """Return whether all other running nodes of a simulation have quorum, but would lose it without these nodes."""
+def does_quorum_depend_on(state: ClusterState, nodeids: Collection[int], now_ns: int) -> bool:
+    """Return whether all other running nodes of a simulation have quorum, but would lose it without these nodes.
+
+    The result is False if another change of the membership can decide first. For example, a node with a hung disk
+    can't take part in a new membership, so its vote is lost long before it is fenced.
+    """
     others = [nodeid for nodeid, node in state.nodes.items() if node.state != "DOWN" and nodeid not in nodeids]
     has_lost_quorum = any(state.nodes[nodeid].quorate is False for nodeid in nodeids)  # Then the others are outdated.
     return bool(state.is_simulated and others and not has_lost_quorum) and all(
-        state.nodes[nodeid].quorate and can_keep_quorum(state, nodeid) and not can_keep_quorum(state, nodeid, nodeids)
+        state.nodes[nodeid].quorate
+        and _is_membership_stable(state, nodeid, now_ns)
+        and can_keep_quorum(state, nodeid)
+        and not can_keep_quorum(state, nodeid, nodeids)
         for nodeid in others
     )
+
+
+def _is_membership_stable(state: ClusterState, nodeid: int, now_ns: int) -> bool:
+    """Return whether a simulated node has counted its members' votes, and no node is about to join or leave."""
+    node, unreachable = state.nodes[nodeid], find_unreachable_peers(state, nodeid)
+    peers = {peer_id: peer for peer_id, peer in state.nodes.items() if peer_id not in unreachable}
+    running = {peer_id for peer_id, peer in peers.items() if peer.corosync_alive}
+    if node.state != "OPERATIONAL" or node.quorum_ring_id != node.ring_id or running != set(node.members):
+        return False
+    return not any(
+        peer.is_returning or peer.is_shutting_down or find_process_stall(peer, "corosync", now_ns)
+        for peer in peers.values()
+    )
+
+
+def are_votes_too_few(state: ClusterState, members: Collection[int], count: QuorumChanged | VotesChanged) -> bool:
+    """Return whether a membership can't have quorum, even with a QDevice's vote. `count` says what quorum needs."""
+    needed = count.expected_votes // 2 if _has_option(state, "auto_tie_breaker") else count.quorum
+    return "quorum" not in state.missing_rules and count_votes(state, members) + count_qdevice_votes(state) < needed
 
 
 def _has_option(state: ClusterState, name: str) -> bool:

@@ -337,7 +337,7 @@ def did_clock_cause_expiry(claim: Claim) -> bool:
 
 
 def is_needed_for_quorum(claim: Claim) -> bool:
-    """Return whether no other node can get enough votes without the nodes that the same warning names."""
+    """Return whether the other nodes keep their members for now, but need the votes of those that the warning names."""
     sample = claim.sample
     warnings = (each for each in sample.statements if isinstance(each, watchdog.FencingPredicted))
     fenced = next(each.nodes for each in warnings if claim.node.nodeid in each.nodes)
@@ -350,6 +350,9 @@ def is_needed_for_quorum(claim: Claim) -> bool:
         has_device = is_connected and device._server.powered and bool(device._vote)
         return count_votes(sample, [peer for peer in others if can_reach(node, peer.nodeid)]) + has_device
 
+    members = [sample.actual[member] for node in others for member in node.ring.members]
+    if any(member.ring is None or member.measure_block_ns("corosync") > SECOND for member in members):
+        return False
     return all(count_remaining_votes(node) < node.host.daemon.votequorum.quorum for node in others)
 
 

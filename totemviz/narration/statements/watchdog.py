@@ -44,7 +44,7 @@ class FencingPredicted(Statement, frozen=True):
         forecasts: The forecast for each node, with the earliest reset first. Either all have a condition, or none has.
         causes: Pairs of a reason for the missing updates, and the IDs of the nodes to which it applies.
         now_ns: The current virtual time.
-        costs_quorum: Whether the other nodes can't keep their quorum without these.
+        costs_quorum: Whether the other nodes keep their quorum until these are fenced, but not without them.
         killed: The HA daemons that were killed on the first forecast's node, if that is why it will be reset.
     """
 
@@ -178,7 +178,7 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
         is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
         is_unexplained = has_ring_problem and state.is_simulated and is_vague
         is_brief = is_crowded or is_unexplained or (group[0].unless in final and group != tuple(forecasts))
-        costs_quorum = does_quorum_depend_on(state, [each.node for each in group if not each.is_repair_early])
+        costs_quorum = _decides_quorum(state, group, forecasts, now_ns)
         killed = list_fatal_kills(state.nodes[group[0].node])
         yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, killed, is_brief=is_brief)
     managed = [guest for guest in state.guests.values() if guest.state != "ignored"]
@@ -189,6 +189,13 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
     fenced = [nodeid for nodeid, node in state.nodes.items() if node.is_fenced]
     if unnoticed := tuple(nodeid for nodeid in fenced if find_peers_with_node_as_member(state, nodeid)):
         yield NodesFenced(unnoticed)
+
+
+def _decides_quorum(state: ClusterState, group: tuple[Forecast, ...], forecasts: list[Forecast], now_ns: int) -> bool:
+    """Return whether the resets in `group` would take quorum away, and none of the other `forecasts` is due first."""
+    if any(each not in group and each.due_ns < group[0].due_ns for each in forecasts):
+        return False
+    return does_quorum_depend_on(state, [each.node for each in group if not each.is_repair_early], now_ns)
 
 
 def explain_watchdog_timing(state: ClusterState, warnings: list[Statement]) -> Iterator[Statement]:
