@@ -452,7 +452,7 @@ def test_a_write_that_a_split_brain_loses_is_traced_to_the_forced_quorum() -> No
 
 
 def test_a_card_has_no_single_time_if_its_nodes_are_most_of_a_second_apart() -> None:
-    history = index_world(simulate(75, "fail_switch duration=48s at=20s", nodes=7).world)
+    history = index_world(simulate(73, "fail_switch duration=48s at=20s", nodes=7).world)
     step = next(step for step in history.steps if step.kind == "lock_regained")
     assert 900 * MS < step.spread_ns < SECOND
     assert step.is_spread

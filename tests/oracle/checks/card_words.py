@@ -294,6 +294,17 @@ def list_rejoins(sample: Sample, _words: re.Match[str]) -> list[Report]:
     return [Report(event.time_ns, event.body.members) for event in merges if event.body.ring_id not in expansions]
 
 
+def list_late_locks(sample: Sample, _words: re.Match[str]) -> list[Report]:
+    """List when a node regained its HA lock after its watchdog had expired, and before it booted again."""
+    is_expired, reports = {}, []
+    for event in sample.list_events(ev.WatchdogExpired, ev.NodeBooted, ev.LrmStateChanged):
+        if not isinstance(event.body, ev.LrmStateChanged):
+            is_expired[event.node] = isinstance(event.body, ev.WatchdogExpired)
+        elif is_expired.get(event.node) and event.body.new == "active":
+            reports.append(Report(event.time_ns, (event.node,)))
+    return reports
+
+
 def list_disk_repairs(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List the repairs of disks that had a fault, or else those of disks that had none, as the words say."""
     faulty_until_ns: dict[int, float] = {}
@@ -351,8 +362,9 @@ def require_whole_ring(reporter: Reporter) -> Reporter:
     def list_reports(sample: Sample, words: re.Match[str]) -> list[Report]:
         timed_out = {report.owners[0] for report in list_token_timeouts(sample, words)}
         named = parse_nodes(sample, words["others"]) or set()
-        # A member that has lost power no longer waits for the token, although it hasn't been removed.
-        gone = {event.node for event in sample.list_events(ev.NodePoweredOff)} - named
+        # A member whose corosync has stopped no longer waits for the token, although it hasn't been removed.
+        stops = sample.list_events(ev.NodePoweredOff, ev.NodeFenced, ev.ProcessKilled, DaemonExited)
+        gone = {event.node for event in stops if getattr(event.body, "process", "corosync") == "corosync"} - named
         rings = (set(event.body.members) - gone for event in sample.list_events(totem.MembershipInstalled))
         covered = {node for ring in rings if ring <= named and ring & timed_out for node in ring}
         return reporter(sample, words) if covered == named else []
@@ -423,6 +435,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES (?:HA lock regained|had its HA lock)": reported(
         ev.LrmStateChanged, lambda body, _: (body.old, body.new) == ("lost_agent_lock", "active")
     ),
+    "NODES HA lock regained too late": list_late_locks,
     "NODES HA lock lost": list_lock_losses,
     "NODES watchdog warns": reported(ev.WatchdogWarned),
     "NODES watchdog expires": reported(ev.WatchdogExpired),

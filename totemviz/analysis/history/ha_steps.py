@@ -13,6 +13,7 @@ from totemviz.analysis.history.recoveries import (
     find_recurring_fault,
 )
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.state.facts import Component, Status
 from totemviz.state.node import MIGRATING_STATES
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -59,7 +60,15 @@ class HaSteps:
             step = self._chain.add("lock_lost", explained, [event.node], time_ns=time_ns)
             self._chain.by_event[event.id] = step
         elif (body.old, body.new) == ("lost_agent_lock", "active"):
-            causes = find_recovery_causes(self._chain, event)
+            self._add_regained_lock(event)
+
+    def _add_regained_lock(self, event: ev.Event) -> None:
+        """Add the step for an LRM that has its lock again. That doesn't save a node whose watchdog has expired."""
+        causes = find_recovery_causes(self._chain, event)
+        watchdog = self._data.facts.get_fact(event.node, Component.WATCHDOG)
+        if self._data.is_simulation and watchdog.status is Status.EXPIRED:
+            self._chain.add("lock_regained_late", event, [event.node], causes=causes)
+        else:
             loss = find_recurring_fault(self._data, "lock_lost", causes)
             self._chain.add("lock_regained", event, [event.node], causes=causes, ends=loss)
 

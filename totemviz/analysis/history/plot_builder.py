@@ -252,7 +252,8 @@ class PlotBuilder:
             if cause.kind == "token_lost" and cause not in before_split:
                 rings = (ring.nodeids for ring in find_rings(data.facts.state, event.time_ns))
                 ring = next((ring for ring in rings if event.node in ring), (event.node,))
-                self._nodes_in_split.setdefault(cause, set()).update(ring)
+                running = (nodeid for nodeid in ring if data.facts.state.nodes[nodeid].corosync_alive)
+                self._nodes_in_split.setdefault(cause, set()).update(running)
                 cause.detail = f"for {data.format_nodes(self._nodes_in_split[cause])}"
 
     def _is_timeout_while_forming(self, event: ev.Event) -> bool:
