@@ -9,6 +9,7 @@ from statistics import median_low
 
 import msgspec
 
+from totemviz.api.membership_delays import MembershipDelays, measure_membership_delays
 from totemviz.api.outcome_text import format_outcome, summarize_outcome
 from totemviz.api.scenario_builder import READY_TIME
 from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
@@ -91,8 +92,13 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         restarted: The nodes on which corosync stopped at some time, and is running again at the end.
         rebooted: The nodes in `restarted` that also booted again after a shutdown, a power loss, or a reset.
         kept_quorum: The nodes that have had quorum without interruption since they first got it. An added node counts
-            only if it got quorum before any node lost it or left.
+            only if it got quorum before any node lost it or left. The nodes in `stale_quorum_s` don't count.
         without_quorum_s: The total time that a node was running without quorum, for each node that lost it.
+        stale_quorum_s: The total time that a node still reported quorum although its membership had too few votes, if
+            that was more than a second. corosync updates the status only when a membership change is complete.
+        stale_quorate: The nodes in `stale_quorum_s` whose status is still stale at the end.
+        blocked_writes_s: The longest time for which a membership change blocked the writes of a node that had quorum
+            before, if that exceeds `longest_token_wait_s` by more than a second.
         partitions: The members of each membership at the end. There are several if the cluster is split.
         forming: The nodes that are still forming a membership or counting its votes at the end. Until they finish,
             their partition and their quorum are provisional.
@@ -114,7 +120,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         guests_stopped: The guests in `guests_down` that HA keeps stopped on request.
         writes: How long writes to /etc/pve took, or None if there were none.
         longest_token_wait_s: The longest time that a node waited for the token. Below the token timeout, this is
-            usually an idle pause. Above it, the node couldn't write for that long.
+            usually an idle pause. Above it, the node couldn't write for at least that long.
         token_timeout_s: The token timeout at the end. If it differs between the nodes, this is the shortest one.
         token_timeouts_s: The token timeout of each node that runs corosync at the end.
         guarantees: The status of each guarantee at the end, as from `Recording.guarantees`.
@@ -131,6 +137,9 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     rebooted: tuple[str, ...]
     kept_quorum: tuple[str, ...]
     without_quorum_s: dict[str, float]
+    stale_quorum_s: dict[str, float]
+    stale_quorate: tuple[str, ...]
+    blocked_writes_s: dict[str, float]
     partitions: tuple[tuple[str, ...], ...]
     forming: tuple[str, ...]
     quorate: tuple[str, ...]
@@ -220,6 +229,9 @@ def build_outcome(session: Simulation) -> Outcome:
         name: state.get_timeout_ms(nodes[name].info.nodeid, "token") / 1000
         for name in select(lambda node: node.corosync_alive)
     }
+    delays = measure_membership_delays(session, quorum_changes, start_ns)
+    stale_s = _select_longer_s(delays, attrgetter("stale_quorum_ns"), SECOND)
+    token_wait_ns = history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns)
     return Outcome(
         duration_s=now_ns / SECOND,
         letters={name: node.info.letter or name for name, node in nodes.items()},
@@ -229,8 +241,11 @@ def build_outcome(session: Simulation) -> Outcome:
         left=tuple(name for name in list_affected("left") if name not in removed),
         restarted=restarted,
         rebooted=tuple(name for name in restarted if nodes[name].booted_ns >= 0),
-        kept_quorum=kept_quorum,
+        kept_quorum=select(lambda node: node.info.name in kept_quorum and node.info.name not in stale_s),
         without_quorum_s={name: outage_ns / SECOND for name, outage_ns in outages_ns.items() if outage_ns},
+        stale_quorum_s=stale_s,
+        stale_quorate=select(lambda node: node.info.name in stale_s and delays[node.info.name].is_quorum_stale),
+        blocked_writes_s=_select_longer_s(delays, attrgetter("longest_change_ns"), token_wait_ns + SECOND),
         partitions=tuple(
             tuple(name for name in current if nodes[name].members == members)
             for members in dict.fromkeys(nodes[name].members for name in current if nodes[name].members)
@@ -256,7 +271,7 @@ def build_outcome(session: Simulation) -> Outcome:
             name for name, guest in down.items() if guest.state in STOPPED_STATES or guest.down_since_ns < 0
         ),
         writes=_measure_writes(measured, start_ns, now_ns),
-        longest_token_wait_s=history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns) / SECOND,
+        longest_token_wait_s=token_wait_ns / SECOND,
         token_timeout_s=min(timeouts_s.values(), default=history.data.get_timeout_ns("token", now_ns) / SECOND),
         token_timeouts_s=timeouts_s,
         guarantees=list_guarantees(session),
@@ -266,6 +281,13 @@ def build_outcome(session: Simulation) -> Outcome:
 
 _UNUSABLE_STATUSES = BLOCKED_STATUSES | {Status.FAILED, Status.KILLED, Status.CRASHED, Status.EXITED, Status.STOPPED}
 _MEASURED_TYPES = frozenset({ev.WriteStarted, ev.WriteFinished, ev.WatchdogChanged, ev.NodeFenced, ev.NodePoweredOff})
+
+
+def _select_longer_s(
+    delays: dict[str, MembershipDelays], get_time_ns: Callable[[MembershipDelays], int], limit_ns: int
+) -> dict[str, float]:
+    """Return one of the times in seconds, for each node on which it exceeds `limit_ns`."""
+    return {name: get_time_ns(each) / SECOND for name, each in delays.items() if get_time_ns(each) > limit_ns}
 
 
 def _get_status(node: NodeSnapshot, component: Component, session: Simulation) -> Status:

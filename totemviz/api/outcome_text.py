@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from totemviz.analysis.history.incident_steps import FULLY_COUNTED_KINDS
+from totemviz.analysis.history.incident_steps import FULLY_COUNTED_KINDS, VISIBLE_SPREAD_NS
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_sentence
 from totemviz.units import SECOND
@@ -101,6 +101,11 @@ def summarize_outcome(outcome: Outcome) -> str:
     if outcome.hanging:
         clauses.append(f"corosync on {name_nodes(outcome.hanging, outcome)} hangs")
     clauses += _describe_quorum(outcome)
+    clauses += _describe_stale_quorum(outcome)
+    if long_s := {
+        name: each for name, each in outcome.blocked_writes_s.items() if each > 2 * outcome.longest_token_wait_s
+    }:
+        clauses.append(_describe_blocked_writes(long_s, outcome))
     if outcome.forming:
         clauses.append("a new membership was still forming when the run ended")
     if outcome.without_pmxcfs:
@@ -125,7 +130,8 @@ def join_clauses(clauses: Iterable[str]) -> str:
 
 def _describe_quorum(outcome: Outcome) -> list[str]:
     """Return the clauses about quorum and the membership. They leave out what being fenced or offline implies."""
-    quorate, inquorate, lost = outcome.quorate, outcome.inquorate, outcome.without_quorum_s
+    quorate = [name for name in outcome.quorate if name not in outcome.stale_quorate]
+    inquorate, lost = outcome.inquorate, outcome.without_quorum_s
     if not quorate:
         return (
             []
@@ -148,10 +154,21 @@ def _describe_quorum(outcome: Outcome) -> list[str]:
     # If all nodes stop at the same time, none is left to remove the others.
     clauses[:0] = _describe_restarts({*outcome.restarted}.difference(outcome.fenced, departed), outcome)
     if not (clauses or outcome.fenced or outcome.offline or outcome.without_corosync or outcome.hanging):
-        return ["no node lost quorum"]
+        return [] if outcome.stale_quorum_s else ["no node lost quorum"]
     if kept := [name for name in outcome.kept_quorum if name not in (*lost, *outcome.removed, *outcome.hanging)]:
         clauses.append(f"{name_nodes(kept, outcome)} kept quorum{with_vote}")
     return clauses
+
+
+def _describe_stale_quorum(outcome: Outcome) -> Iterator[str]:
+    """Yield a clause for the nodes that had too few votes, but never reported a loss of quorum."""
+    if stale_s := {name: each for name, each in outcome.stale_quorum_s.items() if name not in outcome.without_quorum_s}:
+        yield f"{name_nodes(stale_s, outcome)} had too few votes for {format_time_range(stale_s.values())}"
+
+
+def _describe_blocked_writes(times_s: dict[str, float], outcome: Outcome) -> str:
+    names, time = name_nodes(times_s, outcome), format_time_range(times_s.values())
+    return f"a membership change blocked writes on {names} for {time}"
 
 
 def _describe_restarts(restarted: Collection[str], outcome: Outcome) -> Iterator[str]:
@@ -217,7 +234,7 @@ def format_outcome(outcome: Outcome) -> Iterator[str]:
 def _describe_step(step: ChainStep) -> str:
     if step.count > 1:
         return f"{step.text} ({step.count} times)" if step.kind in FULLY_COUNTED_KINDS else f"{step.text} (repeated)"
-    if step.spread_s >= 1:  # The time of the step applies only to the first node.
+    if step.spread_s >= VISIBLE_SPREAD_NS / SECOND:  # The time of the step applies only to the first node.
         return f"{step.text} (the last one at {step.time_s + step.spread_s:.1f} s)"
     return step.text
 
@@ -229,27 +246,38 @@ def format_facts(facts: Iterable[tuple[str, str]]) -> Iterator[str]:
 
 def _iter_facts(outcome: Outcome) -> Iterator[tuple[str, str]]:
     """Yield (topic, sentences) for each topic about which there is something to say."""
-    lost, down = outcome.without_quorum_s, {guest: time_s for guest, time_s in outcome.downtime_s.items() if time_s}
+    down = {guest: time_s for guest, time_s in outcome.downtime_s.items() if time_s}
     if watchdogs := _describe_watchdogs(outcome):
         yield "Watchdogs", watchdogs
-    if lost:
-        parts = [f"{name_nodes(names, outcome)} had no quorum for {time}" for time, names in _group_by_time(lost)]
-        sentences = [format_sentence(join_clauses(parts), outcome.letters)]
-        if inquorate := [name for name in outcome.inquorate if name in lost]:
-            verb = pluralize(inquorate, "has", "have")
-            sentences.append(f"At the end, {name_nodes(inquorate, outcome)} still {verb} no quorum.")
-        yield "Quorum", " ".join(sentences)
+    if quorum := " ".join(_describe_quorum_losses(outcome)):
+        yield "Quorum", quorum
     if votes := _describe_qdevice(outcome):
         yield "QDevice", votes
     if down:
         yield "Guests", _list_downtimes(down, outcome.guests_down)
-    if outcome.writes is not None:
-        yield "Writes", _describe_writes(outcome.writes)
+    writes = [] if outcome.writes is None else [_describe_writes(outcome.writes)]
+    if outcome.blocked_writes_s:
+        writes.insert(0, format_sentence(_describe_blocked_writes(outcome.blocked_writes_s, outcome), outcome.letters))
+    if writes:
+        yield "Writes", " ".join(writes)
     if outcome.longest_token_wait_s:
         yield "Token", _describe_token(outcome)
     if not outcome.has_ha and outcome.chain:
         yield "HA", "No guest is HA-managed, so no node can be fenced."
     yield "Guarantees", _describe_guarantees(outcome.guarantees)
+
+
+def _describe_quorum_losses(outcome: Outcome) -> Iterator[str]:
+    """Yield the sentences about the nodes that had no quorum, or too few votes for the quorum that they reported."""
+    if lost := outcome.without_quorum_s:
+        parts = [f"{name_nodes(names, outcome)} had no quorum for {time}" for time, names in _group_by_time(lost)]
+        yield format_sentence(join_clauses(parts), outcome.letters)
+    if inquorate := [name for name in outcome.inquorate if name in lost]:
+        yield f"At the end, {name_nodes(inquorate, outcome)} still {pluralize(inquorate, 'has', 'have')} no quorum."
+    if stale_s := outcome.stale_quorum_s:
+        names, time = name_nodes(stale_s, outcome), format_time_range(stale_s.values())
+        reason = "because a membership change wasn't complete"
+        yield f"For {time}, {names} had too few votes but still reported quorum, {reason}."
 
 
 def _group_by_time(times_s: dict[str, float]) -> list[tuple[str, list[str]]]:
@@ -327,7 +355,8 @@ def _describe_token(outcome: Outcome) -> str:
         timeout = ", and ".join(parts)
     if outcome.longest_token_wait_s < max(names, default=outcome.token_timeout_s):
         return f"The longest wait for the token, including idle pauses, was {wait}. The token timeout is {timeout}."
-    return f"A node waited up to {wait} for the token, and couldn't write meanwhile. The token timeout is {timeout}."
+    effect = "" if outcome.blocked_writes_s else ", and couldn't write meanwhile"  # The longer time is what matters.
+    return f"A node waited up to {wait} for the token{effect}. The token timeout is {timeout}."
 
 
 def _describe_guarantees(guarantees: dict[str, str]) -> str:

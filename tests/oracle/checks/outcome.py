@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from itertools import pairwise
 
 from tests.oracle.actual import Actual
 from tests.oracle.checks.lanes import was_removed_since_last_count
+from tests.oracle.checks.ring_sentences import count_votes
 from tests.oracle.checks.state import compare
 from tests.oracle.sample import Sample, sometimes
 from totemviz.api.outcome import Outcome, build_outcome
 from totemviz.api.outcome_text import count_quorate_partitions
+from totemviz.corosync.effects import SyncCompleted
 from totemviz.state.forecasts import Outcome as ForecastOutcome
 from totemviz.state.forecasts import list_forecasts
 from totemviz.totem.states import OPERATIONAL
@@ -22,6 +25,7 @@ def check_outcome(sample: Sample) -> Iterator[str]:
     outcome = build_outcome(sample.session)
     yield from _compare_nodes(sample, outcome)
     yield from _compare_partitions(sample, outcome)
+    yield from _compare_delays(sample, outcome)
     running = (node for node in sample.actual.values() if node.ring is not None)
     timeouts_s = {node.host.info.name: node.ring.config.token_ms / 1000 for node in running}
     if outcome.token_timeouts_s != timeouts_s:
@@ -62,6 +66,7 @@ def _compare_nodes(sample: Sample, outcome: Outcome) -> Iterator[str]:
         ),
         "rebooted": (lambda node: node.nodeid in booted and node.host.info.name in outcome.restarted, None),
         "kept_quorum": (lambda _: False, lambda node: True in node.quorum_verdicts and node.nodeid not in fenced),
+        "stale_quorate": (lambda _: False, lambda node: _has_stale_quorum(sample, node)),
         "pending_resets_s": (lambda node: node.must_warn_of_reset or node.nodeid in warned, None),
     }
     for field, (must, may) in rules.items():
@@ -83,6 +88,24 @@ def _compare_partitions(sample: Sample, outcome: Outcome) -> Iterator[str]:
     count = count_quorate_partitions(outcome)
     if (count > 1) != is_split and not any(0 < node.measure_block_ns("corosync") <= SECOND for node in nodes.values()):
         yield f"the number of quorate partitions is {count}, but these have quorum: {[*map(sorted, memberships)]}"
+
+
+def _compare_delays(sample: Sample, outcome: Outcome) -> Iterator[str]:
+    """Check that no node completed a synchronization or a write while its writes are said to have been blocked."""
+    ends = sample.list_events(SyncCompleted, ev.WriteFinished)
+    ends = [each for each in ends if isinstance(each.body, SyncCompleted) or each.body.result == 0]
+    for nodeid, node in sample.actual.items():
+        times_ns = [0, *(event.time_ns for event in ends if event.node == nodeid), sample.world.now_ns]
+        longest_s = max(end_ns - start_ns for start_ns, end_ns in pairwise(times_ns)) / SECOND
+        if outcome.blocked_writes_s.get(node.host.info.name, 0) > longest_s:
+            yield f"the outcome says that node {nodeid} couldn't write for longer than {longest_s} s"
+
+
+def _has_stale_quorum(sample: Sample, node: Actual) -> bool:
+    """Return whether a node reports quorum, although the nodes of its membership have too few votes."""
+    if node.ring is None or True not in node.quorum_verdicts:
+        return False
+    return count_votes(sample, [sample.actual[peer] for peer in node.ring.members]) < node.host.daemon.votequorum.quorum
 
 
 def _is_settled(node: Actual) -> bool:
