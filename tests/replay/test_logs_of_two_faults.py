@@ -4,14 +4,14 @@ import pytest
 
 from tests.replay.exported_runs import ExportedRun, export_run
 from tests.replay.read_back_causes import find_false_claims
-from tests.replay.test_log_claims import QUORATE_PAIR, SYNCED, diagnose, read_history, replay
+from tests.replay.test_log_claims import ISOLATION, QUORATE_PAIR, SYNCED, diagnose, read_history, replay
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
 from totemviz.analysis.history.lane_wording import describe_change
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.narration.headline import select_statements
-from totemviz.narration.statements import watchdog
+from totemviz.narration.statements import quorum, watchdog
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component
 from totemviz.units import SECOND
@@ -222,3 +222,22 @@ def test_headline_does_not_say_that_a_logged_loss_of_a_lock_lasts() -> None:
     shown = {type(statement) for statement in select_statements(state)}
     assert watchdog.WatchdogsAtRisk not in shown
     assert watchdog.LockLossLogged in shown
+
+
+def list_statement_types(*lines: str) -> list[set[type]]:
+    """Return the kinds of statements that the headline has after each event."""
+    state, shown = ClusterState(), []
+    for event in replay(*lines):
+        state.apply(event)
+        shown.append({type(statement) for statement in select_statements(state)})
+    return shown
+
+
+@pytest.mark.parametrize(("members", "is_isolated"), [("1/9, 2/20, 3/30", False), ("2/20, 3/30", True)])
+def test_lack_of_quorum_ends_when_another_log_lists_the_node_again(members: str, is_isolated: bool) -> None:
+    shown = list_statement_types(
+        *ISOLATION,
+        f"00:10 pve2 pmxcfs[20]: [dcdb] notice: members: {members}",
+        "00:11 pve2 pmxcfs[20]: [dcdb] notice: all data is up to date",
+    )
+    assert (quorum.NodesWithoutQuorum in shown[-1]) == is_isolated

@@ -5,7 +5,7 @@ On its own, such a line doesn't show whether the node, its network, corosync, or
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -46,6 +46,14 @@ def find_group_departures(history: LogHistory) -> list[GroupDeparture]:
             departures.append(departure)
         latest_ns[departure.node] = departure.entry.time_ns
     return departures
+
+
+def iter_wider_groups(history: LogHistory, node: int, membership: Collection[int]) -> Iterator[LogEntry]:
+    """Yield the lines that list a node in one group with a node from outside its `membership`."""
+    for host in history.hosts:
+        for entry, members in _iter_member_lists(host):
+            if node in members and not members <= {*membership}:
+                yield entry
 
 
 class GroupAbsence(NamedTuple):

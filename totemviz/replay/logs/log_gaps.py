@@ -2,7 +2,8 @@
 
 A healthy node logs nothing for days, so a pause alone proves nothing. Lines are missing if a state outlasts its
 deadline, if a membership change doesn't start from the previous membership, or if corosync starts twice in a row.
-They are also missing if pmxcfs on another node stops listing a node, and no log shows what happened to that node.
+They are also missing if pmxcfs on another node stops listing a node, and no log shows what happened to that node,
+or if it lists a node again whose own log ends in another partition.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, RESET_AFTER_EXPIRY_S
 from totemviz.logcatalog.matcher import COROSYNC
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
-from totemviz.replay.logs.group_departures import find_group_departures, stays_in_status_group
+from totemviz.replay.logs.group_departures import find_group_departures, iter_wider_groups, stays_in_status_group
 from totemviz.replay.logs.timestamps import SAME_MOMENT_S
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
@@ -62,6 +63,22 @@ def find_unlogged_departures(events: LogEvents, timeouts_ms: dict[str, int]) -> 
         if changes and isinstance(max(changes, key=lambda draft: draft.order).body, _SIGNS_OF_LIFE):
             time_ns = min(left_ns, max(left_ns - delay_ns, max(draft.time_ns for draft in own) + SECOND))
             yield DraftEvent(time_ns, len(events.drafts), node, ev.LogInterrupted(), inferred=True)
+
+
+def find_unlogged_returns(events: LogEvents) -> Iterator[DraftEvent]:
+    """Yield a `LogInterrupted` event for each node that pmxcfs lists with nodes that its last membership lacks."""
+    drafts = sorted(events.drafts, key=lambda draft: draft.order)
+    rings = [(draft, draft.body.members) for draft in drafts if isinstance(draft.body, MembershipInstalled)]
+    for node, (last, members) in {draft.node: (draft, members) for draft, members in rings}.items():
+        since_ns = last.time_ns + SAME_MOMENT_S * SECOND
+        lines = () if last.inferred else iter_wider_groups(events.history, node, members)
+        places = [place for place in map(events.locate, lines) if place[0] > since_ns]
+        if places:
+            time_ns, position = min(places)
+            until_ns = time_ns + SAME_MOMENT_S * SECOND
+            # A membership in another node's log already replaces the outdated one.
+            if not any(node in others and since_ns < ring.time_ns <= until_ns for ring, others in rings):
+                yield DraftEvent(time_ns, position, node, ev.LogInterrupted(), inferred=True)
 
 
 def _iter_missed_deadlines(own: list[DraftEvent], last: DraftEvent, max_forming_ns: int) -> Iterator[int]:

@@ -22,7 +22,7 @@ from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents, to_ring_id
 from totemviz.replay.logs.line_reader import LogError
-from totemviz.replay.logs.log_gaps import find_log_gaps, find_unlogged_departures
+from totemviz.replay.logs.log_gaps import find_log_gaps, find_unlogged_departures, find_unlogged_returns
 from totemviz.replay.logs.merge_files import explain_why_logs_are_unusable
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.node_ids_and_timeouts import (
@@ -77,7 +77,7 @@ def build_log_timeline(events: LogEvents) -> Timeline:
     if events.has_times:
         mark_continued_waits(drafts, started.timeouts_ms)
         drafts += (*find_log_gaps(drafts, started.timeouts_ms), *find_unexplained_waits(drafts, started.timeouts_ms))
-        drafts += find_unlogged_departures(events, started.timeouts_ms)
+        drafts += (*find_unlogged_departures(events, started.timeouts_ms), *find_unlogged_returns(events))
     for draft in _add_implied_membership(sorted(drafts, key=attrgetter("order"))):
         writer.write(draft)
     return writer.timeline
