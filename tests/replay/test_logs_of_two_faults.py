@@ -11,7 +11,7 @@ from totemviz.analysis.history.lane_wording import describe_change
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.narration.headline import select_statements
-from totemviz.narration.statements import quorum, watchdog
+from totemviz.narration.statements import quorum, ring, watchdog
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component
 from totemviz.units import SECOND
@@ -241,3 +241,17 @@ def test_lack_of_quorum_ends_when_another_log_lists_the_node_again(members: str,
         "00:11 pve2 pmxcfs[20]: [dcdb] notice: all data is up to date",
     )
     assert (quorum.NodesWithoutQuorum in shown[-1]) == is_isolated
+
+
+@pytest.mark.parametrize(("sync_time", "is_stalled"), [("00:23", False), ("02:00", True)])
+def test_synchronization_is_not_stalled_if_pmxcfs_gets_messages(sync_time: str, is_stalled: bool) -> None:
+    lines = (
+        *QUORATE_PAIR,
+        f"00:20 {COROSYNC} [QUORUM] Sync members[3]: 1 2 3",
+        f"00:20 {COROSYNC} [TOTEM ] A new membership (1.d) was formed. Members joined: 3",
+        f"00:30 {COROSYNC} [KNET  ] rx: host: 4 link: 0 is up",
+        f"02:00 {COROSYNC} [TOTEM ] A new membership (1.11) was formed. Members joined: 4",
+        f"{sync_time} pve1 pmxcfs[9]: [dcdb] notice: all data is up to date",
+    )
+    shown = list_statement_types(*sorted(lines, key=lambda line: line[:5]))
+    assert any(ring.SyncStalled in each for each in shown) == is_stalled

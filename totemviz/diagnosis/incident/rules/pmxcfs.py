@@ -47,6 +47,8 @@ def detect_incomplete_sync(history: LogHistory, host: HostLog) -> Iterator[Findi
             yield make_finding([host.name], lines, "late", duration=(lines[-1].time_ns - ring.time_ns) / MS)
         if lines or ring.completed or between:  # The log might omit the rings that came in between.
             continue
+        if _has_exchanged_states(host, ring, following):
+            continue
         duration_s = (end_ns - ring.time_ns) / SECOND
         wait = host.select(*catalog.RETRY, *catalog.CPG_SEND_FAILED).find_first_since(ring.time_ns + 1)
         waits = [wait] if wait is not None and wait.time_ns <= end_ns else []
@@ -55,6 +57,13 @@ def detect_incomplete_sync(history: LogHistory, host: HostLog) -> Iterator[Findi
         is_cut_short = is_cut_short and not _is_excerpt_cut_at(history, ring)
         if (waits and duration_s > SAME_MOMENT_S) or (is_cut_short and SETTLING_S < duration_s < DAY_S):
             yield make_finding([host.name], [*ring.entries, *waits], duration=duration_s * 1000)
+
+
+def _has_exchanged_states(host: HostLog, ring: RingChange, following: RingChange | None) -> bool:
+    """Return whether pmxcfs got cluster messages in a membership, which proves that corosync finished synchronizing."""
+    synced = host.select(*catalog.DATA_SYNCED).find_first_since(ring.time_ns + 1)
+    until_ns = inf if following is None else following.time_ns - SAME_MOMENT_S * SECOND
+    return synced is not None and synced.time_ns < until_ns
 
 
 def _is_excerpt_cut_at(history: LogHistory, ring: RingChange) -> bool:
