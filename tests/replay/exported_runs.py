@@ -19,12 +19,13 @@ from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.effects import DaemonExited
 from totemviz.export.logfiles import LogLine, format_log_line, iter_log_lines
+from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.session.input_loading import InputOpener, Inputs
 from totemviz.sim.world import World
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import SLOW_EVENTS
 from totemviz.state.facts import Component, Status
-from totemviz.totem.effects import MembershipInstalled, StateEntered
+from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -299,6 +300,10 @@ def _name_moments(event: ev.Event) -> Iterable[tuple[int | str, str]]:
                 yield event.node, "loses peers"
         case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
             yield event.node, "times out"
+        case DfsmModeChanged(machine="dcdb", mode="UPDATE"):
+            yield event.node, "awaits updates"
+        case Log(subsystem="dcdb", text="start sending inode updates"):
+            yield event.node, "leads"
         case ev.QdeviceVoted(votes=0):
             yield event.node, "loses the QDevice"
         case ev.ProcessStarted(process="corosync"):

@@ -143,10 +143,11 @@ def _check_finding(run: ExportedRun, inputs: Inputs, finding: Finding) -> Iterat
     if "might_be_reachable" in finding.values:  # The nodes only "split off."
         claim = "is removed, loses peers", 0, 2 * DETECTION_S
     time_s = _to_run_time_s(run, finding.began_ns)
+    since_s = _to_run_time_s(run, finding.time_ns) if finding.might_be_earlier else time_s  # From the previous line.
     for node in (int(node.removeprefix("pve")) for node in finding.nodes):
         ends = run.nodes if finding.kind == "links_interrupted" else (node,)  # It names both ends of each link.
         ends = (*ends, int(finding.writer.removeprefix("pve"))) if finding.kind in _LINK_KINDS else ends
-        if not any(_is_true(run, claim, end, time_s, time_s) for end in ends):
+        if not any(_is_true(run, claim, end, since_s, time_s) for end in ends):
             yield f"finding {name}: node {node} at {time_s:.0f} s"
 
 

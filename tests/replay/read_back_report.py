@@ -34,10 +34,12 @@ from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.guest_outages import find_guest_outages
 
 _DAY_S = 86_400
+_BOOTED_S = 15
+"""The first start of the cluster doesn't count as something that has happened "by" a later time."""
 _NODE_LIST = r"(?:pve|[Nn]odes? )\d+(?:(?:, | and )(?:pve|nodes? )?\d+(?: more)?)*"
 _CLOCK = r"(?:about )?(\d\d):(\d\d):(\d\d)(?:\.\d)?"
 _DURATION = r"(?:(\d+) min)? ?(?:([\d.]+) s)?"
-_OPENING = re.compile(rf"(?:Earlier, |Separately, |In addition, )?((?:[Aa]t|After|Between) [^,]*{_CLOCK}, )?(.*)")
+_OPENING = re.compile(rf"(?:Earlier, |Separately, |In addition, )?((?:[Aa]t|After|Between|[Bb]y) [^,]*{_CLOCK}, )?(.*)")
 _LOSES_PEERS = "loses peers, is removed"
 _NO_LINK = f"{SILENT}, {STOPPED}, starts"
 _DISTURBED = f"{NOT_WRITABLE}, {_LOSES_PEERS}, times out, token_timeout"
@@ -134,7 +136,7 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
         match = _OPENING.fullmatch(sentence.removesuffix("."))
         assert match is not None
         if times_s := _parse_times_s(run, match[1] or ""):
-            period_s = (times_s[0], times_s[-1])
+            period_s = (_BOOTED_S if match[1].lower().startswith("by") else times_s[0], times_s[-1])
         clauses = re.split(r", and (?!(?:pve|node )\d+ later)(?=pve|node|corosync|vm:|HA re)", match[5])
         clauses = [_sharpen_downtime(diagnosis, clause) for clause in clauses]
         early_s = 0 if times_s else REACTION_S  # Events that are this close share one time.
@@ -201,7 +203,9 @@ def _parse_nodes(text: str) -> list[int]:
 
 def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:
     """Return whether a clause is true of a period, or None if no check covers it."""
-    if recovery := re.fullmatch(r"(?:Both|All (\d+) known) nodes were in the membership again at .*", clause):
+    if recovery := re.fullmatch(
+        r"(?:Both|Both known|All (\d+) known) nodes were in the membership again at .*", clause
+    ):
         (time_s,) = _parse_times_s(run, clause)
         has_joined = any(run.holds(node, "joins", time_s - DETECTION_S, time_s + TOLERANCE_S) for node in run.nodes)
         return has_joined and int(recovery[1] or 2) <= len(run.nodes)
@@ -216,6 +220,10 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         (time_s,) = _parse_times_s(run, clause)
         starts_s = (start_s for node in run.nodes for start_s, _ in run.periods.get((node, "pmxcfs running"), ()))
         return any(abs(start_s - time_s) <= DETECTION_S for start_s in starts_s)
+    if sent := re.fullmatch(
+        rf"the leader(?:, ({_NODE_LIST}),)? sent ({_NODE_LIST}) the changes .* missed", clause, re.I
+    ):
+        return _has_sent_changes(run, _parse_nodes(sent[1] or ""), _parse_nodes(sent[2]), since_s, until_s)
     if regained := re.fullmatch(rf"({_NODE_LIST}) (rejoined and )?regained quorum", clause):
         for node in _parse_nodes(regained[1]):
             if not any(
@@ -237,6 +245,13 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
                 holds = quantifier(run.holds(node, conditions, *period_s) for node in nodes)
                 return holds if conditions else bool(run.options.qdevice)
     return None
+
+
+def _has_sent_changes(run: ExportedRun, leaders: list[int], nodes: list[int], since_s: float, until_s: float) -> bool:
+    """Return whether some nodes were waiting for updates in a period, while the leader, if one is named, sent them."""
+    period_s = since_s - TOLERANCE_S, until_s + TOLERANCE_S
+    has_led = all(run.holds(node, "leads", *period_s) for node in leaders)
+    return has_led and all(run.holds(node, "awaits updates", *period_s) for node in nodes)
 
 
 def _is_true_of_guests(run: ExportedRun, clause: str, guests: list[str]) -> bool | None:

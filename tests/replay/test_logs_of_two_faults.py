@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.diagnosis.incident.test_claims import render
 from tests.replay.exported_runs import ExportedRun, export_run
 from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_log_claims import ISOLATION, QUORATE_PAIR, SYNCED, diagnose, read_history, replay
@@ -255,3 +256,16 @@ def test_synchronization_is_not_stalled_if_pmxcfs_gets_messages(sync_time: str, 
     )
     shown = list_statement_types(*sorted(lines, key=lambda line: line[:5]))
     assert any(ring.SyncStalled in each for each in shown) == is_stalled
+
+
+@pytest.mark.parametrize("is_start_logged", [False, True])
+def test_restart_has_only_a_latest_time_if_the_log_omits_the_start(is_start_logged: bool) -> None:
+    first = "[MAIN  ] Corosync Cluster Engine 3.1.7 starting up" if is_start_logged else "[QUORUM] Members[2]: 1 2"
+    diagnosis = diagnose(
+        *QUORATE_PAIR,
+        "00:00 pve1 pmxcfs[9]: [dcdb] notice: members: 1/9, 2/20",
+        f"05:00 pve1 corosync[6]: {first}",
+        "05:00 pve1 pmxcfs[8]: [dcdb] notice: members: 1/8, 2/20",
+    )
+    assert ("By 10:05:00, corosync and pmxcfs" in summarize_incident(diagnosis)) != is_start_logged
+    assert ("by 10:05:00 corosync started" in render(diagnosis)) != is_start_logged

@@ -117,6 +117,11 @@ class Finding(msgspec.Struct, eq=False, dict=True):
         """Whether no line states `began_ns`."""
         return abs(self.earlier_ms) >= 1 and "is_time_logged" not in self.values
 
+    @property
+    def might_be_earlier(self) -> bool:
+        """Whether `began_ns` is only the latest possible time, because the log omits the event itself."""
+        return "might_be_earlier" in self.values
+
     @cached_property
     def is_current(self) -> bool:
         """Whether the finding comes from command output, and so describes the cluster's latest state."""

@@ -198,7 +198,7 @@ def _finding_to_json(diagnosis: Diagnosis, finding: Finding) -> dict[str, object
         at = format_iso_time(time_ns, entry.utc_offset_ns)
     nodes = sort_nodes(diagnosis.history.resolve_names(finding.nodes))
     text = render_finding(get_finding_templates(finding).template, finding, diagnosis.history)
-    estimate = {"is_time_estimated": True} if at and finding.is_time_estimated else {}
+    estimate = {"is_time_estimated": True} if at and (finding.is_time_estimated or finding.might_be_earlier) else {}
     return {**make_json_finding(finding.kind, nodes, at, text), **estimate}
 
 
@@ -374,7 +374,7 @@ def _build_evidence_item(diagnosis: Diagnosis, group: list[Finding], dates: bool
         time = (
             f"{format_date(first) if dates else ''} {format_time(first, group[0].earlier_ms).partition('.')[0]}".strip()
         )
-        time = f"{mark_estimate(group[0].is_time_estimated)}{time}"
+        time = f"{'by ' if group[0].might_be_earlier else mark_estimate(group[0].is_time_estimated)}{time}"
     text = finish_sentence(
         diagnosis.history,
         render_finding(get_finding_templates(finding).template, finding, diagnosis.history, dates=dates),

@@ -375,8 +375,9 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
         merged, when = merge_findings(diagnosis, group), ""
         states_own_time = uses_variable(get_finding_templates(merged).summary, "since") and "since" in merged.values
         is_spread = first.time_ns != NO_TIME and last.began_ns - first.began_ns > SECOND
-        if not states_own_time and (is_spread or stated is None or not can_share_time(stated, first)):
-            when, stated = _format_time(first, dates), None if is_spread else first
+        is_vague = is_spread or first.might_be_earlier
+        if not states_own_time and (is_vague or stated is None or not can_share_time(stated, first)):
+            when, stated = _format_time(first, dates), None if is_vague else first
             if is_spread:
                 since, until = _format_time(first, dates, "").rstrip(", "), _format_time(last, dates, "")
                 is_one_period = first.kind in _LASTING_KINDS or can_share_time(first, last)
@@ -507,6 +508,8 @@ def _format_time(finding: Finding, dates: bool, at: str = "at ") -> str:
         at = "after "  # The node's last line can be hours older than its crash.
     date = f"{at and 'on '}{format_date(first)} " if dates and format_date(first) else ""
     time = format_time(first, finding.earlier_ms).partition(".")[0]
+    if at and finding.might_be_earlier:
+        return f"{date}by {time}, "
     return f"{date}{at}{mark_estimate(finding.is_time_estimated)}{time}, "
 
 

@@ -203,6 +203,12 @@ class HostLog(msgspec.Struct, dict=True):
             since_ns = start.time_ns
         return None
 
+    def is_start_omitted(self, first: LogEntry) -> bool:
+        """Return whether `first`, the earliest line of a new corosync process, shows the start only by its new PID."""
+        if first.process != COROSYNC or first.template in (*catalog.COROSYNC_STARTS, *catalog.COROSYNC_2_STARTS):
+            return False
+        return any(entry.process == COROSYNC and entry.pid != first.pid for entry in self.entries)
+
     def is_starting(self, time_ns: int, before_s: float = 60.0) -> bool:
         """Return whether the log shows a start of corosync or the node near a time.
 

@@ -154,6 +154,7 @@ def _detect_unplanned_restarts(history: LogHistory, host: HostLog) -> Iterator[F
             case,
             earlier_ms=-(exit_ms or (restart.time_ns - last.time_ns) / MS),
             is_dated_by_exit=bool(exit_ms) or None,
+            might_be_earlier=(not exit_ms and host.is_start_omitted(restart)) or None,
             has_booted=case == "all_new_processes" or None,
             last_line=last,
             restarted_at=restart,

@@ -49,7 +49,8 @@ def detect_node_restart(history: LogHistory, host: HostLog) -> Iterator[Finding]
         booted = any(entry.process == "kernel" for entry in lines)
         # Otherwise, the finding for the shutdown covers the restart.
         if booted or not host.stops.has_any_within(lines[0].time_ns, RESTART_S, 0):
-            yield make_finding([host.name], lines, "booted" if booted else "")
+            might_be_earlier = host.is_start_omitted(lines[0]) or None
+            yield make_finding([host.name], lines, "booted" if booted else "", might_be_earlier=might_be_earlier)
     recorded_boots = [
         end for end in history.find_unclean_reboots(host) if end.boot.channel == RECORD_CHANNEL and not end.is_certain
     ]
