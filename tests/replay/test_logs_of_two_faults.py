@@ -3,7 +3,7 @@
 import pytest
 
 from tests.diagnosis.incident.test_claims import render
-from tests.replay.exported_runs import ExportedRun, export_run
+from tests.replay.exported_runs import ExportedRun, choose_options, export_run
 from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_log_claims import ISOLATION, QUORATE_PAIR, SYNCED, diagnose, read_history, replay
 from tests.replay.test_shown_facts import draw_lanes
@@ -13,6 +13,7 @@ from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.narration.headline import select_statements
 from totemviz.narration.statements import quorum, ring, watchdog
+from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component
 from totemviz.units import SECOND
@@ -269,3 +270,23 @@ def test_restart_has_only_a_latest_time_if_the_log_omits_the_start(is_start_logg
     )
     assert ("By 10:05:00, corosync and pmxcfs" in summarize_incident(diagnosis)) != is_start_logged
     assert ("by 10:05:00 corosync started" in render(diagnosis)) != is_start_logged
+
+
+@pytest.mark.parametrize("has_resumed", [False, True])
+def test_end_of_an_excerpt_does_not_prove_when_its_guests_went_down(has_resumed: bool) -> None:
+    lines = (
+        "00:00 pve3 pmxcfs[30]: [dcdb] notice: members: 1/9, 2/20, 3/30",
+        "00:00 pve3 pve-ha-lrm[8]: service status vm:130 started",
+        f"00:33 {COROSYNC} [KNET  ] host: host: 3 has no active links",
+        *list_removal("00:37", "1.1d", "1 2", 3),
+        "02:40 pve1 pve-ha-crm[7]: recover service 'vm:130' from fenced node 'pve3' to node 'pve1'",
+        "05:00 pve3 corosync[6]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+    )
+    (outage,) = find_guest_outages(diagnose(*lines[: None if has_resumed else -1]).history)
+    assert outage.is_start_certain == has_resumed
+
+
+@pytest.mark.slow
+def test_sentence_about_changes_that_the_leader_sent_is_checked() -> None:
+    run = export_run(choose_options(7139))
+    assert find_false_claims(run.cut("last lines", (1, 3)), (1, 3)) == []

@@ -345,6 +345,8 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
     if missed_ns != NO_TIME and is_silent and not (was_isolated and boot_ns != NO_TIME):
         # Without corosync's lines, the time is estimated from the slow rounds of the HA master.
         is_dated = last is not None and is_failure_dated(history, name, missed_ns)
+        # If the log never resumes, it might be an excerpt from a node that was only isolated.
+        is_dated &= host.entries.find_first_since(missed_ns + SECOND) is not None
         return _DownTime(missed_ns, is_dated and not host.is_stopping(missed_ns))  # Guests can outlive corosync.
     if boot_ns != NO_TIME and last is not None:
         return _DownTime(last.time_ns, False)
