@@ -9,7 +9,6 @@ from statistics import median_low
 
 import msgspec
 
-from totemviz.api.membership_delays import MembershipDelays, measure_membership_delays
 from totemviz.api.outcome_text import format_outcome, summarize_outcome
 from totemviz.api.scenario_builder import READY_TIME
 from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
@@ -20,6 +19,7 @@ from totemviz.state.fact_log import NEVER_NS, FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import check_guarantees
+from totemviz.state.membership_delays import MembershipDelays, measure_membership_delays
 from totemviz.state.node import STOPPED_STATES, NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, has_removed
 from totemviz.state.stall_detection import find_process_stall
@@ -229,7 +229,7 @@ def build_outcome(session: Simulation) -> Outcome:
         name: state.get_timeout_ms(nodes[name].info.nodeid, "token") / 1000
         for name in select(lambda node: node.corosync_alive)
     }
-    delays = measure_membership_delays(session, quorum_changes, start_ns)
+    delays = measure_membership_delays(session.cursor.state, session.timeline, quorum_changes, start_ns, now_ns)
     stale_s = _select_longer_s(delays, attrgetter("stale_quorum_ns"), SECOND)
     token_wait_ns = history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns)
     return Outcome(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from totemviz.corosync.effects import QuorumChanged, SyncCompleted, VotesChanged
-from totemviz.session.simulation import Simulation
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import OFFLINE_STATUSES, Status
@@ -63,21 +62,21 @@ class MembershipDelays:
 
 
 def measure_membership_delays(
-    session: Simulation, quorum_changes: Iterable[FactChange], start_ns: int
+    state: ClusterState, events: Iterable[ev.Event], quorum_changes: Iterable[FactChange], start_ns: int, end_ns: int
 ) -> dict[str, MembershipDelays]:
     """Return the delays of each node by host name. `quorum_changes` are the changes of the nodes' quorum lanes.
 
-    A change that is complete by the virtual time `start_ns` is part of the startup, and doesn't count.
+    `state` is the cluster after all `events` of a run that ends at the virtual time `end_ns`. A change that is
+    complete by `start_ns` is part of the startup, and doesn't count.
     """
-    state = session.cursor.state
     delays = {nodeid: MembershipDelays(state, start_ns) for nodeid in sorted(state.nodes)}
     reports: list[tuple[int, int, object]] = [
-        (event.time_ns, event.node, event.body) for event in session.timeline if type(event.body) in _EVENT_TYPES
+        (event.time_ns, event.node, event.body) for event in events if type(event.body) in _EVENT_TYPES
     ]
     stops = (change for change in quorum_changes if change.fact.status in (Status.NO_COROSYNC, *OFFLINE_STATUSES))
     reports += [(change.time_ns, int(change.key.owner), None) for change in stops]
     for time_ns, nodeid, body in sorted(reports, key=lambda report: report[0]):
         delays[nodeid].add(time_ns, body)
     for each in delays.values():
-        each.advance(session.world.now_ns)
+        each.advance(end_ns)
     return {state.nodes[nodeid].info.name: each for nodeid, each in delays.items()}
