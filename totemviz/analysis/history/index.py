@@ -189,7 +189,7 @@ class History(IncrementalIndex):
 
         The last entry is the step that stands for the event. The immediate effect of an intervention is represented
         by the intervention's step. For any other event without a step, a temporary one is created, whose text is
-        `description` or its main clause.
+        `description` if that fits.
         """
         event, chain = self.timeline[event_id], self.data.chain
         step, action = chain.by_event.get(event_id), chain.find_causing_action(event)

@@ -6,7 +6,6 @@ rule here. The rules for memberships are in `membership_steps` and `departure_st
 
 from __future__ import annotations
 
-import re
 import textwrap
 from itertools import islice
 
@@ -60,11 +59,7 @@ from totemviz.units import SECOND
 SLOW_WRITE_NS = 2 * SECOND
 """A write that takes this long is a step. The default detail of `write_slow` repeats this number."""
 
-CARD_TEXT_WIDTH = 28
 MAX_CARD_TEXT_WIDTH = 44
-"""A card that is made from a sentence is wider than `CARD_TEXT_WIDTH` only if the main clause needs the room."""
-
-_SUBORDINATE_PART = re.compile(r",? because |, (?:so|which) | \([^()]*\)$")
 
 
 MAX_REBOOT_NS = 600 * SECOND
@@ -552,17 +547,15 @@ class StepBuilder:
 
 
 def split_description(text: str, fallback: tuple[str, str]) -> tuple[str, str]:
-    """Return two lines of similar length for the card of a text, or `fallback` if even its main clause is too long.
+    """Return two lines of similar length for the card of a text, or `fallback` if the text is too long.
 
-    A clause is never cut, because the time below the lines would seem to complete it.
+    A text is never cut, because the time below the lines would seem to complete it.
     """
-    main_clause = _SUBORDINATE_PART.split(text, maxsplit=1)[0]
-    for wording, max_width in ((text, CARD_TEXT_WIDTH), (main_clause, MAX_CARD_TEXT_WIDTH)):
-        for width in range(min(max_width, len(wording) // 2 + 6), max_width + 1):
-            lines = textwrap.wrap(wording, width, break_long_words=False, break_on_hyphens=False)
-            if len(lines) <= 2 and all(len(line) <= width for line in lines):
-                first, second, *_ = *lines, "", ""
-                return first, second
+    for width in range(min(MAX_CARD_TEXT_WIDTH, len(text) // 2 + 6), MAX_CARD_TEXT_WIDTH + 1):
+        lines = textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False)
+        if len(lines) <= 2 and all(len(line) <= width for line in lines):
+            first, second, *_ = *lines, "", ""
+            return first, second
     return fallback
 
 
