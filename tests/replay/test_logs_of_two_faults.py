@@ -290,3 +290,10 @@ def test_end_of_an_excerpt_does_not_prove_when_its_guests_went_down(has_resumed:
 def test_sentence_about_changes_that_the_leader_sent_is_checked() -> None:
     run = export_run(choose_options(7139))
     assert find_false_claims(run.cut("last lines", (1, 3)), (1, 3)) == []
+
+
+def test_daemon_that_cannot_open_an_expired_watchdog_is_not_a_separate_fault() -> None:
+    expiry = "00:11 pve2 watchdog-mux[4]: client (PID 5) watchdog expired - disable watchdog updates"
+    refusal = "00:14 pve2 pve-ha-crm[3]: ERROR: unable to open watchdog socket - Connection refused"
+    assert "couldn't open the watchdog" in render(diagnose(refusal))
+    assert "open" not in render(diagnose(expiry, refusal))

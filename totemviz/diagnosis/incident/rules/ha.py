@@ -70,9 +70,15 @@ def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
 def detect_unavailable_watchdog(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     """Detect that a daemon couldn't open the watchdog.
 
-    The rule yields one finding for each daemon, because the other daemons can keep running.
+    The rule yields one finding for each daemon, because the other daemons can keep running. Between an expiry and
+    the reset, watchdog-mux has exited on purpose, so the failure isn't a fault of its own.
     """
-    lines = host.select(*catalog.HA_WITHOUT_WATCHDOG)
+    expiries = host.select(*catalog.WATCHDOG_EXPIRED)
+    lines = [
+        line
+        for line in host.select(*catalog.HA_WITHOUT_WATCHDOG)
+        if line.time_ns == NO_TIME or not expiries.has_any_within(line.time_ns, WARNING_TO_RESET_S, 0)
+    ]
     for daemon in dict.fromkeys(line.process for line in lines):
         yield make_finding([host.name], [line for line in lines if line.process == daemon], daemon=daemon)
 
