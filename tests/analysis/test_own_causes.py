@@ -48,7 +48,7 @@ def test_all_members_become_quorate_together():
 
 def test_a_whole_partition_loses_its_token():
     faults = do.CutLinks(at=START, nodes=(2,)), do.CutPower(at=seconds(12), node=3)
-    assert "C loses power > token lost for A C D E" in list_arrows(simulate(16, *faults, cluster=FIVE_NODES))
+    assert "C loses power > token lost for A D E" in list_arrows(simulate(16, *faults, cluster=FIVE_NODES))
 
 
 @pytest.mark.parametrize(
