@@ -109,7 +109,7 @@ def test_predicted_exclusions_come_true() -> None:
         (30, (), "The watchdog on A is counting down, but the pause ends before the deadline."),
         (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A recovers within 33 s."),
         (54, (), "unless A recovers within 33 s."),
-        (70, (), "unless the pause ends early."),
+        (70, (), "unless the pause ends and HA resumes within 33 s."),
     ],
 )
 def test_scheduled_end_of_a_fault_is_not_presented_as_doubtful(

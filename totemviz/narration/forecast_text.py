@@ -81,7 +81,7 @@ def format_unless(
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
     if any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts) and not conditions[1:]:
         return recovery
-    if all(forecast.is_repair_late for forecast in forecasts):
+    if when == _IN_TIME and all(forecast.is_repair_late for forecast in forecasts):
         when = "early"
     elif when != _IN_TIME and condition in (Condition.QUORUM_RETURNS, Condition.MEMBERSHIP_FORMS):
         condition = Condition.LOCK_IS_RENEWED  # The deadline is for the renewal, which the LRM tries only every 5 s.

@@ -32,11 +32,18 @@ def restart(process: str, downtime_s: int) -> do.RestartService:
 @pytest.mark.parametrize(
     ("fault", "expected"),
     [
-        (pause("pmxcfs", 70), "unless the pause ends early. pmxcfs on C is paused for another 46 s"),
+        (
+            pause("pmxcfs", 70),
+            "unless the pause ends and HA resumes within 34 s. pmxcfs on C is paused for another 46 s",
+        ),
         (pause("pmxcfs", 40), "but the pause ends before the deadline."),
-        (do.StallDisk(at=at(6), node=3, duration=at(90)), "unless the disk responds early."),
+        (do.StallDisk(at=at(6), node=3, duration=at(90)), "unless the disk responds within 36 s."),
         (restart("corosync", 30), "the restart ends before the deadline. corosync on C is stopped for another 6 s"),
-        (restart("pmxcfs", 90), "unless pmxcfs is restarted early. pmxcfs on C is stopped for another 66 s"),
+        (
+            restart("pmxcfs", 90),
+            "unless pmxcfs is restarted and HA resumes within 34 s. pmxcfs on C is stopped for another 66 s",
+        ),
+        (pause("pve-ha-lrm", 95), "unless the pause ends and HA resumes within 34 s."),
     ],
 )
 def test_warning_considers_the_scheduled_end_of_a_fault(fault: Any, expected: str) -> None:
