@@ -239,6 +239,16 @@ def test_node_that_returns_waits_for_its_own_lock(failed: Cluster) -> None:
     assert find_wait(failed) == GuestWait(RecoveryObstacle.LRM_ROUND, C)
 
 
+@pytest.mark.parametrize(("nodeid", "obstacle"), [(C, "start_failed"), (A, "lrm_round")])
+def test_another_start_is_not_promised_on_the_node_where_one_failed(
+    failed: Cluster, nodeid: int, obstacle: str
+) -> None:
+    restart_c(failed)
+    failed.add(C, ev.HaLockChanged("held"))
+    failed.add(nodeid, ev.GuestStartFailed("vm:130"))
+    assert find_wait(failed) == GuestWait(RecoveryObstacle(obstacle), C)
+
+
 @pytest.mark.parametrize(
     ("body", "obstacle"),
     [

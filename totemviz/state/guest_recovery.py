@@ -62,6 +62,7 @@ class RecoveryObstacle(StrEnum):
         MASTER_STALLED: The HA master is blocked, although pmxcfs works.
         MIGRATING: The guest is being moved.
         LRM_ROUND: The LRM on the guest's node holds its lock, and can start the guest.
+        START_FAILED: That LRM holds its lock, but its last start of the guest failed, so it might have given up.
         UNNOTICED: The guest's node isn't a member, but the HA master still lists it as one.
         FENCE_DELAY: The HA master has noticed that the node is missing, but hasn't begun to fence it.
         NODE_LOCK: The HA master has begun to fence the node, but the node's HA lock hasn't expired.
@@ -89,6 +90,7 @@ class RecoveryObstacle(StrEnum):
     MASTER_STALLED = "master_stalled"
     MIGRATING = "migrating"
     LRM_ROUND = "lrm_round"
+    START_FAILED = "start_failed"
     UNNOTICED = "unnoticed"
     FENCE_DELAY = "fence_delay"
     NODE_LOCK = "node_lock"
@@ -282,7 +284,8 @@ def _find_own_start_wait(
     # The LRM checks a guest again only after the master has read the last result (`LRM.pm: queue_resource_command`).
     if (master := find_master(members)) is None:
         return GuestWait(RecoveryObstacle.NO_MASTER, guest.home)
-    obstacle = RecoveryObstacle.MIGRATING if guest.state in MIGRATING_STATES else RecoveryObstacle.LRM_ROUND
+    start = RecoveryObstacle.START_FAILED if guest.failed_start_node == guest.home else RecoveryObstacle.LRM_ROUND
+    obstacle = RecoveryObstacle.MIGRATING if guest.state in MIGRATING_STATES else start
     return _find_impairment(master, "pve-ha-crm", now_ns) or GuestWait(obstacle, guest.home)
 
 

@@ -134,8 +134,8 @@ def has_recovered(claim: Claim) -> bool:
 
 
 def has_last_start_failed(claim: Claim) -> bool:
-    last = claim.list_guest_events(ev.GuestStarted, ev.GuestStartFailed)[-1]
-    return isinstance(last.body, ev.GuestStartFailed) and last.node == claim.node.nodeid
+    last = claim.list_guest_events(ev.GuestStarted, ev.GuestStartFailed)[-1:]
+    return any(isinstance(event.body, ev.GuestStartFailed) and event.node == claim.node.nodeid for event in last)
 
 
 def has_migration_failed(claim: Claim) -> bool:
@@ -560,8 +560,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         claim.node.get_ha_daemon(LRM) and (not claim.node.holds_ha_lock or claim.node.is_lock_taken_away)
     ),
     "HA is waiting for the LRM on <nodes> to start <guests>": lambda claim: (
-        claim.node.holds_ha_lock and not claim.node.is_blocked(LRM)
+        claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
+    "HA tries to start <guests> again only if any retries are left": has_last_start_failed,
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
