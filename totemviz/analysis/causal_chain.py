@@ -14,6 +14,7 @@ from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
 from totemviz.analysis.causal_rules.ha import HA_DELAY_NS
 from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.analysis.causal_rules.writes import is_prompt_write
+from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.debugger.cursor import Cursor
@@ -168,14 +169,15 @@ ROOT_CAUSE_NOTES = {
 
 
 def narrate_chain(
-    chain: CausalChain, cursor: Cursor, cause_ids: Collection[int] = ()
+    chain: CausalChain, cursor: Cursor, cause_ids: Collection[int] = (), unrelated_ids: Collection[int] = ()
 ) -> Iterator[tuple[ev.Event | None, str]]:
     """Yield (event, text) for each line of a causal chain, starting with the root cause.
 
     The event is None for a note about the root cause or other actions, and for a line that counts omitted routine
     events. Each event is described with the state of the cluster at its own time. `cursor` is any cursor on the chain's
     timeline, and doesn't move. `cause_ids` contains the IDs of other actions that are also known causes.
-    The rules don't find every cause, so the remaining actions are described as possible causes.
+    The rules don't find every cause, so the remaining actions are described as possible causes, unless they are in
+    `unrelated_ids`.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
     # Exclude resets, which would appear to cause the lock expiry that follows them.
@@ -184,16 +186,18 @@ def narrate_chain(
         actions = [action for action in chain.other_actions if past.position < action.id < step.event.id]
         past.move_to(step.event.id)
         state = past.state
-        is_too_long = (count := sum(action.id not in cause_ids for action in actions)) > MAX_LISTED_ACTIONS
+        other_ids = {action.id for action in actions if action.id not in cause_ids}
+        is_too_long = len(other_ids) > MAX_LISTED_ACTIONS
         for action in actions:
             if action.id in cause_ids:
                 before_ns = action.time_ns
                 yield action, f"{describe_event(action, state)} (another cause)"
             elif not is_too_long:
-                doubt = "; this might have contributed" if isinstance(action.body, ev.Intervened) else ""
+                is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
+                doubt = "; this might have contributed" if is_suspected else ""
                 yield None, f"(meanwhile, {describe_event(action, state)}{doubt})"
         if is_too_long:
-            yield None, f"(meanwhile, there were {count} other actions that might have contributed)"
+            yield None, _summarize_actions(len(other_ids), len(other_ids.difference(unrelated_ids)))
         if step.collapsed:
             label = format_collapsed_steps(step.collapsed)
             yield None, f"⋮ {label}"
@@ -207,6 +211,13 @@ def narrate_chain(
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
     yield from ((None, f"({note})") for note in _describe_missing_write(chain.last, past))
+
+
+def _summarize_actions(count: int, suspected: int) -> str:
+    """Return the note for `count` actions that aren't listed, of which `suspected` are possible causes."""
+    which = " that" if suspected == count else f", and {suspected} of them"
+    doubt = f"{which} might have contributed" if suspected else ""
+    return f"(meanwhile, there were {count} other actions{doubt})"
 
 
 def _describe_missing_write(event: ev.Event, cursor: Cursor) -> Iterator[str]:
@@ -295,14 +306,19 @@ def explain_event(timeline: Timeline, event_id: int) -> list[str]:
     Raises:
         IndexError: The timeline has no event with this ID.
     """
-    return list(format_chain(build_causal_chain(CausalGraph(timeline), event_id), Cursor(timeline)))
+    history = History(timeline)
+    history.update()
+    chain = build_causal_chain(history.graph, event_id)
+    cause_ids = history.find_side_causes(step.event for step in chain.steps)
+    return list(format_chain(chain, Cursor(timeline), history.find_unrelated_repairs(event_id, cause_ids)))
 
 
-def format_chain(chain: CausalChain, cursor: Cursor) -> Iterator[str]:
+def format_chain(chain: CausalChain, cursor: Cursor, unrelated_ids: Collection[int] = ()) -> Iterator[str]:
     """Yield a causal chain as lines of text, starting with the root cause.
 
     The line of each step begins with its virtual time in seconds. `cursor` is any cursor on the chain's timeline.
+    `unrelated_ids` contains the IDs of the actions that aren't possible causes.
     """
-    for event, text in narrate_chain(chain, cursor):
+    for event, text in narrate_chain(chain, cursor, unrelated_ids=unrelated_ids):
         stamp = f"{event.time_ns / 1e9:12.6f} s" if event is not None else ""
         yield f"{stamp:14}  {text}"

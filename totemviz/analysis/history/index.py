@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from itertools import pairwise
 from typing import Any, TypeAlias
 
@@ -16,6 +16,7 @@ from totemviz.analysis.history.lane_wording import LANE_TEMPLATES, describe_chan
 from totemviz.analysis.history.plot_builder import PlotBuilder
 from totemviz.analysis.history.step_builder import StepBuilder, split_description
 from totemviz.analysis.history.step_graph import trace_ancestors
+from totemviz.narration.event_text import get_event_style
 from totemviz.narration.forecast_text import format_unless
 from totemviz.narration.formatting import format_guest, join_with_and
 from totemviz.state.fact_log import SLOW_EVENTS
@@ -201,10 +202,25 @@ class History(IncrementalIndex):
             step = IncidentStep("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(step, includes_ended=True)
 
-    def add_possible_causes(self, steps: list[IncidentStep], others: Iterable[Event]) -> list[IncidentStep]:
+    def find_unrelated_repairs(self, event_id: int, cause_ids: Collection[int] = ()) -> set[int]:
+        """Return the event IDs of the actions that end a fault, and so aren't possible causes of a problem.
+
+        The result is empty unless the event is a problem. It omits the known causes, including those in `cause_ids`.
+        """
+        steps = self.data.chain.by_event
+        step = steps.get(event_id)
+        if not (step and step.is_problem) and get_event_style(self.timeline[event_id]).tone != "problem":
+            return set()
+        known = {*self.explain(event_id, ""), *map(steps.get, cause_ids)}
+        repairs = {one for one in self.steps if one.type.role is StepRole.ACTION and one.is_recovery} - known
+        return {action_id for action_id, one in steps.items() if one in repairs}
+
+    def add_possible_causes(
+        self, steps: list[IncidentStep], others: Iterable[Event], unrelated_ids: Collection[int] = ()
+    ) -> list[IncidentStep]:
         """Return a result of `explain` with the steps of the actions that might also have led to its event.
 
-        These are the actions among `others`, and the earlier actions of the same incident. No rule can exclude them.
+        These are the actions among `others`, and the earlier actions of the same incident, except `unrelated_ids`.
         Only a recovery of nodes omits the earlier actions, because they explain the problem instead of its end.
         A write that has succeeded without a delay has no possible causes, because they would seem to have delayed it.
         """
@@ -214,7 +230,8 @@ class History(IncrementalIndex):
         listed = (self.data.chain.by_event.get(event.id) for event in others)
         incident = () if last.is_recovery and not last.guests else self.find_incident(last.time_ns)
         for step in dict.fromkeys((*incident, *filter(None, listed))):
-            if step.type.role is StepRole.ACTION and step.order < last.order and step not in steps:
+            is_suspected = step.type.role is StepRole.ACTION and step.event_id not in unrelated_ids
+            if is_suspected and step.order < last.order and step not in steps:
                 result.insert(next((i for i, one in enumerate(result) if one.order > step.order), len(result)), step)
         return [*result, last]
 

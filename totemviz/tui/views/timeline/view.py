@@ -143,14 +143,15 @@ class TimelineView(CanvasWidget, Navigable):
             return known
         chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
         cause_ids = history.find_side_causes(step.event for step in chain.steps)
+        unrelated_ids = history.find_unrelated_repairs(event_id, cause_ids | {step.event.id for step in chain.steps})
         lines = [
             TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
-            for event, text in narrate_chain(chain, context.session.cursor, cause_ids)
+            for event, text in narrate_chain(chain, context.session.cursor, cause_ids, unrelated_ids)
         ]
         steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state, context.timeline))
         # An action needs no other cause.
         is_action = steps[-1].type.role is StepRole.ACTION
-        shown = steps if is_action else history.add_possible_causes(steps, chain.other_actions)
+        shown = steps if is_action else history.add_possible_causes(steps, chain.other_actions, unrelated_ids)
         self._explanation, self._scrolled_rows = EventExplanation(shown, lines, len(shown) > len(steps)), 0
         self._viewport.reset()
         return self._explanation

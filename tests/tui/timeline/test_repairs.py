@@ -1,0 +1,48 @@
+"""Tests that the Timeline view neither blames a repair for a problem nor marks it on the wrong node."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.analysis.histories import index_world
+from tests.tui.harness import drive
+from tests.tui.test_combined_faults import simulate
+from totemviz.analysis.causal_chain import explain_event, find_last_event
+from totemviz.tui.app import TotemvizApp
+
+pytestmark = pytest.mark.slow
+
+TWO_CRASHES = "kill node=2 process=corosync at=14s", "kill node=3 process=pmxcfs at=22s", "restart node=2 at=41s"
+
+
+async def test_a_repair_has_no_card_among_the_possible_causes_of_a_problem():
+    async with drive(TotemvizApp(simulate(110, *TWO_CRASHES, seed=5229)), size=(160, 70)) as user:
+        await user.press("2", "y")
+        await user.wait_until(lambda: "known and possible causes" in user.text)
+        assert "(meanwhile, you: start B again)" in user.text
+        assert "start requested" not in user.text
+
+
+@pytest.mark.parametrize(
+    ("actions", "note"),
+    [
+        (["heal"], "you: restore all links)"),
+        (["loss percent=0"] * 4, "there were 4 other actions)"),
+        (
+            ["loss percent=0"] * 3 + ["skew_clock node=1 offset=1s"],
+            "4 other actions, and 1 of them might have contributed)",
+        ),
+    ],
+)
+def test_a_repair_is_not_said_to_have_contributed_to_a_problem(actions, note):
+    later = (f"{action} at={30 + index}s" for index, action in enumerate(actions))
+    timeline = simulate(90, "kill node=3 process=pmxcfs at=5s", *later).cursor.timeline
+    lines = explain_event(timeline, find_last_event(timeline, "node_fenced"))
+    assert next(line for line in lines if "meanwhile" in line).endswith(note)
+
+
+def test_a_repair_can_still_have_contributed_to_a_recovery():
+    session = simulate(40, "power_loss node=3 at=5s", "restart node=3 at=15s", "loss percent=0 at=15.001s", ha=False)
+    history = index_world(session.world)
+    lines = explain_event(history.timeline, history.data.chain.get_latest("rejoined").event_id)
+    assert any(line.endswith("this might have contributed)") for line in lines)
