@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.analysis.histories import index_world
 from tests.tui.harness import drive
-from tests.tui.test_combined_faults import simulate
+from tests.tui.test_combined_faults import read_timeline, simulate
 from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.tui.app import TotemvizApp
 
@@ -46,3 +48,11 @@ def test_a_repair_can_still_have_contributed_to_a_recovery():
     history = index_world(session.world)
     lines = explain_event(history.timeline, history.data.chain.get_latest("rejoined").event_id)
     assert any(line.endswith("this might have contributed)") for line in lines)
+
+
+@pytest.mark.parametrize(("cut", "names"), [("partition_one_way source=1 target=2", "AB"), ("partition nodes=3", "C")])
+def test_restored_links_are_marked_on_a_node_that_was_cut_off(cut, names):
+    session = simulate(55, "loss nodes=4 percent=100 at=12s", f"{cut} at=25s", "heal at=44s", nodes=5, seed=5232)
+    number = [step.kind for step in index_world(session.world).steps].index("heal") + 1
+    (marked,) = re.findall(rf"^ (\w).* network .*\b{number}\b", read_timeline(session), re.MULTILINE)
+    assert marked in names

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from bisect import insort
+from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -169,6 +170,7 @@ class IncidentStep:
         spread_ns: The time from `time_ns` until the step has reached the last of its nodes.
         confirmed_ns: The virtual time at which the loss of a write became certain, or -1 for other steps.
         ends_fault: Whether the step is an intervention whose value ends a fault, such as 0% packet loss.
+        restored_links: The number of cut links that a `heal` intervention restored, by the ID of each end.
         causes: The earlier steps that led to this one.
         ends: The step whose condition this one ends, or None. For example, a resume ends a block.
         custom_type: The type to use instead of `STEP_TYPES[kind]`, such as that of a finding in logs, or None.
@@ -186,6 +188,7 @@ class IncidentStep:
     spread_ns: int = 0
     confirmed_ns: int = -1
     ends_fault: bool = False
+    restored_links: Counter[int] = field(default_factory=Counter, repr=False)
     causes: list[IncidentStep] = field(default_factory=list, repr=False)
     ends: IncidentStep | None = field(default=None, repr=False)
     custom_type: StepType | None = field(default=None, repr=False)
@@ -199,6 +202,12 @@ class IncidentStep:
     def last_ns(self) -> int:
         """The virtual time of the last repetition of this step, or `time_ns` if it happened only once."""
         return self.repeats_ns[-1] if self.repeats_ns else self.time_ns
+
+    @property
+    def marked_nodes(self) -> list[int]:
+        """The nodes in whose lanes the step can be marked. For a repair of links, those that regain the most links."""
+        most = max(self.restored_links.values(), default=0)
+        return [node for node, links in self.restored_links.items() if links == most] or self.nodes
 
     @property
     def is_spread(self) -> bool:

@@ -331,7 +331,10 @@ class StepBuilder:
         link = body.source, body.target
         was_cut = link in self._cut_links
         (self._cut_links.add if body.cut else self._cut_links.discard)(link)
-        if (action := self._chain.find_causing_action(event)) is None or action.kind not in _TEMPORARY_FAULTS:
+        action = self._chain.find_causing_action(event)
+        if action is not None and action.kind == "heal" and was_cut and not body.cut:
+            action.restored_links.update(self._data.facts.state.nodes.keys() & link)
+        if action is None or action.kind not in _TEMPORARY_FAULTS:
             return
         added = self._latest_addition
         is_inherited = added is not None and added.time_ns == event.time_ns and added.node in link

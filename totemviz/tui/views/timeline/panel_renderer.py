@@ -341,11 +341,11 @@ class PanelRenderer:
             return self._plot_rows[place]
         if place in ("token", "tokens_resent") and self._token_plot is not None:
             return self._token_plot.find_y(column, is_timeout=step.kind == "token_timeout")
-        owners = {*step.guests} if place == Component.GUEST else {*step.nodes}
+        owners = {*step.guests} if place == Component.GUEST else {*step.marked_nodes}
         if place == Component.GUEST and not owners and self.surface.data.is_simulation:
             return None  # The lane could be that of another guest.
         # The block of a node that is offline covers all of its lanes. Otherwise, another lane would be misleading.
-        is_offline = any(self._is_offline(node, step.time_ns) for node in step.nodes)
+        is_offline = any(self._is_offline(node, step.time_ns) for node in step.marked_nodes)
         places = (step.process or place, place, Component.HOST if is_offline and place in NODE_COMPONENTS else "")
         if step.spread_ns >= SECOND and step.nodes and place != Component.GUEST:
             owners = {step.nodes[0]}  # The column marks when the step reached its first node.
