@@ -332,7 +332,7 @@ def test_the_longest_waiter_is_named_only_if_another_wait_ended_meanwhile() -> N
         ("the write to 100.conf on B returns to the client after 430 µs", None),
         ("the write to 100.conf on B is aborted after 12.0 s, because the host went down", None),
         ("B delivers a change to 100.conf from B to group pve_dcdb_v1 (seq 190)", None),
-        (f"the write to {'long' * 20}.conf on B returns after 2 s", "the event that is explained below"),
+        (f"the write to {'long' * 20}.conf on B returns after 2 s", "the event explained below"),
     ],
 )
 def test_the_card_of_an_explained_event_ends_with_a_complete_clause(description, card) -> None:

@@ -74,7 +74,7 @@ class CausalChain(msgspec.Struct, frozen=True):
             doesn't show it), or `far` (the step limit was reached).
         other_actions: The faults, repairs, and commands between the first and the last step that aren't steps
             themselves, and the reset of a node whose HA lock expires. The event might depend on them too.
-            A write that has succeeded without a delay has none.
+            This is empty if the event is a write that succeeded without a delay.
     """
 
     steps: tuple[ChainStep, ...]

@@ -58,7 +58,7 @@ class RecoveryObstacle(StrEnum):
         OWN_LOCK: The guest's node is a member, but an HA lock that its LRM can't renew hasn't expired.
         LRM_START: That lock isn't in the way, but the LRM doesn't hold it.
         NO_MASTER: No node of the quorate partition is the HA master.
-        REBOOT: There is no HA master either, but the guest's node is rebooting, and can then start the guest itself.
+        REBOOT: There is no HA master, but the guest's node is rebooting and can start the guest afterward.
         MASTER_STALLED: The HA master is blocked, although pmxcfs works.
         MIGRATING: The guest is being moved.
         LRM_ROUND: The LRM on the guest's node holds its lock, and can start the guest.

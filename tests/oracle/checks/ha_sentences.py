@@ -40,7 +40,7 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
-_FENCE_DELAY = "gives <nodes> a minute from its takeover to return"
+_FENCE_DELAY = "gives <nodes> a minute after the takeover to return"
 _MISSING_MINUTE = r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> so far\))?"
 _SECOND_DELAY = "The HA master took over again, so it gives <nodes> another minute to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"
@@ -567,7 +567,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
     "HA is waiting for a node to take over as master|To start <guests>, HA needs a new master": is_master_missing,
-    "To start <guests>, HA needs <nodes> to finish rebooting, or else a new master": lambda claim: (
+    "To start <guests>, HA needs <nodes> to finish rebooting or a new master to take over": lambda claim: (
         is_master_missing(claim) and claim.node.ring is None and "started" in claim.ha_states
     ),
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),

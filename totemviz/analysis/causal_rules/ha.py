@@ -153,7 +153,7 @@ class HaRules(MembershipRules, WriteRules):
     def _also_watchdog_expired(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
         """Find the later faults that have kept a node from renewing its HA lock after the first fault had ended.
 
-        What counts is the oldest obstacle at the LRM's last chance to renew the lock, which is one round earlier.
+        Only the oldest obstacle at the LRM's last chance to renew the lock (one round before the expiry) counts.
         """
         if not self._is_simulated:
             return
@@ -400,7 +400,7 @@ class HaRules(MembershipRules, WriteRules):
     def _find_prolonged_absence(self, recovery: Event, guest: str, start: Event) -> int:
         """Return the ID of a later fault that kept a guest's node away until the HA master fenced it, or -1.
 
-        The node must already have left because of an earlier fault, since the guest's `start`.
+        An earlier fault must already have removed the node from the membership after the guest's `start`.
         """
         fence = self._find_previous(ev.HaStateChanged, (guest, "fence"), recovery)
         if fence < start.id or (absence := self._find_absence(recovery.node, start.node, self.timeline[fence])) < 0:

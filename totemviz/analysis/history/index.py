@@ -198,7 +198,7 @@ class History(IncrementalIndex):
             step = action
         if step is None:
             causes = [cause for cause in chain.find_causes(event, can_add=False) if cause.time_ns <= event.time_ns]
-            subject, verb = split_description(description, ("the event that is", "explained below"))
+            subject, verb = split_description(description, ("the event", "explained below"))
             step = IncidentStep("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(step, includes_ended=True)
 
@@ -221,7 +221,7 @@ class History(IncrementalIndex):
         """Return a result of `explain` with the steps of the actions that might also have led to its event.
 
         These are the actions among `others`, and the earlier actions of the same incident, except `unrelated_ids`.
-        Only a recovery of nodes omits the earlier actions, because they explain the problem instead of its end.
+        If the event is a node recovery, the earlier actions are omitted, because they explain only the problem.
         A write that has succeeded without a delay has no possible causes, because they would seem to have delayed it.
         """
         *result, last = steps

@@ -3,7 +3,7 @@
 A healthy node logs nothing for days, so a pause alone proves nothing. Lines are missing if a state outlasts its
 deadline, if a membership change doesn't start from the previous membership, or if corosync starts twice in a row.
 They are also missing if pmxcfs on another node stops listing a node, and no log shows what happened to that node,
-or if it lists a node again whose own log ends in another partition.
+or if pmxcfs lists a node again although that node's own log ends while it is in another partition.
 """
 
 from __future__ import annotations

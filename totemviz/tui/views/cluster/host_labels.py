@@ -127,7 +127,7 @@ def _format_guests(guests: list[GuestSnapshot]) -> tuple[str, str]:
 
 
 def _format_other_guests(others: list[GuestSnapshot]) -> tuple[str, str, str]:
-    """Return a long list, a short list, and a count of the guests that follow a status, which doesn't apply to them."""
+    """Return a long list, a short list, and a count of the other guests, to append to one guest's status."""
     long, short = _format_guests(others)
     return (f", {long}", f", {short}", f" +{len(others)}") if others else ("", "", "")
 
@@ -329,7 +329,7 @@ class HostLabels:
     def _label_countdown(self, left_ns: int) -> Label:
         """Return the time until the reset or, if the fault ends early, the time in which an update still counts.
 
-        Only a wording that says "expires" has the second time, so "left" always counts to the reset, as the bar does.
+        Only "expires in" shows the time left for an update. Like the bar, "left" always counts down to the reset.
         If the CRM might still disarm its watchdog, the time is a range, like the one in the headline.
         """
         left = format_seconds_range(left_ns, left_ns + self._slack_ns, "–")

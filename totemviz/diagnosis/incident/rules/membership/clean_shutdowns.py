@@ -62,7 +62,7 @@ def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
 
 
 def _find_earlier_departure(host: HostLog, ring: RingChange, left: set[str]) -> list[LogEntry]:
-    """Return the line in which a node's links went down, if another failure delayed the membership that it left."""
+    """Return the line that shows a node's links going down, if another failure delayed the node's removal."""
     if len(left) > 1 or not ring.unannounced:
         return []
     lines = host.select(*catalog.NO_ACTIVE_LINKS, *catalog.LINK_UP).find_within(ring.time_ns, INCIDENT_S, 0)

@@ -129,7 +129,7 @@ def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding
         ):
             continue  # This node was isolated itself, or it left the membership on its own.
         if ring.size == 1 and _has_outlasted_timeouts(history, host, ring):
-            continue  # Its peers had removed this node, which finds them gone when it resumes.
+            continue  # The peers removed this node during its pause, so they only seem to have left.
         dead = frozenset(node for node in gone if not did_node_keep_running(history, node, ring))
         if dead and not is_split_unlike_links(history, host, ring):
             late = find_late_silences(history, ring, dead) or host.find_late_failures(ring)

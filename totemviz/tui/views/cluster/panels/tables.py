@@ -93,7 +93,7 @@ def _has_failed_before_sending(scene: ClusterScene) -> bool:
 
 
 def _has_later_backlog(scene: ClusterScene) -> bool:
-    """Return whether a node has applied the write but not later changes, so that its line would seem to cover them."""
+    """Return whether a node has applied the write but not later changes, so its row would seem up to date."""
     return any(
         count_unapplied_changes(scene.state, scene.state.nodes[nodeid])
         for nodeid, node in scene.nodes.items()
