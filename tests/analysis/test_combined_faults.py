@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 
 import pytest
@@ -314,5 +313,4 @@ def test_the_token_cards_of_a_split_cluster_name_the_nodes_that_they_concern():
     history = simulate(95, do.CutLinks(at=seconds(20), nodes=(1, 5, 6)), cluster=ClusterSpec(nodes=7), ha=ALL_SEVEN)
     cards = [" ".join(history.describe(step)) for step in history.steps if step.kind in ("token_lost", "token_timeout")]
     assert cards[:2] == ["token lost", "token timeout"]
-    assert cards[2:]
-    assert all(re.fullmatch(r"token (lost for A E F|timeout on [AEF]( [AEF])*)", card) for card in cards[2:])
+    assert cards[2:] == ["token lost for A", "token timeout on A"], "A is the last of the three to be reset"

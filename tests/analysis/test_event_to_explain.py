@@ -193,7 +193,7 @@ def test_a_write_that_hangs_is_explained_by_a_pause_on_its_node(process):
 def test_a_pending_reset_is_explained_instead_of_a_later_recovery_or_an_old_action():
     actions = do.CutLinks(at=START, nodes=(3,)), do.SetLinkDelay(at=seconds(25), delay=seconds(0.002))
     history = simulate(70, *actions, do.RestoreLinks(at=seconds(63)), ha=HA)
-    assert history.steps[-1].is_recovery
+    assert [step.kind for step in history.steps[-2:]] == ["quorum_regained", "lock_regained_late"]
     assert [ask_why(history, at_s).first.time_ns for at_s in (28, 40)] == [seconds(25), START]
     assert isinstance(ask_why(history, 70).last.body, ev.WatchdogExpired)
 
