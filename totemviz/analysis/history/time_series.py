@@ -5,9 +5,9 @@ All periods include their start and exclude their end.
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 RESOLUTION_NS = 10 * MS
 """Samples that are closer together than this are merged, which limits the memory for a busy ring."""
@@ -155,12 +155,14 @@ class LongestWaitSeries(PeakSeries):
 class CountSeries:
     """A time series that counts occurrences, such as retransmits, in any period.
 
-    A new series is empty. Call `add` in time order, and `get_count` to query it.
+    A new series is empty. Call `add` in time order, and `get_count` or `get_peak` to query it.
     """
 
     def __init__(self) -> None:
         self._times_ns: list[int] = []
         self._totals = [0]
+        self._rates, self._rate_count = PeakSeries(), 0
+        """The occurrences in the second up to each of the first `_rate_count` samples. `get_peak` fills it in."""
 
     def add(self, time_ns: int, count: int = 1) -> None:
         """Add `count` occurrences at the virtual time `time_ns`, which must not be earlier than in the last call."""
@@ -176,3 +178,15 @@ class CountSeries:
         Times are accurate to `RESOLUTION_NS`.
         """
         return self._totals[bisect_left(self._times_ns, end_ns)] - self._totals[bisect_left(self._times_ns, start_ns)]
+
+    def get_peak(self, start_ns: int, end_ns: int) -> int:
+        """Return the most occurrences in any second that ends between the virtual times `start_ns` and `end_ns`.
+
+        The result doesn't average over a long period, so a burst has the same height at every zoom level.
+        """
+        times_ns, totals = self._times_ns, self._totals
+        for index in range(max(0, self._rate_count - 1), len(times_ns)):  # The last sample might have grown.
+            first = bisect_right(times_ns, times_ns[index] - SECOND)
+            self._rates.add(times_ns[index], totals[index + 1] - totals[first])
+        self._rate_count = len(times_ns)
+        return max(self._rates.get_peak(start_ns, end_ns), self.get_count(end_ns - SECOND, end_ns))

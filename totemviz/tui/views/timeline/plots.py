@@ -52,7 +52,7 @@ def _format_latency(value_ns: float) -> str:
 
 
 def _format_rate(per_second: float) -> str:
-    return f"{per_second:.0f}/s" if per_second >= 1 else f"{per_second:.1g}/s"
+    return f"{per_second:.0f}/s"
 
 
 FSYNC = Plot("fsync", "fsync time", "fsync", Tone.DATA, lambda c: c.fsync_waits, _format_latency)
@@ -63,14 +63,6 @@ MESSAGES_RESENT = Plot("messages_resent", "retransmits", "rtr", Tone.DATA, lambd
 MESSAGES = Plot("messages", "messages", "multicast", Tone.DATA, lambda c: c.messages_sent, _format_rate)
 
 
-def _summarize(series: PeakSeries | CountSeries, start_ns: int, end_ns: int) -> float:
-    """Return the peak of a series in a period, or its rate per second over at least the last second."""
-    if isinstance(series, PeakSeries):
-        return series.get_peak(start_ns, end_ns)
-    start_ns = min(start_ns, end_ns - SECOND)
-    return series.get_count(start_ns, end_ns) * SECOND / (end_ns - start_ns)
-
-
 def choose_plots(surface: RunCanvas, steps: Sequence[IncidentStep]) -> list[Plot]:
     """Return the plots that are worth showing for the visible period of a run, with the most important one first.
 
@@ -79,7 +71,7 @@ def choose_plots(surface: RunCanvas, steps: Sequence[IncidentStep]) -> list[Plot
     """
 
     def measure(plot: Plot) -> float:
-        return _summarize(plot.get_series(surface.data), surface.edges_ns[0], surface.edges_ns[-1])
+        return plot.get_series(surface.data).get_peak(surface.edges_ns[0], surface.edges_ns[-1])
 
     repeated = {step.type.place for step in steps if len(step.repeats_ns) > 2}
     plots = [FSYNC] if measure(FSYNC) >= SLOW_FSYNC_NS else []
@@ -102,7 +94,7 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
             drawn.
     """
     series = plot.get_series(surface.data)
-    values = [_summarize(series, start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
+    values = [series.get_peak(start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
     peak = max(values, default=0) or 1
     colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
     _draw_bars(surface, top, height, [value / peak * height for value in values], colors)
