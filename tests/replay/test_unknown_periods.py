@@ -11,11 +11,14 @@ from tests.replay.test_log_claims import ISOLATION, replay
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
+from totemviz.analysis.history.state_lanes import UNKNOWN_STATE
 from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.debugger.cursor import Cursor
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
+from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.svg.timeline import build_incident_scene
@@ -75,3 +78,32 @@ def test_logged_return_of_a_nic_in_a_bond_has_an_exact_time() -> None:
     lanes = draw_lanes(replay(down, *(line.replace("00:00", "00:09") for line in ISOLATION), up))
     assert "link up" in lanes
     assert "≈ 10:01:25" not in lanes
+
+
+def _read_pause(nodes: int, duration_s: int, logged: list[int]) -> History:
+    """Return the history in the logs of the nodes in `logged`, for a pause of pve1 that begins after about 27 s."""
+    options = ClusterOptions(nodes=nodes, fault=(f"pause node=1 duration={duration_s}s at=27s",), seed=5379)
+    history = History(export_run(options, 30).open_logs(logged).timeline)
+    history.update()
+    return history
+
+
+@pytest.mark.parametrize("nodes", [3, 4])
+def test_log_of_a_paused_node_shows_its_rejoin_but_no_members_during_the_pause(nodes: int) -> None:
+    history = _read_pause(nodes, 9, [1])
+    lane, cursor = history.data.lanes[MEMBERSHIP_KEY], Cursor(history.timeline)
+    for at_s, is_known in (20, True), (35, False), (50, True):
+        cursor.move_to(history.timeline.position_at(at_s * SECOND))
+        assert (lane.get_state(at_s * SECOND) != UNKNOWN_STATE) == is_known
+        assert bool(cursor.state.nodes[2].members) == is_known
+    assert [" ".join(history.describe(step)) for step in history.steps][-1] == "pve1 rejoined"
+
+
+def test_log_of_a_peer_shows_the_members_during_a_pause_and_only_one_rejoin() -> None:
+    history = _read_pause(4, 9, [1, 2])
+    assert history.data.lanes[MEMBERSHIP_KEY].get_state(35 * SECOND).is_problem
+    assert [step.kind for step in history.steps].count("rejoined") == 1
+
+
+def test_pause_that_ends_before_the_consensus_timeout_has_no_rejoin() -> None:
+    assert "rejoined" not in [step.kind for step in _read_pause(4, 4, [1]).steps]

@@ -42,7 +42,7 @@ def forget_corosync(state: ClusterData, node: NodeSnapshot) -> None:
 
 
 def forget_witnessed(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
-    """Forget the memberships that only the log of a node has implied, because its corosync is about to end."""
+    """Forget the memberships that only the log of a node has implied, because its corosync stalls or will end."""
     witnesses = [other for other in state.nodes.values() if not (other is node or other.is_inferred)]
     for peer in () if node.is_inferred else state.nodes.values():
         is_implied = peer.is_inferred and peer.state == "OPERATIONAL" and node.info.nodeid in peer.members

@@ -185,7 +185,8 @@ def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> 
     """Record that a recording has no packets from the nodes in `body.nodes` for a while.
 
     If the silence is long enough to break the ring, each of these nodes gets the state `SILENT`, unless it is powered
-    off.
+    off. If only the log of a stalled node shows its peers, their membership becomes unknown, because they continue
+    without it.
     """
     state.silence_event = event
     for node in state.nodes.values():
@@ -196,6 +197,8 @@ def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> 
         if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms) and not node.is_powered_off:
             node.state, node.state_text, node.state_since_ns = "SILENT", body.silence_kind, event.time_ns
             node.token_deadline_ns = -1
+            if state.is_from_logs and body.silence_kind == ev.STALLED:
+                outdated_facts.forget_witnessed(state, node, event.time_ns)
 
 
 def on_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> None:

@@ -79,11 +79,16 @@ class MembershipSteps:
             self._rejoin = body.ring_id, self._chain.add("rejoined", event, group, causes=causes, ends=removal)
 
     def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
-        """Return the capturing node if all of its peers come from another membership, which implies its removal."""
+        """Return the event's node if all of its peers come from another membership, which implies its removal.
+
+        In logs, this applies only to a node that has stalled, because its log can't show the removal itself.
+        """
         peers = set(body.members) - {event.node}
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
         were_apart = len(peers) > 1 and peers == set(body.joined) == set(body.left)
-        return (event.node,) if self._data.source is TimelineSource.CAPTURE and were_apart and not is_shown else ()
+        source, has_stalled = self._data.source, self._chain.find_recent(["node_stalled"], 0, [event.node])
+        is_unseen = source is TimelineSource.CAPTURE or (source is TimelineSource.LOG and has_stalled)
+        return (event.node,) if is_unseen and were_apart and not is_shown else ()
 
     def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add a step if a node has formed a membership with the same peers twice in a row, at different times."""
