@@ -38,7 +38,7 @@ def test_nodes_that_are_cut_off_together_are_not_called_isolated() -> None:
 def test_card_tells_a_shutdown_from_a_stop_of_corosync(fault: str, is_host: bool) -> None:
     run = simulate(3, 20, f"{fault} node=2 at=20s", ha=is_host)
     cards = draw_lanes(run.open_logs(run.nodes).timeline)
-    assert ("shuts down" in cards, "stops cleanly" in cards) == (is_host, not is_host), cards
+    assert ("begins shutdown" in cards, "stops cleanly" in cards) == (is_host, not is_host), cards
 
 
 def test_each_piece_of_advice_names_its_finding() -> None:
