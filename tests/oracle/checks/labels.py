@@ -133,10 +133,11 @@ def shows_countdown(shown: Shown) -> bool:
         wall_ns, updates_ns = host.processes.clock.read_ns(shown.sample.now_ns), host.ha.watchdog._updates_ns.values()
         return is_counting and shown.numbers[-1] in [(60 * SECOND + each - wall_ns) // SECOND for each in updates_ns]
     earliest_s, *latest_s = shown.numbers
-    # A range ends at the deadline of the LRM, whose reset comes 72 s after its last update.
-    lrm_left_ns = 72 * SECOND + shown.node.host.ha._daemons["pve-ha-lrm"].fed_at_ns - shown.sample.now_ns
-    is_range_true = all(abs(each - lrm_left_ns // SECOND) <= 1 for each in latest_s)
-    return is_counting and is_named and earliest_s == shown.value // SECOND and is_range_true
+    if latest_s:  # A range ends at the deadline of the LRM, whose reset comes 72 s after its last update.
+        lrm = shown.node.host.ha._daemons.get("pve-ha-lrm")
+        if lrm is None or abs(latest_s[0] - (72 * SECOND + lrm.fed_at_ns - shown.sample.now_ns) // SECOND) > 1:
+            return False
+    return is_counting and is_named and earliest_s == shown.value // SECOND
 
 
 def shows_lock_age(shown: Shown) -> bool:
