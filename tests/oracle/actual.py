@@ -111,12 +111,20 @@ class Actual(NamedTuple):
     def pmxcfs_mode(self) -> str:
         return "" if self.host.pmxcfs is None else self.host.pmxcfs.dcdb.mode.name
 
+    def _list_pending_modes(self) -> list[str]:
+        """Return the modes that pmxcfs enters only after its pending requests to the disk have completed."""
+        pending = (effect for item in self.host.processes.threads["pmxcfs"].pending_effects for effect in item[1])
+        return [effect.mode for effect in pending if isinstance(effect, DfsmModeChanged) and effect.machine == "dcdb"]
+
+    @property
+    def has_pmxcfs_failed(self) -> bool:
+        """Whether pmxcfs is in its error mode. The state machine enters it before the disk has finished the commit."""
+        return self.pmxcfs_mode == "ERROR" and "ERROR" not in self._list_pending_modes()
+
     @property
     def is_syncing(self) -> bool:
         """Whether pmxcfs runs but isn't synchronized, or still waits for the disk to commit the leader's tree."""
-        pending = (effect for item in self.host.processes.threads["pmxcfs"].pending_effects for effect in item[1])
-        is_committing = any(isinstance(effect, DfsmModeChanged) and effect.machine == "dcdb" for effect in pending)
-        return self.pmxcfs_mode not in ("SYNCED", "") or is_committing
+        return self.pmxcfs_mode not in ("SYNCED", "") or bool(self._list_pending_modes())
 
     def has_version(self, version: int) -> bool:
         actual = self.host.pmxcfs.memdb.version

@@ -366,6 +366,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         make_busy_run(130061)._replace(duration_s=4, step_share=0.02),
         check_guarantees_are_true,
     ),
+    "a commit fails after its fsync": (make_busy_run(198001)._replace(duration_s=4), check_node_lanes),
     "a disk responds while the node waits to boot": (
         make_busy_run(130026)._replace(duration_s=16),
         check_ring_sentences,

@@ -52,7 +52,7 @@ def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
     if not node.host.processes.is_alive(process):
         return {Status.STOPPED, Status.KILLED, Status.CRASHED, Status.EXITED, Status.UNUSED, Status.UNKNOWN}
     working = {Status.RUNNING}
-    if process == "pmxcfs" and node.pmxcfs_mode == "ERROR":
+    if process == "pmxcfs" and node.has_pmxcfs_failed:
         return {Status.FAILED}
     if process == "pmxcfs" and (node.pmxcfs_mode in ("START_SYNC", "UPDATE") or node.is_blocked(process)):
         working |= {Status.RESYNCING, Status.CONNECTING, Status.DISCONNECTED}
