@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.oracle.actual import Actual
 from tests.oracle.checks.card_words import check_card_words, check_last_recovery, check_order_of_cards
 from tests.oracle.checks.cards import (
     check_arrows_of_shared_cards,
@@ -22,7 +23,13 @@ from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.ha_sentences import check_ha_sentences_are_true
 from tests.oracle.checks.headline import check_statements_are_true, check_visible_headline
 from tests.oracle.checks.labels import check_labels_are_true
-from tests.oracle.checks.lanes import check_drawn_lanes, check_guest_lanes, check_node_lanes, check_sound_network
+from tests.oracle.checks.lanes import (
+    check_drawn_lanes,
+    check_guest_lanes,
+    check_node_lanes,
+    check_sound_network,
+    list_daemon_statuses,
+)
 from tests.oracle.checks.outcome import check_outcome
 from tests.oracle.checks.ring_sentences import check_ring_sentences
 from tests.oracle.checks.sequence import check_sequence_notes, find_false_rows
@@ -33,8 +40,11 @@ from tests.oracle.runs import Run, make_busy_run, make_manual_migration_run, mak
 from tests.oracle.sample import Check
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import build_cluster_conf
+from totemviz.sim.world import World
+from totemviz.state.facts import Status
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 ARTICLE = HostModel.ARTICLE
 
@@ -366,7 +376,6 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         make_busy_run(130061)._replace(duration_s=4, step_share=0.02),
         check_guarantees_are_true,
     ),
-    "a commit fails after its fsync": (make_busy_run(198001)._replace(duration_s=4), check_node_lanes),
     "a disk responds while the node waits to boot": (
         make_busy_run(130026)._replace(duration_s=16),
         check_ring_sentences,
@@ -668,3 +677,14 @@ def test_views_match_a_new_node_that_gives_half_of_the_cluster_quorum() -> None:
 def test_the_headline_is_true_while_a_guest_waits_for_its_rebooting_node() -> None:
     steps = (10, "Reboot", 3, "reboot=true"), (28, "Freeze all", 2, "35s")
     assert not list(find_mismatches(make_run(160, *steps, seed=5039), [check_statements_are_true]))
+
+
+@pytest.mark.slow
+def test_pmxcfs_has_not_failed_while_it_waits_for_the_fsync_before_a_failing_write() -> None:
+    scenario = make_busy_run(198001).scenario
+    node = Actual(World(scenario, build_cluster_conf(scenario)), 4)
+    node.world.run_until(3954 * MS)
+    assert node.pmxcfs_mode == "ERROR"
+    assert Status.FAILED not in list_daemon_statuses(node, "pmxcfs")
+    node.world.run_until(3961 * MS)
+    assert list_daemon_statuses(node, "pmxcfs") == {Status.FAILED}
