@@ -628,7 +628,7 @@ def test_the_cluster_view_and_the_node_page_round_times_alike(fault, on_card, on
     session = simulate(35, fault)
     session.advance(970 * MS)
     context, page = RenderContext(session, session.now_ns, selected_node=2), NodePage()
-    while not page._relevant_events.sync(session.timeline):
+    while not page._fsyncs.sync(session.timeline):
         pass
     shown = re.search(on_card, repr(build_scene(context).nodes[2]))[1]
     assert on_page.format(shown) in "".join(text for line in page.list_lines(context, 120) for text, _ in line)

@@ -16,6 +16,8 @@ from totemviz.pmxcfs.tree_entry import EntryType, TreeEntry, decode_name, encode
 
 DCDB_GROUP, DCDB_PROTOCOL_VERSION = "pve_dcdb_v1", 1
 STATUS_GROUP, STATUS_PROTOCOL_VERSION = "pve_kvstore_v1", 0
+GROUPS = {"dcdb": DCDB_GROUP, "status": STATUS_GROUP}
+"""The CPG group of each of the two state machines, by the name of the machine."""
 
 _BASE = struct.Struct("<HHIII")  # Fields: type, subtype, protocol version, time, and reserved.
 _COUNT = struct.Struct("<Q")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.pmxcfs import wire
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.deliveries import Message
 from totemviz.state.file_sync import SYNC_PURPOSES, advance_sync
@@ -115,15 +116,16 @@ def _infer_node_deliveries(state: ClusterData, nodeid: int, ring_id: totem.RingI
     return aru
 
 
-def on_daemon_exited(state: ClusterData, event: ev.Event, body: corosync.DaemonExited) -> None:
-    """Record that the event's node no longer delivers messages."""
+def on_daemon_exited(state: ClusterData, event: ev.Event, body: object) -> None:
+    """Record that the event's node no longer delivers messages, and is in no CPG group."""
     state.deliveries.remove_node(event.node)
+    state.files.forget_groups(event.node, *wire.GROUPS.values())
 
 
 def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKilled) -> None:
     """Record that corosync or pmxcfs has died on the event's node. Other processes are ignored."""
     if body.process == "corosync":
-        state.deliveries.remove_node(event.node)
+        on_daemon_exited(state, event, body)
     elif body.process == "pmxcfs":
         on_pmxcfs_exited(state, event, body)
 
@@ -148,7 +150,7 @@ def on_write_finished(state: ClusterData, event: ev.Event, body: ev.WriteFinishe
 
 
 def on_cpg_confchg(state: ClusterData, event: ev.Event, body: corosync.CpgConfchg) -> None:
-    """Record the new members of the group in which pmxcfs replicates /etc/pve."""
+    """Record the new members of one of the CPG groups of pmxcfs."""
     state.files.record_group(event.node, body)
 
 
@@ -159,6 +161,8 @@ def on_cpg_delivered(state: ClusterData, event: ev.Event, body: corosync.CpgDeli
 
 def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
     """Record that pmxcfs on the event's node has reacted to a change of its group."""
+    if body.mode in ("LEAVE", "START"):
+        state.files.forget_groups(event.node, wire.GROUPS[body.machine])
     if body.machine == "dcdb":
         state.files.record_mode(event.node, body.mode)
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.corosync.effects import CpgConfchg, CpgDelivered
+from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgMember
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs import wire
 from totemviz.pmxcfs.linux_errno import Errno
@@ -70,6 +70,7 @@ class FileTracker:
         captured: In a capture, the (content, writer's node ID) of recently written files, by (node ID, path).
         stored: The user's recent writes that no later acknowledged write has replaced, by number.
         groups: The IDs of the nodes in the pmxcfs group, as corosync last reported them to each node.
+        joined_groups: The members of each CPG group that a node's pmxcfs is currently in, by (node ID, group name).
         unchecked: The nodes whose replicas have changed since `guarantees.check_replicas` last compared them.
         diverged: The nodes whose replicas differed from most of their group, although nothing was left to apply.
     """
@@ -80,6 +81,7 @@ class FileTracker:
         self.captured: dict[tuple[int, str], tuple[bytes, int]] = {}
         self.stored: dict[int, StoredWrite] = {}
         self.groups: dict[int, tuple[int, ...]] = {}
+        self.joined_groups: dict[tuple[int, str], tuple[CpgMember, ...]] = {}
         self.unchecked: set[int] = set()
         self.diverged: set[int] = set()
         self._regrouping: set[int] = set()
@@ -160,12 +162,21 @@ class FileTracker:
 
     def record_group(self, nodeid: int, body: CpgConfchg) -> None:
         """Record that corosync has notified a node of the new members of a CPG group."""
+        if any(member.nodeid == nodeid for member in body.members):
+            self.joined_groups[nodeid, body.group] = body.members
+        else:
+            self.forget_groups(nodeid, body.group)
         if body.group == wire.DCDB_GROUP:
             self.groups[nodeid] = tuple(member.nodeid for member in body.members)
             self.unchecked.add(nodeid)
             self.diverged.discard(nodeid)  # The synchronization that follows can repair the node.
             if len(body.members) > 1:
                 self._regrouping.add(nodeid)
+
+    def forget_groups(self, nodeid: int, *groups: str) -> None:
+        """Record that a node's pmxcfs has left some CPG groups. It isn't notified of their members after that."""
+        for group in groups:
+            self.joined_groups.pop((nodeid, group), None)
 
     def record_mode(self, nodeid: int, mode: str) -> None:
         """Record that the state machine that replicates a node's /etc/pve has entered a mode, such as `SYNCED`."""
@@ -204,7 +215,9 @@ class FileTracker:
         stored = self.stored.get(write.write)
         if stored is None or stored.change < change:
             entry = self.replicas[nodeid].entries.get(path)
-            stored = StoredWrite(write.write, change, write.node, path, membership, (entry,))
+            # In a burst of writes, this one can have been evicted since other nodes applied it.
+            holders = (other for other, each in self.replicas.items() if entry and each.entries.get(path) == entry)
+            stored = StoredWrite(write.write, change, write.node, path, membership, (entry,), frozenset(holders))
         if stored.change == change:
             self.stored[write.write] = replace(stored, holders=stored.holders | {nodeid}, is_lost=False)
         if len(self.stored) > MAX_TRACKED_WRITES:
@@ -239,6 +252,7 @@ class FileTracker:
         """Record that a node's pmxcfs has stopped. `unsaved` has the numbers of the writes that went with it."""
         for by_node in (self.replicas, self.groups, self._last_unapplied):
             by_node.pop(nodeid, None)
+        self.forget_groups(nodeid, *wire.GROUPS.values())
         self._regrouping.discard(nodeid)
         self.diverged.discard(nodeid)
         self.unchecked = set(self.replicas)

@@ -163,7 +163,7 @@ def check_node_page(sample: Sample) -> Iterator[str]:
 
 def find_false_fields(sample: Sample, nodeid: int = 1) -> Iterator[str]:
     node, page = sample.actual[nodeid], sample.notes.get(NodePage) or sample.notes.setdefault(NodePage, NodePage())
-    while not page._relevant_events.sync(sample.session.timeline):
+    while not page._fsyncs.sync(sample.session.timeline):
         pass
     lines = page.list_lines(RenderContext(sample.session, sample.now_ns, selected_node=nodeid), 120)
     rows = ["".join(text for text, _ in line) for line in lines[1:]]

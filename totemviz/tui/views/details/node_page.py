@@ -6,7 +6,7 @@ import math
 
 from totemviz.analysis.causal_chain import find_last_event
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
-from totemviz.corosync.effects import CpgConfchg, QuorumChanged
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.formatting import (
     DISK_FAULT_LABELS,
     GATHER_REASONS,
@@ -19,6 +19,7 @@ from totemviz.narration.formatting import (
     format_time_ago,
     format_votes,
 )
+from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import CLEAN_EXIT_REASONS, read_power_off
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES
@@ -35,8 +36,6 @@ from totemviz.tui.views.details.scrolling_page import TextPage
 from totemviz.tui.widgets.canvas_widget import INDEXING_DELAY_S
 from totemviz.units import MS, SECOND
 
-RELEVANT_EVENT_TYPES = (CpgConfchg, ev.ProcessStarted, ev.ProcessKilled, ev.FsyncFinished)
-CPG_PROCESSES = ("corosync", "pmxcfs")
 LABEL_WIDTH = 17
 TIMER_BAR_WIDTH = 14
 SLOW_FSYNC_NS = 100 * MS
@@ -59,7 +58,7 @@ class NodePage(TextPage):
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self._relevant_events = FilteredEventIndex(lambda event: isinstance(event.body, RELEVANT_EVENT_TYPES))
+        self._fsyncs = FilteredEventIndex(lambda event: isinstance(event.body, ev.FsyncFinished))
 
     def list_lines(self, context: RenderContext, width: int) -> list[Line]:
         nodeid = choose_displayed_node(context.selected_node, context.state)
@@ -68,7 +67,7 @@ class NodePage(TextPage):
             return [[(" No nodes have been detected yet.", Tone.DIM)]]
         if context.hides_cause:
             return draw_status_commands(context, nodeid)
-        if not self._relevant_events.sync(context.timeline):
+        if not self._fsyncs.sync(context.timeline):
             self.set_timer(INDEXING_DELAY_S, self.request_redraw)
         head: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
         if not context.state.is_from_logs:  # For logs, the ID can be a guess, and the votes are a default.
@@ -78,41 +77,37 @@ class NodePage(TextPage):
         if node.is_powered_off:  # Nothing runs on it, so only the disk has a state.
             status = LANE_TEMPLATES[read_power_off(context.state, node).status].labels[0]
             return [head, _draw_field("host", status, Tone.PROBLEM), _draw_disk(node, context.now_ns)[0]]
-        recent_events = self._list_recent_events(context, nodeid)
         return [
             head,
             *_draw_totem_state(node, context),
-            *_draw_cpg_groups(context, [] if node.state == "DOWN" or node.pmxcfs_exit else recent_events),
+            *_draw_cpg_groups(context.state, nodeid),
             *_draw_quorum_and_pmxcfs(node, context),
             *_draw_disk(node, context.now_ns),
-            *_draw_fsync_history(recent_events),
+            *_draw_fsync_history(self._list_recent_fsyncs(context, nodeid)),
         ]
 
-    def _list_recent_events(self, context: RenderContext, nodeid: int) -> list[Event]:
-        """Return the node's recent events of the `RELEVANT_EVENT_TYPES`, oldest first."""
-        if not self._relevant_events.has_scanned(context.position):
+    def _list_recent_fsyncs(self, context: RenderContext, nodeid: int) -> list[Event]:
+        """Return the node's recent `FsyncFinished` events, oldest first."""
+        if not self._fsyncs.has_scanned(context.position):
             return []  # The events that have been indexed so far might be outdated.
-        rows = range(self._relevant_events.find_row(context.position), -1, -1)
-        events = (context.timeline[self._relevant_events.get_event_id(row)] for row in rows[:LOOK_BACK_EVENTS])
+        rows = range(self._fsyncs.find_row(context.position), -1, -1)
+        events = (context.timeline[self._fsyncs.get_event_id(row)] for row in rows[:LOOK_BACK_EVENTS])
         return [event for event in events if event.node == nodeid][::-1]
 
 
-def _draw_cpg_groups(context: RenderContext, recent_events: list[Event]) -> list[Line]:
-    """Draw the members of each CPG group as node/PID pairs."""
-    groups: dict[str, str] = {}
-    for event in recent_events:
-        if isinstance(event.body, CpgConfchg):
-            members = (f"{format_node(context.state, member.nodeid)}/{member.pid}" for member in event.body.members)
-            groups[event.body.group] = " ".join(members) or "no members"
-        elif isinstance(event.body, ev.ProcessStarted | ev.ProcessKilled) and event.body.process in CPG_PROCESSES:
-            groups.clear()
-    lines = [_draw_field("", f"{group}: {members}") for group, members in sorted(groups.items())]
+def _draw_cpg_groups(state: ClusterState, nodeid: int) -> list[Line]:
+    """Draw the members of each CPG group that a node is in, as node/PID pairs."""
+    lines = [
+        _draw_field("", f"{group}: " + " ".join(f"{format_node(state, each.nodeid)}/{each.pid}" for each in members))
+        for (owner, group), members in sorted(state.files.joined_groups.items())
+        if owner == nodeid
+    ]
     return [[(f" {'CPG groups':<{LABEL_WIDTH}}", Tone.DIM), *lines[0][1:]], *lines[1:]] if lines else []
 
 
-def _draw_fsync_history(recent_events: list[Event]) -> list[Line]:
+def _draw_fsync_history(fsyncs: list[Event]) -> list[Line]:
     """Draw a sparkline of recent fsync durations."""
-    durations_ns = [event.body.took_ns for event in recent_events if isinstance(event.body, ev.FsyncFinished)]
+    durations_ns = [event.body.took_ns for event in fsyncs if isinstance(event.body, ev.FsyncFinished)]
     heights = (round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in durations_ns[-FSYNC_HISTORY_LENGTH:])
     bars = "".join(SPARKLINE_GLYPHS[max(0, min(7, height))] for height in heights)
     return [_draw_field("fsync history", bars)] if bars else []
