@@ -53,8 +53,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     current = timeline[current_id]
     if isinstance(current.body, ev.Intervened):
         return current_id
-    # A lock that returns too late changes nothing, so it must not take the place of the pending reset.
-    earlier = [step for step in history.steps if step.event_id <= current_id and step.kind != "lock_regained_late"]
+    earlier = [step for step in history.steps if step.event_id <= current_id and not step.type.has_no_effect]
     if loss := _find_recent_loss(earlier, current.time_ns):
         return loss.event_id
     steps = [step.event_id for step in earlier if not (history.data.is_simulation and _is_side_effect(step))]

@@ -143,14 +143,18 @@ def is_about_to_count(node: Actual) -> bool:
 
 
 def has_partitions(sample: Sample, count: str) -> bool:
-    """Return whether there are this many memberships, apart from those that a newer one is replacing."""
-    rings = [node.ring for node in sample.actual.values() if node.is_operational]
-    newest = (
-        max((ring.ring_id for ring in rings if node.nodeid in ring.members), key=lambda ring_id: ring_id.seq)
-        for node in sample.actual.values()
-        if node.is_operational
-    )
-    return len({*newest}) == int(count)
+    """Return whether there are this many memberships, apart from those that a newer one is replacing.
+
+    A node whose corosync has only just been blocked, such as by an ordinary fsync, can be counted or left out.
+    """
+    running = [node for node in sample.actual.values() if node.is_operational]
+    waiting = [node for node in sample.actual.values() if 0 < node.measure_block_ns("corosync") < 100 * MS]
+    return int(count) in (count_memberships(running), count_memberships(running + waiting))
+
+
+def count_memberships(nodes: Nodes) -> int:
+    ring_ids = ([other.ring.ring_id for other in nodes if node.nodeid in other.ring.members] for node in nodes)
+    return len({max(listed, key=lambda ring_id: ring_id.seq) for listed in ring_ids if listed})
 
 
 def count_quorate_rings(sample: Sample) -> int:

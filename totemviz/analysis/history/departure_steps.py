@@ -108,11 +108,11 @@ class DepartureSteps:
     def _add_minority(self, event: ev.Event, nodes: list[int], causes: list[IncidentStep]) -> None:
         """Add the unconfirmed step for simulated nodes that have formed their own membership."""
         latest = self._chain.get_latest("removed")
-        if latest is not None and not _is_unconfirmed(latest):
-            if _is_repeated_by(latest, nodes, causes):
-                self._chain.by_event[event.id] = latest  # The repetition counts once the other nodes confirm it.
-                self._minority_steps |= dict.fromkeys(nodes, latest)
-                return
+        if latest is not None and not _is_unconfirmed(latest) and _is_repeated_by(latest, nodes, causes):
+            self._chain.by_event[event.id] = latest  # The repetition counts once the other nodes confirm it.
+            self._minority_steps |= dict.fromkeys(nodes, latest)
+            return
+        if not all(map(_is_unconfirmed, self._chain.list_open("removed"))):
             self._chain.close("removed")  # A confirmed step and an unconfirmed step must not be merged.
         step = self._chain.add("removed", event, nodes, causes=causes)
         step.custom_type = _UNCONFIRMED
@@ -122,8 +122,8 @@ class DepartureSteps:
         self, event: ev.Event, body: totem.MembershipInstalled, nodes: list[int], causes: list[IncidentStep]
     ) -> None:
         """Add the step for nodes that a simulated membership has removed, or for any removal in a recording."""
-        change, latest = self._data.facts.membership_change, self._chain.get_latest("removed")
-        if self._data.is_simulation and latest is not None and _is_unconfirmed(latest):
+        change = self._data.facts.membership_change
+        if self._data.is_simulation and any(map(_is_unconfirmed, self._chain.list_open("removed"))):
             self._chain.close("removed")  # A confirmed step and an unconfirmed step must not be merged.
         step = self._chain.add("removed", event, nodes, causes=causes)
         if change.removed == body.members and self._is_only_witness(body):

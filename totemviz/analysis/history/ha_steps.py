@@ -67,6 +67,7 @@ class HaSteps:
         causes = find_recovery_causes(self._chain, event)
         watchdog = self._data.facts.get_fact(event.node, Component.WATCHDOG)
         if self._data.is_simulation and watchdog.status is Status.EXPIRED:
+            causes = causes or self._chain.find_recent(["watchdog_expired"], 0, [event.node])
             self._chain.add("lock_regained_late", event, [event.node], causes=causes)
         else:
             loss = find_recurring_fault(self._data, "lock_lost", causes)

@@ -128,6 +128,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         undone_verb: The `verb` of a recovery after which the fault has returned, or "" if the step is no such recovery.
         is_outcome: Whether the step belongs in a one-line summary of the run.
         also_about: A component other than `place` that the step's finding says something about, or "".
+        has_no_effect: Whether the step changes nothing, so that "Explain why" doesn't choose it as its topic.
         subject_has_verb: Whether the words after `{nodes}` in `subject` are a verb instead of a component.
     """
 
@@ -143,6 +144,7 @@ class StepType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     undone_verb: str = ""
     also_about: str = ""
     process: str = ""
+    has_no_effect: bool = False
     subject_has_verb: bool = False
 
 
@@ -428,6 +430,10 @@ class StepChain:
     def close(self, kind: str) -> None:
         """Make the next event of a kind begin a new step, instead of being merged into an earlier one."""
         self._open.pop(kind, None)
+
+    def list_open(self, kind: str) -> list[IncidentStep]:
+        """Return the steps of a kind into which an event can still be merged."""
+        return self._open.get(kind, [])
 
     def get_latest(self, kind: str) -> IncidentStep | None:
         """Return the last added step of an incident of a kind such as `fenced`, or None if there is none."""
