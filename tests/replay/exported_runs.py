@@ -304,6 +304,8 @@ def _name_moments(event: ev.Event) -> Iterable[tuple[int | str, str]]:
             yield event.node, "awaits updates"
         case Log(subsystem="dcdb", text="start sending inode updates"):
             yield event.node, "leads"
+        case ev.ClockSet():
+            yield event.node, "clock jumps"
         case ev.QdeviceVoted(votes=0):
             yield event.node, "loses the QDevice"
         case ev.ProcessStarted(process="corosync"):

@@ -64,6 +64,7 @@ FINDING_CLAIMS: dict[str, Claim] = {
     "corosync_gave_up.all_new_processes": (f"dies, starts, {DEAD}", 0, 0),
     "fenced_by_watchdog": ("node_fenced", 0, 0),
     "fenced_by_watchdog.daemon_exited": ("watchdog_expired", 0, 0),
+    "fenced_by_watchdog.clock_jumped": ("clock jumps", LOCK_S, 0),
     "quorum_lost": (NO_QUORUM, 0, 0),
     "quorum_twice": ("quorum quorate", 0, 0),
     "token_lost": ("times out, token_timeout", 0, 0),

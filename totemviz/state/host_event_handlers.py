@@ -517,7 +517,8 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
             for peer in state.nodes.values():
                 peer.crm_state = "" if peer.crm_state == "master" else peer.crm_state
         node = state.get_or_add_node(event)
-        node.crm_state, node.crm_since_ns = body.new, event.time_ns
+        is_unknown = event.inferred and body.new == "lost_manager_lock"  # The log shows only the loss of the lock.
+        node.crm_state, node.crm_since_ns = "" if is_unknown else body.new, event.time_ns
         if body.new in ("master", "slave"):
             outdated_facts.forget_missing_pmxcfs(node)
         if body.new == "master" and node.first_master_ns < 0:

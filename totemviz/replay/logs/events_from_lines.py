@@ -36,6 +36,7 @@ from totemviz.replay.logs.node_ids_and_timeouts import (
     is_node_id,
     read_stated_timeouts_ms,
 )
+from totemviz.state.guest_recovery import MANAGER_LOCK
 from totemviz.totem.effects import Log, LogLevel, MembershipInstalled, RetransmitChecked, RingId, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -309,6 +310,8 @@ class _LineReader:
                 yield ev.HaStateChanged("stack", "", old, stack_state), False
         elif self._is_failed_renewal(entry):
             yield ev.HaLockChanged("lost"), False
+        elif self._is_only_sign_of_lost_master(entry):
+            yield ev.HaStateChanged("crm", entry.node, "master", "lost_manager_lock"), True
         elif (body := _read_ha_line(entry)) is not None:
             if isinstance(body, ev.HaStateChanged) and body.subject == "service":
                 self._guest_states[body.name] = body.new
@@ -462,6 +465,20 @@ class _LineReader:
         changes = self._hosts[entry.node].select(*catalog.HA_STATUS)
         following = changes.find_within(entry.time_ns, 0, LOCK_RETRY_TIMEOUT_S + 2)
         return any(change.values[1] == "lost_agent_lock" for change in following)
+
+    def _is_only_sign_of_lost_master(self, entry: LogEntry) -> bool:
+        """Return whether a CRM loses the manager lock, and then neither gets it back nor reports its new state in time.
+
+        That happens if its next attempt hangs in pmxcfs.
+        """
+        if entry.template not in catalog.NO_HA_WRITE or entry.values[0] != MANAGER_LOCK:
+            return False
+        lines = self._hosts[entry.node].select(*catalog.HA_STATUS, *catalog.HA_LOCK_TAKEN).iter_since(entry.time_ns)
+        following = next((line for line in lines if line.process == entry.process and line.follows(entry)), None)
+        return following is None or (
+            following.template in catalog.HA_STATUS
+            and following.time_ns - entry.time_ns > (LOCK_RETRY_TIMEOUT_S + 2) * SECOND
+        )
 
     def _find_node_ids(self, nodes: Iterable[str]) -> tuple[int, ...]:
         return tuple(sorted({*map(self._events.find_node_id, nodes)} - {ev.UNKNOWN}))

@@ -150,11 +150,22 @@ def _find_isolation_lines(host: HostLog) -> TimeIndexedList[LogEntry]:
     )
 
 
+def _follows_warning_immediately(host: HostLog, expired: LogEntry) -> bool:
+    """Return whether an expiry came with the warning for the same client, which normally comes 10 seconds earlier.
+
+    On the HA master, both HA daemons are clients, so the warning for one can coincide with the expiry of the other.
+    Older versions of watchdog-mux don't name the client, and then only the first warning counts.
+    """
+    if expired.time_ns == NO_TIME or expired.template not in catalog.WATCHDOG_EXPIRED:
+        return False
+    warnings = host.select(*catalog.WATCHDOG_ABOUT_TO_EXPIRE).find_within(expired.time_ns, WARNING_TO_RESET_S, 0)
+    first = next((warning for warning in warnings if warning.values == expired.values), None)
+    return first is not None and expired.time_ns - first.time_ns <= SAME_MOMENT_S * SECOND
+
+
 def _classify_watchdog_expiry(host: HostLog, expired: LogEntry, isolation_lines: TimeIndexedList[LogEntry]) -> str:
     """Return the case that explains, from the node's own log, why its HA lock wasn't renewed."""
-    warned = host.select(*catalog.WATCHDOG_ABOUT_TO_EXPIRE).has_any_within(expired.time_ns, SAME_MOMENT_S, 0)
-    # Normally, the warning comes 10 seconds before the expiry.
-    if warned and expired.time_ns != NO_TIME and expired.template in catalog.WATCHDOG_EXPIRED:
+    if _follows_warning_immediately(host, expired):
         return "clock_jumped"
     stop = host.stops.find_last_before(expired.time_ns)
     if stop is not None and expired.time_ns - stop.time_ns < HA_LOCK_S * SECOND:
