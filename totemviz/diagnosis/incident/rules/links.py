@@ -138,9 +138,11 @@ class LinkHistory:
         """Return whether the outage in a `host: N has no active links` entry was harmless.
 
         It was harmless if a link came back within seconds, the membership didn't change, and no NIC of this node
-        failed.
+        failed. If an excerpt omits a new membership, the synchronization of pmxcfs can still reveal it.
         """
+        syncs = self._host.select(*catalog.DATA_SYNCING, *catalog.DATA_SYNCED)
         has_changed = self._host.rings.has_any_within(entry.time_ns, SAME_MOMENT_S, 2 * self._detection_s)
+        has_changed = has_changed or syncs.has_any_within(entry.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
         return self.measure_brief_outage_ms(entry) is not None and not has_changed and not self._has_nic_failed
 
     @cached_property
