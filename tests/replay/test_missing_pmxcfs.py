@@ -6,12 +6,16 @@ from pathlib import Path
 import pytest
 
 from tests.diagnosis.incident.test_claims import render
+from tests.diagnosis.incident.test_timeline_events import open_files
+from tests.replay.read_back import export_capture
 from tests.replay.test_log_claims import SYNCED, diagnose, list_statuses, replay
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes, open_capture, simulate
 from tests.sim.runs import seconds
 from totemviz.analysis.history import History
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.sim import interventions as act
+from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
 
 PMXCFS = FactKey(1, Component.PMXCFS)
@@ -142,3 +146,16 @@ def test_peer_log_shows_pmxcfs_missing_only_if_corosync_kept_the_node(lines: lis
 def test_peer_log_shows_the_return_of_pmxcfs() -> None:
     lines = [*list_members("00:00", ALL), *list_members("01:00", PEERS, ("dcdb",)), *list_members("01:30", ALL)]
     assert [time_s for time_s, _ in list_statuses(PMXCFS, *lines, VERIFIED)[-2:]] == [60, 90]
+
+
+@pytest.mark.slow
+def test_leaving_the_group_at_a_loss_of_quorum_is_not_another_problem(tmp_path: Path) -> None:
+    world = World(*build_scenario(ClusterOptions(nodes=5, ha=True, fault=("partition nodes=2,5 at=17s",), seed=5375)))
+    world.run_until(seconds(30))
+    export_capture(world, 2, tmp_path / "pve2.pcapng")
+    inputs = open_files(tmp_path / "pve2.pcapng")
+    history = History(inputs.timeline)
+    history.update()
+    assert "CPG group" not in summarize_incident(inputs.diagnosis)
+    (step,) = (step for step in history.steps if step.kind == "pmxcfs_left")
+    assert [cause.kind for cause in step.causes] == ["quorum_lost"]

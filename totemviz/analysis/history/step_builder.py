@@ -230,7 +230,9 @@ class StepBuilder:
         if new is Status.FAILED:
             self._chain.add_on_node("pmxcfs_failed", event)
         elif new is Status.LEFT_GROUP:
-            self._chain.add_on_node("pmxcfs_left", event)
+            # pmxcfs leaves its group if it receives a pending write after a loss of quorum.
+            losses = chain.find_recent(["quorum_lost"], event.time_ns - SECOND, [event.node])
+            chain.add_on_node("pmxcfs_left", event, losses or None)
         elif new is Status.STALLED and isinstance(event.body, ev.ProcessResumed):
             began_ns = max(0, event.time_ns - event.body.blocked_ns)
             stalls = (step for step in chain.steps if step.kind == "node_stalled" and event.node in step.nodes)

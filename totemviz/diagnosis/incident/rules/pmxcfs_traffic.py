@@ -57,9 +57,15 @@ def detect_silent_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Finding
 
 @register_host_rule("pmxcfs_missing")
 def detect_pmxcfs_outside_group(history: LogHistory, host: HostLog) -> Iterator[Finding]:
-    """Detect in a capture that pmxcfs left its CPG group while corosync kept running."""
+    """Detect in a capture that pmxcfs left its CPG group while corosync kept running.
+
+    The rule ignores a departure just after a loss of quorum. pmxcfs leaves and rejoins automatically if it receives a
+    pending write then (`dcdb.c: dcdb_deliver`).
+    """
+    quorum_losses = host.select(*catalog.NOT_QUORATE)
     for entry in host.iter_entries(PMXCFS_LEFT):
-        yield make_finding([host.name], [entry], "left_group")
+        if not quorum_losses.has_any_within(entry.time_ns, SAME_MOMENT_S, 0):
+            yield make_finding([host.name], [entry], "left_group")
 
 
 @register_rule("pmxcfs_missing")
