@@ -7,7 +7,7 @@ import pytest
 from tests.diagnosis.incident.test_evidence import diagnose_text
 from tests.oracle.checks.lanes import find_misleading_labels
 from tests.replay.exported_runs import export_run
-from tests.replay.test_log_claims import ISOLATION, replay
+from tests.replay.test_log_claims import ISOLATION, read_history, replay
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
@@ -107,3 +107,16 @@ def test_log_of_a_peer_shows_the_members_during_a_pause_and_only_one_rejoin() ->
 
 def test_pause_that_ends_before_the_consensus_timeout_has_no_rejoin() -> None:
     assert "rejoined" not in [step.kind for step in _read_pause(4, 4, [1]).steps]
+
+
+@pytest.mark.parametrize(("time", "has_rejoined"), [("00:21", True), ("30:00", False)])
+def test_only_a_recent_stall_implies_a_rejoin(time: str, has_rejoined: bool) -> None:
+    corosync = "pve1 corosync[5]:"
+    history = read_history(
+        f"00:00 {corosync} [QUORUM] Members[3]: 1 2 3",
+        f"00:20 {corosync} [MAIN  ] Corosync main process was not scheduled (@1) for 9000.0000 ms (threshold is "
+        "2920.0000 ms). Consider token timeout increase.",
+        f"{time} {corosync} [QUORUM] Sync members[3]: 1 2 3",
+        f"{time} {corosync} [TOTEM ] A new membership (1.15) was formed. Members joined: 2 3 left: 2 3",
+    )
+    assert any(step.kind == "rejoined" for step in history.steps) == has_rejoined

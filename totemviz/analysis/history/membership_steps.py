@@ -81,12 +81,13 @@ class MembershipSteps:
     def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
         """Return the event's node if all of its peers come from another membership, which implies its removal.
 
-        In logs, this applies only to a node that has stalled, because its log can't show the removal itself.
+        In logs, this applies only to a node that has just stalled, because its log can't show the removal itself.
         """
         peers = set(body.members) - {event.node}
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
         were_apart = len(peers) > 1 and peers == set(body.joined) == set(body.left)
-        source, has_stalled = self._data.source, self._chain.find_recent(["node_stalled"], 0, [event.node])
+        source, resumed_ns = self._data.source, self._data.facts.state.nodes[event.node].corosync_resumed_ns
+        has_stalled = resumed_ns >= max(0, event.time_ns - RECURRENCE_WINDOW_NS)
         is_unseen = source is TimelineSource.CAPTURE or (source is TimelineSource.LOG and has_stalled)
         return (event.node,) if is_unseen and were_apart and not is_shown else ()
 
