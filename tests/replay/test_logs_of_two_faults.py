@@ -19,10 +19,26 @@ from totemviz.state.facts import Component
 from totemviz.units import SECOND
 
 COROSYNC = "pve1 corosync[5]:"
+PEER = "pve3 corosync[7]:"
+PEER_ISOLATED = (
+    f"00:00 {COROSYNC} [QUORUM] Members[3]: 1 2 3",
+    f"00:00 {PEER} [QUORUM] Members[3]: 1 2 3",
+    f"00:10 {PEER} [QUORUM] Sync members[1]: 3",
+    f"00:10 {PEER} [TOTEM ] A new membership (3.10) was formed. Members left: 1 2",
+    f"00:10 {PEER} [TOTEM ] Failed to receive the leave message. failed: 1 2",
+)
 
 
 def export(count: int, after_s: int, *faults: str, has_qdevice: bool = False) -> ExportedRun:
     return export_run(ClusterOptions(nodes=count, qdevice=has_qdevice, ha=True, fault=faults, seed=1), after_s)
+
+
+def list_removal(time: str, ring: str, members: str, node: int, writer: str = COROSYNC) -> list[str]:
+    return [
+        f"{time} {writer} [QUORUM] Sync members[{len(members.split())}]: {members}",
+        f"{time} {writer} [TOTEM ] A new membership ({ring}) was formed. Members left: {node}",
+        f"{time} {writer} [TOTEM ] Failed to receive the leave message. failed: {node}",
+    ]
 
 
 def test_failed_commit_after_a_restart_has_a_card_and_a_time() -> None:
@@ -126,18 +142,11 @@ def test_clean_leave_soon_after_a_failure_is_not_a_link_problem() -> None:
 
 
 def test_node_that_rejoined_within_a_second_is_not_isolated_in_its_next_removal() -> None:
-    peer = "pve3 corosync[7]:"
     diagnosis = diagnose(
-        f"00:00 {COROSYNC} [QUORUM] Members[3]: 1 2 3",
-        f"00:00 {peer} [QUORUM] Members[3]: 1 2 3",
-        f"00:10 {peer} [QUORUM] Sync members[1]: 3",
-        f"00:10 {peer} [TOTEM ] A new membership (3.10) was formed. Members left: 1 2",
-        f"00:10 {peer} [TOTEM ] Failed to receive the leave message. failed: 1 2",
-        f"00:10 {peer} [QUORUM] Sync members[3]: 1 2 3",
-        f"00:10 {peer} [TOTEM ] A new membership (1.14) was formed. Members joined: 1 2",
-        f"00:20 {COROSYNC} [QUORUM] Sync members[2]: 1 2",
-        f"00:20 {COROSYNC} [TOTEM ] A new membership (1.18) was formed. Members left: 3",
-        f"00:20 {COROSYNC} [TOTEM ] Failed to receive the leave message. failed: 3",
+        *PEER_ISOLATED,
+        f"00:10 {PEER} [QUORUM] Sync members[3]: 1 2 3",
+        f"00:10 {PEER} [TOTEM ] A new membership (1.14) was formed. Members joined: 1 2",
+        *list_removal("00:20", "1.18", "1 2", 3),
     )
     assert [finding.kind for finding in diagnosis.events if finding.writer == "pve1"] == ["node_vanished"]
 
@@ -161,14 +170,6 @@ def test_power_loss_in_one_partition_is_not_another_split() -> None:
     history = History(run.open_logs(run.nodes).timeline)
     history.update()
     assert [step.kind for step in history.steps if step.kind in ("split", "removed")] == ["split", "removed"]
-
-
-def list_removal(time: str, ring: str, members: str, node: int, writer: str = COROSYNC) -> list[str]:
-    return [
-        f"{time} {writer} [QUORUM] Sync members[{len(members.split())}]: {members}",
-        f"{time} {writer} [TOTEM ] A new membership ({ring}) was formed. Members left: {node}",
-        f"{time} {writer} [TOTEM ] Failed to receive the leave message. failed: {node}",
-    ]
 
 
 @pytest.mark.parametrize(("lost_peers", "causes"), [((5,), ["node_silent"]), ((4, 5), [])])
@@ -204,13 +205,8 @@ def test_node_that_returns_immediately_is_not_silent_without_a_failed_link(rejoi
 
 
 def test_second_removal_is_not_an_isolation_if_the_excerpt_omits_the_merge() -> None:
-    peer = "pve3 corosync[7]:"
     diagnosis = diagnose(
-        f"00:00 {COROSYNC} [QUORUM] Members[3]: 1 2 3",
-        f"00:00 {peer} [QUORUM] Members[3]: 1 2 3",
-        f"00:10 {peer} [QUORUM] Sync members[1]: 3",
-        f"00:10 {peer} [TOTEM ] A new membership (3.10) was formed. Members left: 1 2",
-        f"00:10 {peer} [TOTEM ] Failed to receive the leave message. failed: 1 2",
+        *PEER_ISOLATED,
         *list_removal("00:10", "1.10", "1 2", 3),
         *list_removal("00:20", "1.18", "1 2", 3),
     )

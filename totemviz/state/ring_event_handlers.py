@@ -185,8 +185,8 @@ def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> 
     """Record that a recording has no packets from the nodes in `body.nodes` for a while.
 
     If the silence is long enough to break the ring, each of these nodes gets the state `SILENT`, unless it is powered
-    off. If only the log of a stalled node shows its peers, their membership becomes unknown, because they continue
-    without it.
+    off. If only the log of a stalled node shows its peers, their membership becomes unknown, because they might
+    have removed that node.
     """
     state.silence_event = event
     for node in state.nodes.values():

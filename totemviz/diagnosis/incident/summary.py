@@ -276,8 +276,7 @@ def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> st
     when = _format_time(worst, dates)
     last = _find_last_onset(diagnosis.history, [worst])
     if worst.time_ns != NO_TIME and not can_share_time(worst, last):
-        since, until = _format_time(worst, dates, "").rstrip(", "), _format_time(last, dates, "")
-        when = f"at different times between {since} and {until}"
+        when = f"at different times {_format_period(worst, last, dates)}"
     opening = "In addition" if worst.type.is_fault else "Separately"
     return finish_sentence(diagnosis.history, f"{opening}, {when}{describe_briefly(diagnosis, [worst])}")
 
@@ -379,11 +378,10 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
         if not states_own_time and (is_vague or stated is None or not can_share_time(stated, first)):
             when, stated = _format_time(first, dates), None if is_vague else first
             if is_spread:
-                since, until = _format_time(first, dates, "").rstrip(", "), _format_time(last, dates, "")
                 is_one_period = first.kind in _LASTING_KINDS or can_share_time(first, last)
-                when = f"{'' if is_one_period else 'at different times '}between {since} and {until}"
+                when = f"{'' if is_one_period else 'at different times '}{_format_period(first, last, dates)}"
             elif _might_predate_packets(diagnosis.history, first):
-                when = f"by {_format_time(first, dates, '')}"
+                when = f"by {_format_bare_time(first, dates)}, "
         if merged.kind == "link_down" and "until" in merged.values:  # Its summary ends with a later time.
             stated = None
         sentences.append(finish_sentence(diagnosis.history, f"{when}{describe_briefly(diagnosis, group)}"))
@@ -499,18 +497,32 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool)
     return " ".join(filter(None, ["No failure is logged.", events, caveat]))
 
 
-def _format_time(finding: Finding, dates: bool, at: str = "at ") -> str:
-    """Return a phrase such as `on May 30 at 06:01:06, `, or "". If `at` is "", it has no prepositions."""
+def _format_time(finding: Finding, dates: bool) -> str:
+    """Return a phrase such as `on May 30 at 06:01:06, `, or "" if the finding has no time."""
     first = finding.first_entry
     if first is None or first.time_ns == NO_TIME:
         return ""
-    if at and finding.kind == "node_crashed" and "since" in finding.values and not finding.earlier_ms:
-        at = "after "  # The node's last line can be hours older than its crash.
-    date = f"{at and 'on '}{format_date(first)} " if dates and format_date(first) else ""
+    date = f"on {format_date(first)} " if dates and format_date(first) else ""
     time = format_time(first, finding.earlier_ms).partition(".")[0]
-    if at and finding.might_be_earlier:
+    if finding.might_be_earlier:
         return f"{date}by {time}, "
-    return f"{date}{at}{mark_estimate(finding.is_time_estimated)}{time}, "
+    # The node's last line can be hours older than its crash.
+    is_later = finding.kind == "node_crashed" and "since" in finding.values and not finding.earlier_ms
+    return f"{date}{'after' if is_later else 'at'} {mark_estimate(finding.is_time_estimated)}{time}, "
+
+
+def _format_bare_time(finding: Finding, dates: bool) -> str:
+    """Return a time without prepositions, such as `May 30 06:01:06`, or "" if the finding has no time."""
+    first = finding.first_entry
+    if first is None or first.time_ns == NO_TIME:
+        return ""
+    date = f"{format_date(first)} " if dates and format_date(first) else ""
+    return f"{date}{mark_estimate(finding.is_time_estimated)}{format_time(first, finding.earlier_ms).partition('.')[0]}"
+
+
+def _format_period(first: Finding, last: Finding, dates: bool) -> str:
+    """Return a phrase such as `between 06:01:06 and 06:02:10, `."""
+    return f"between {_format_bare_time(first, dates)} and {_format_bare_time(last, dates)}, "
 
 
 def _find_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> list[list[Finding]]:
