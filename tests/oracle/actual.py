@@ -49,6 +49,14 @@ class Actual(NamedTuple):
     def is_blocked(self, process: str) -> bool:
         return self.host.processes.is_alive(process) and self.host.processes.threads[process].blocked
 
+    def is_in_routine_wait(self, process: str) -> bool:
+        """Return whether a process waits for a disk request that is too short for the views to call it a block."""
+        thread = self.host.processes.threads[process]
+        return self.is_blocked(process) and not thread.paused and thread.blocked_event < 0
+
+    def is_held_up(self, process: str) -> bool:
+        return self.is_blocked(process) and not self.is_in_routine_wait(process)
+
     def was_killed(self, process: str) -> bool:
         """Return whether a process isn't running although the host has power, and the user has killed it."""
         kills = (each.intervention for each in self.world.applied if isinstance(each.intervention, KillProcess))

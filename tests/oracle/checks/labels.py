@@ -487,7 +487,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "pmxcfs_error": lambda shown: shown.node.pmxcfs_mode == "ERROR",
     "pmxcfs_syncing": lambda shown: shown.node.pmxcfs_mode != "SYNCED" or shown.node.is_blocked("pmxcfs"),
     "memdb_version": lambda shown: shown.node.has_version(shown.value),
-    "memdb_backlog": lambda shown: shown.node.is_blocked("pmxcfs") and not shown.node.is_blocked("corosync"),
+    "memdb_backlog": lambda shown: shown.node.is_blocked("pmxcfs") and not shown.node.is_held_up("corosync"),
     "applied pmxcfs_applies": lambda shown: shown.node.host.pmxcfs.memdb.version >= shown.value,
     "cpg_delivers": lambda shown: shown.node.has_message(shown.value) or shown.node.is_in(RECOVERY),
     "cpg_queues": lambda shown: shown.node.has_queued_messages or not shown.node.is_operational,
@@ -532,7 +532,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "ring token": lambda shown: bool(shown.running),
     "ring_forming commit_token": is_forming,
     "join": lambda shown: is_forming(shown) or shown.sample.is_in_flight("memb_join"),
-    "joins": lambda shown: any(node.ring.state is GATHER and not node.is_blocked("corosync") for node in shown.running),
+    "joins": lambda shown: any(node.ring.state is GATHER and not node.is_held_up("corosync") for node in shown.running),
     "joins_lost": lambda shown: any(
         node.ring.state is GATHER and not list_active_links(node, peer.nodeid)
         for node, peer in permutations(shown.running, 2)

@@ -145,10 +145,10 @@ def is_about_to_count(node: Actual) -> bool:
 def has_partitions(sample: Sample, count: str) -> bool:
     """Return whether there are this many memberships, apart from those that a newer one is replacing.
 
-    A node whose corosync has only just been blocked, such as by an ordinary fsync, can be counted or left out.
+    A node whose corosync is waiting for an ordinary fsync can be counted or left out.
     """
     running = [node for node in sample.actual.values() if node.is_operational]
-    waiting = [node for node in sample.actual.values() if 0 < node.measure_block_ns("corosync") < 100 * MS]
+    waiting = [node for node in sample.actual.values() if node.is_in_routine_wait("corosync")]
     return int(count) in (count_memberships(running), count_memberships(running + waiting))
 
 
