@@ -80,6 +80,16 @@ async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
         assert get_axis(user) == fitted
 
 
+@pytest.mark.parametrize("key", ["pageup", "pagedown"])
+async def test_the_axis_does_not_scroll_beyond_the_run(key):
+    async with drive(TotemvizApp(run_demo_session(3, 15)), size=(120, 60)) as user:
+        await user.press("2")
+        fitted = get_axis(user)
+        await user.press(key, key)
+        assert get_axis(user).to_column(0) <= max(0, fitted.to_column(0))
+        assert get_axis(user).to_column(15 * SECOND) >= fitted.to_column(15 * SECOND)
+
+
 async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alone():
     session = run_demo_session(1, 16)
     digest = session.timeline.digest()

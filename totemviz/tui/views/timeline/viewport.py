@@ -57,14 +57,15 @@ class Viewport:
     def scroll(self, columns: int, scene: TimelineScene) -> None:
         """Scroll the time axis by `columns` to the future, or to the past if it is negative.
 
-        Nothing happens if that would move all runs of `scene` out of view, or if no axis has been chosen yet.
+        The axis stops at the start and at the end of the runs of `scene`. Nothing happens if there is no axis yet.
         """
         if self._axis is None:
             return
-        axis = self._axis.scroll(columns)
         first_ns, last_ns = min(-run.origin_ns for run in scene.runs), max(run.end_ns for run in scene.runs)
-        if axis.edges_ns[-1] > first_ns and axis.edges_ns[0] < last_ns:
-            self._axis, self._is_manual = axis, True
+        least = min(0, self._axis.to_column(first_ns))
+        most = max(0, self._axis.to_column(last_ns) - (self._axis.width - 1))
+        if columns := min(max(columns, least), most):
+            self._axis, self._is_manual = self._axis.scroll(columns), True
 
     def cycle_zoom(self, scene: TimelineScene) -> str:
         """Switch to the next zoom level, and return a phrase for the period that it shows.
