@@ -31,6 +31,7 @@ REPAIRS: dict[type, tuple[type, ...]] = {
 
 COMBINATIONS = {
     "all nodes at risk": ((5, "Hang the disk", 3), (20, "Isolate", 1)),
+    "a full disk stops pmxcfs again after the reboot": ((5, "Fill the disk", 3),),
     "a guest runs twice": ((5, "Break the watchdog", 3), (5, "Isolate", 3)),
 }
 """Situations that need two faults, and that a random run rarely reaches. See `make_run` for the format."""

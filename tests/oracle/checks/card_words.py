@@ -158,6 +158,17 @@ def list_lock_losses(sample: Sample, _words: re.Match[str]) -> list[Report]:
     return reports
 
 
+def list_failed_syncs(sample: Sample, _words: re.Match[str]) -> list[Report]:
+    """List each time that pmxcfs left its group instead of completing an update, on a node that has had a bad disk."""
+    reports, modes = [], {}
+    for event in (event for event in sample.list_events(pmxcfs.DfsmModeChanged) if event.body.machine == "dcdb"):
+        previous, modes[event.node] = modes.get(event.node), event.body.mode
+        faults = (fault for fault in sample.list_events(ev.DiskFaulted) if fault.id < event.id)
+        if (previous, event.body.mode) == ("UPDATE", "LEAVE") and any(fault.node == event.node for fault in faults):
+            reports.append(Report(event.time_ns, (event.node,)))
+    return reports
+
+
 def list_link_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List when the links of a flapping NIC or a failed switch were cut or restored. Each time counts once."""
     owners: dict[int, set[int]] = {}
@@ -385,6 +396,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES corosync exits": reported(DaemonExited),
     "NODES pmxcfs crashes": reported(pmxcfs.PmxcfsExited, lambda body, _: body.signal),
     "NODES pmxcfs fails": reported(pmxcfs.DfsmModeChanged, lambda body, _: body.mode == "ERROR"),
+    "NODES pmxcfs fails to sync": list_failed_syncs,
     "NODES (?:boots?|had booted)": reported(ev.NodeBooted),
     "NODES disk (?:repaired|needs no repair)": list_disk_repairs,
     "(?:(?:cut|selected) links restored|no cut links to restore)": list_link_repairs,

@@ -116,6 +116,8 @@ class StepBuilder:
         self._forced_quorums: dict[int, IncidentStep] = {}
         """Maps each node to the latest successful `pvecm expected` on another node, until the node adopts a tree."""
         self._supported_by_qdevice: set[int] = set()
+        self._updating: set[int] = set()
+        """The nodes whose pmxcfs is waiting for the leader's copies of the files that differ."""
         self.handlers: Handlers = {
             **dict.fromkeys(
                 _KINDS_BY_EVENT, lambda event, body: self._chain.add_on_node(_KINDS_BY_EVENT[type(body)], event)
@@ -525,6 +527,13 @@ class StepBuilder:
     def _on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         if body.mode == "SYNCED":
             self._lost_writes.add_sync(event.id)
+        if body.machine != "dcdb" or not self._data.is_simulation:
+            return
+        if body.mode == "LEAVE" and event.node in self._updating:
+            graph = self._data.graph
+            if any(isinstance(graph.timeline[one.event_id].body, ev.DiskFaulted) for one in graph.find_causes(event)):
+                self._chain.add_on_node("sync_failed", event)
+        (self._updating.add if body.mode == "UPDATE" else self._updating.discard)(event.node)
 
     def add_lost_writes(self, end_id: int) -> None:
         """Add a step for each of the user's writes that was marked as lost before the event `end_id`.
