@@ -143,8 +143,9 @@ def test_a_card_shows_that_the_majority_adopts_the_changes_of_a_node_with_forced
 @pytest.mark.slow
 def test_a_failure_after_the_reboot_does_not_explain_an_expired_lock():
     history = simulate(198, do.InjectDiskFault(at=seconds(11), node=1, fault="io_error"), ha=HA)
-    *causes, expiry = explain(history, 198)
+    *causes, election, expiry = explain(history, 198)
     assert "A's HA lock" in expiry
+    assert "becomes the HA master" in election
     assert causes[-1] == "(meanwhile, the watchdog resets A)"  # So every cause precedes the reset.
 
 

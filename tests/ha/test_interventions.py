@@ -39,9 +39,8 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     assert cursor.state.guests["vm:130"].runs_on == (3, 1)
     assert render_headline(cursor.state, seconds(175)).startswith("VM 130 runs on C and A at the same time.")
     texts = [text for _, text in causal_chain_at(cursor)]
-    assert texts[0] == "you: isolate C", "the isolation made the watchdog expire, whether it is broken or not"
-    assert "C's watchdog has expired" in texts[-2]
-    assert texts[-2].endswith("but the watchdog is broken and can't reset C")
+    assert texts[:2] == ["you: break the watchdog of C (one of the causes)", "you: isolate C"]
+    assert any(text.endswith("but the watchdog is broken and can't reset C (another cause)") for text in texts)
     downtime_row = compare_runs(cursor, cursor, seconds(175)).rows[0]
     assert downtime_row.first == "none, but it runs twice", "zero downtime must not look like a success"
 

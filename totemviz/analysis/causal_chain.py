@@ -6,7 +6,7 @@ losses, and membership changes. A chain starts with the intervention that led to
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 import msgspec
 
@@ -75,11 +75,14 @@ class CausalChain(msgspec.Struct, frozen=True):
         other_actions: The faults, repairs, and commands between the first and the last step that aren't steps
             themselves, and the reset of a node whose HA lock expires. The event might depend on them too.
             This is empty if the event is a write that succeeded without a delay.
+        preconditions: The other causes without which the steps would mislead, in time order. See
+            `CausalGraph.list_preconditions`. They can precede the first step.
     """
 
     steps: tuple[ChainStep, ...]
     root_kind: str
     other_actions: tuple[ev.Event, ...]
+    preconditions: tuple[ev.Event, ...] = ()
 
     @property
     def first(self) -> ev.Event:
@@ -123,7 +126,13 @@ def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_C
     actions = (one for one in between if getattr(one.body, "action", "") not in ROUTINE_ACTIONS)
     resets = graph.list_resets(step.event for step in steps)  # These resets make it safe to recover the guests.
     others = [*actions, *(reset for reset in resets if all(step.event.id != reset.id for step in steps))]
-    return CausalChain(tuple(steps), root_kind, tuple(sorted(others, key=lambda event: event.id)))
+    preconditions = (one for step in steps for one in graph.list_preconditions(step.event))
+    return CausalChain(tuple(steps), root_kind, _sort_events(others), _sort_events(preconditions))
+
+
+def _sort_events(events: Iterable[ev.Event]) -> tuple[ev.Event, ...]:
+    """Return events in time order, without repetitions."""
+    return tuple(event for _, event in sorted({event.id: event for event in events}.items()))
 
 
 def _is_restated_by(event: ev.Event, following: ev.Event) -> bool:
@@ -180,10 +189,13 @@ def narrate_chain(
     `unrelated_ids`.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
+    yield from _narrate_early_causes(chain, past.state)
     # Exclude resets, which would appear to cause the lock expiry that follows them.
     cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids and isinstance(one.body, ev.Intervened)}
+    cause_ids.update(one.id for one in chain.preconditions)
+    others = _sort_events((*chain.other_actions, *chain.preconditions))
     for index, step in enumerate(chain.steps):
-        actions = [action for action in chain.other_actions if past.position < action.id < step.event.id]
+        actions = [action for action in others if past.position < action.id < step.event.id]
         past.move_to(step.event.id)
         state = past.state
         other_ids = {action.id for action in actions if action.id not in cause_ids}
@@ -191,13 +203,14 @@ def narrate_chain(
         for action in actions:
             if action.id in cause_ids:
                 before_ns = action.time_ns
-                yield action, f"{describe_event(action, state)} (another cause)"
+                yield action, _describe_other_cause(action, cursor, state)
             elif not is_too_long:
                 is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
                 doubt = "; this might have contributed" if is_suspected else ""
                 yield None, f"(meanwhile, {describe_event(action, state)}{doubt})"
         if is_too_long:
             yield None, _summarize_actions(len(other_ids), len(other_ids.difference(unrelated_ids)))
+        yield from ((None, f"({note})") for note in _describe_survival(step.event, chain.preconditions, state))
         if step.collapsed:
             label = format_collapsed_steps(step.collapsed)
             yield None, f"⋮ {label}"
@@ -211,6 +224,36 @@ def narrate_chain(
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
     yield from ((None, f"({note})") for note in _describe_missing_write(chain.last, past))
+
+
+def _narrate_early_causes(chain: CausalChain, state: ClusterState) -> Iterator[tuple[ev.Event, str]]:
+    """Yield (event, text) for each precondition that precedes the first step of a chain."""
+    early = (event for event in chain.preconditions if event.id < chain.first.id)
+    return ((event, f"{describe_event(event, state)} (one of the causes)") for event in early)
+
+
+def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState) -> str:
+    """Describe a cause that isn't a step of the chain. `state` is that of the next step."""
+    if not isinstance(event.body, ev.Intervened):
+        state = cursor.fork(cursor.timeline, event.id).state
+    role = "HA had to wait for a master" if isinstance(event.body, ev.HaStateChanged) else "another cause"
+    return f"{describe_event(event, state, cursor.timeline)} ({role})"
+
+
+def _describe_survival(start: ev.Event, preconditions: Iterable[ev.Event], state: ClusterState) -> Iterator[str]:
+    """If `start` starts a second instance of a guest, yield a note about why its old node hasn't been fenced."""
+    if not (isinstance(start.body, ev.GuestStarted) and start.body.twice):
+        return
+    for event in preconditions:
+        name = format_node(state, event.node)
+        if isinstance(event.body, QuorumChanged):
+            yield f"{name} wasn't fenced and still runs the guest, because it had quorum in its own partition"
+        elif isinstance(event.body, ev.WatchdogExpired):
+            yield f"{name} still runs the guest, because its watchdog hasn't reset it"
+        elif isinstance(event.body, ev.Intervened) and event.body.arguments.get("process") == "host":
+            yield f"{name} still has the guest, because its watchdog can't reset it while it is frozen"
+        elif isinstance(event.body, ev.Intervened) and event.body.action == "skew_clock":
+            yield f"{name} still runs the guest, because setting its clock back has delayed its watchdog"
 
 
 def _summarize_actions(count: int, suspected: int) -> str:
@@ -248,6 +291,8 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
     is_network_fault = isinstance(before.body, ev.NicChanged | ev.NodeSilent | ev.LinkChanged | ev.HostLinkChanged)
     if is_network_fault and isinstance(event.body, ev.WatchdogWarned | ev.WatchdogExpired):
         return f"{format_node(state, event.node)} couldn't renew its HA lock without the other nodes, so "
+    if isinstance(before.body, ev.DiskFaulted) and getattr(event.body, "mode", "") == "LEAVE":
+        return "a write to config.db has failed, so "
     if isinstance(event.body, DaemonExited) and event.body.old_conf:
         return f"{format_node(state, event.node)} has an older corosync.conf than the other nodes, so "
     if isinstance(event.body, QuorumChanged) and not event.body.quorate and state.is_simulated:

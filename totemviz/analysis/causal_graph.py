@@ -15,6 +15,7 @@ from typing import Any
 from totemviz.analysis.causal_rules.cause import BECAUSE, Cause
 from totemviz.analysis.causal_rules.ha import HaRules
 from totemviz.narration.event_text import is_milestone
+from totemviz.pmxcfs.effects import LockExpired
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Body, Event
@@ -114,6 +115,20 @@ class CausalGraph(HaRules):
         """Return the resets of the nodes whose HA locks expire in any of these events."""
         self._catch_up()
         return [self.timeline[reset] for reset in map(self._find_reset_of_owner, events) if reset >= 0]
+
+    def list_preconditions(self, event: Event) -> list[Event]:
+        """Return the secondary causes that the text about an event can't omit, in time order.
+
+        For the second instance of a guest, they explain why the first one is still running. For an HA lock that has
+        expired late, the cause is the election of the HA master.
+        """
+        self._catch_up()
+        body, event_ids = event.body, []
+        if isinstance(body, ev.GuestStarted) and body.twice:
+            event_ids = self._find_reasons_for_survival(event, body.guest)
+        elif isinstance(body, LockExpired):
+            event_ids = list(self._also_lock_expired(event, body))
+        return [self.timeline[event_id] for event_id in event_ids if event_id >= 0]
 
     def find_guest_stop(self, guest: str, before: Event) -> int:
         """Return the ID of the last stop of a guest, such as `vm:130`, that precedes an event, or -1."""

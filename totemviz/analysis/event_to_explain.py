@@ -73,7 +73,9 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     if is_news or not history.data.is_simulation:  # A recording might not show the end of a problem.
         return topic.id
     problems = _list_threats(history, current, earlier)
-    if is_harmless_write and not problems:
+    if problems:  # A second instance of a guest matters more than the pending reset of its old node.
+        problems = _list_duplicates(history, current) or problems
+    elif is_harmless_write:
         problems = _list_open_problems(history, current, earlier) or _list_departures(history, current, earlier)
     return _prefer_headline(history, state, earlier, max(problems, default=topic.id))
 
@@ -177,6 +179,14 @@ def _list_threats(history: History, current: ev.Event, steps: list[IncidentStep]
         for since_ns in (stopped_ns[node] for node in step.nodes if node in stopped_ns)
         if since_ns - HA_DELAY_NS <= step.last_ns and (step.time_ns <= since_ns or step.type.place == "watchdog")
     ]
+
+
+def _list_duplicates(history: History, current: ev.Event) -> list[int]:
+    """Return the IDs of the events that started a second instance of a guest, if both instances still exist."""
+    facts = _find_facts(history, current)
+    guests = {key.owner for key, change in facts.items() if change.fact.status in DUPLICATE_STATUSES}
+    steps = (step for step in history.steps if step.kind == "guest_duplicated" and step.event_id <= current.id)
+    return [step.event_id for step in steps if guests.intersection(step.guests)]
 
 
 def _list_departures(history: History, current: ev.Event, steps: list[IncidentStep]) -> list[int]:

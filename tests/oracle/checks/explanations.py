@@ -11,7 +11,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from tests.oracle.sample import Sample, sometimes
-from totemviz.analysis.causal_chain import build_causal_chain
+from totemviz.analysis.causal_chain import CausalChain, build_causal_chain
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.event_text import describe_event, is_milestone
@@ -204,6 +204,25 @@ def can_lead_to(sample: Sample, cause: Event, effect: Event) -> bool:
     return True
 
 
+def find_false_preconditions(sample: Sample, chain: CausalChain) -> Iterator[str]:
+    """Check that a second instance has a reason for which the first one survived, on a node that wasn't reset."""
+    start = chain.last
+    if not getattr(start.body, "twice", False):
+        return
+    reasons = [event for event in chain.preconditions if not isinstance(event.body, ev.HaStateChanged)]
+    if not reasons:
+        yield f"nothing explains why the first instance of {start.body.guest} is running at {start.time_ns} ns"
+    changes = sorted(sample.list_events(ev.GuestStarted, ev.GuestStopped), key=lambda event: event.id)
+    latest = {
+        event.node: event.body for event in changes if event.id < start.id and event.body.guest == start.body.guest
+    }
+    for reason in reasons:
+        if not reason.node or getattr(reason.body, "action", "") == "expected_votes":  # It works on any member.
+            continue
+        if not isinstance(latest.get(reason.node), ev.GuestStarted):
+            yield f"node {reason.node} is said to run {start.body.guest} at {start.time_ns} ns, but it doesn't"
+
+
 @sometimes(0)
 def check_lines(sample: Sample) -> Iterator[str]:
     """Check the explanation of each card, the one at the end of the run, and the reasons for entering GATHER."""
@@ -214,7 +233,8 @@ def check_lines(sample: Sample) -> Iterator[str]:
     for chain in (build_causal_chain(history.graph, event_id) for event_id in sorted(event_ids)):
         events = (step.event for step in chain.steps)
         shown = [event.id for event in events if is_milestone(event) or isinstance(event.body, ev.WriteFinished)]
-        lines.update(shown)
+        lines.update(shown, (event.id for event in chain.preconditions))
+        yield from find_false_preconditions(sample, chain)
         if len(shown) > 2 or not isinstance(chain.last.body, ev.LinkChanged):  # Any change of a link has one event.
             arrows.update(pairwise(shown))
     cursor, texts = sample.session.cursor.fork(timeline, min(lines, default=-1)), {}

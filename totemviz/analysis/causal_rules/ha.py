@@ -15,6 +15,7 @@ from totemviz.analysis.causal_rules.writes import WriteRules
 from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.file_formats import CRM_COMMANDS_PATH
+from totemviz.ha.watchdog_mux import RESET_AFTER_UPDATE_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
@@ -377,7 +378,10 @@ class HaRules(MembershipRules, WriteRules):
     def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
         """Find the election of the HA master, if a simulated agent lock had expired long before a master noticed."""
         if self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS and self._get_lock_owner(body):
-            yield self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
+            elected = self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
+            installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+            if elected >= 0 and self.timeline[elected].node in self.timeline[installed].body.members:
+                yield elected  # The master of another partition has no effect on this copy of the lock.
 
     def _also_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Iterator[int]:
         """Find the reset that removed a simulated guest's node, and the quorum or arming that its recovery needed."""
@@ -509,15 +513,9 @@ class HaRules(MembershipRules, WriteRules):
         return max(self._find_previous(ev.Intervened, key, event) for key in (*keys, _NODE_COMMAND))
 
     def _why_guest_started(self, event: Event, body: ev.GuestStarted) -> Cause | None:
-        """Attribute a guest start to the HA master's decision, or to a stop that its node detected.
-
-        If the guest still runs on its old node, the cause is the watchdog that didn't reset that node.
-        """
+        """Attribute a guest start to the HA master's decision, or to a stop that its node detected."""
         if event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ProblemReported | ev.NodeBooted):
             return None  # The diagnosis of the logs has already found the cause.
-        old = self._find_previous(ev.GuestStarted, body.guest, event)
-        if body.twice and (expired := self._find_previous(ev.WatchdogExpired, self.timeline[old].node, event)) > old:
-            return Cause(expired, "its old node wasn't reset")
         before = self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.guest, event)
         if body.source:
             request = self._find_previous(ev.HaStateChanged, (body.guest, "migrate"), event)
@@ -533,11 +531,9 @@ class HaRules(MembershipRules, WriteRules):
         return Cause(before, "so its node starts it")
 
     def _also_guest_started(self, event: Event, body: ev.GuestStarted) -> Iterator[int]:
-        """Find the broken watchdog and the recovery behind a second instance, or the crash or rejoin before a start."""
+        """Find why the old instance of a guest is still running, or the crash or rejoin before a start."""
         if body.twice:
-            nodes = ev.WORLD, self.timeline[self._find_previous(ev.GuestStarted, body.guest, event)].node
-            yield max(self._find_previous(ev.Intervened, ("break_watchdog", node), event) for node in nodes)
-            yield self._find_previous(ev.HaStateChanged, (body.guest, "recovery"), event)
+            yield from self._find_reasons_for_survival(event, body.guest)
         elif (stop := self._find_previous(ev.GuestStopped, body.guest, event)) >= 0:
             since = self._find_previous((ev.GuestStarted, ev.ProblemReported), body.guest, event)
             if stop > since and self.timeline[stop].body.reason == "crashed":
@@ -547,6 +543,59 @@ class HaRules(MembershipRules, WriteRules):
                 verdicts = self._event_ids.get((corosync.QuorumChanged, event.node), ()) if stop < started else ()
                 gains = (self.timeline[one] for one in verdicts if one > started and self.timeline[one].body.quorate)
                 yield from (self._why_sync_completed(gain, gain.body).event_id for gain in islice(gains, 1))
+
+    def _find_reasons_for_survival(self, start: Event, guest: str) -> list[int]:
+        """Return the IDs of the events that have saved a guest's old node from its reset until a second `start`.
+
+        The node is frozen, its watchdog is broken, it has quorum in its own partition, or its clock was set back. The
+        list is in time order.
+        """
+        if not self._is_simulated or (old := self._find_other_instance(start, guest)) < 0:
+            return []
+        node = self.timeline[old].node
+        for blocked in (self._find_ongoing_block(daemon, node, start) for daemon in DAEMONS):
+            if blocked >= 0 and self.timeline[blocked].body.is_frozen:
+                return [self._resolve_to_fault(blocked)]
+        broken = max(self._find_previous(ev.Intervened, ("break_watchdog", one), start) for one in (ev.WORLD, node))
+        if (expired := self._find_previous(ev.WatchdogExpired, node, start)) > old:
+            return sorted({broken, expired} - {-1})
+        if broken >= 0 and (ended := self._find_downtime("watchdog-mux", node, start)) >= 0:
+            return sorted({broken, self._resolve_to_fault(ended)})
+        return self._find_own_quorum(self.timeline[old], start) or self._find_setback_of_clock(node, start)
+
+    def _find_own_quorum(self, old: Event, start: Event) -> list[int]:
+        """Return the IDs of the events that gave the node of `old` quorum and its lock without the node of `start`."""
+        lost = self._find_previous(corosync.QuorumChanged, ("lost", old.node), start)
+        verdicts = self._event_ids.get((corosync.QuorumChanged, old.node), [])
+        gains = verdicts[bisect_right(verdicts, max(lost, old.id)) : bisect_left(verdicts, start.id)]
+        own = [gain for gain in gains if start.node not in self.timeline[gain].body.members][:1]
+        regained = self._find_previous(ev.LrmStateChanged, ("active", old.node), start)
+        if not own:
+            return []
+        gain = self.timeline[own[0]]
+        keys = (("expected_votes", member) for member in gain.body.members)
+        forced = self._find_latest(ev.Intervened, keys, gain, SECOND)
+        return [one for one in (forced, gain.id, regained if regained > gain.id else -1) if one >= 0]
+
+    def _find_setback_of_clock(self, node: int, before: Event) -> list[int]:
+        """Return a list with the ID of the intervention that set a node's clock back and still delays its reset."""
+        if (changed := self._find_previous(ev.ClockSet, node, before)) < 0:
+            return []
+        change = self.timeline[changed]
+        earlier = self._find_previous(ev.ClockSet, node, change)
+        setback_ns = (self.timeline[earlier].body.ahead_ns if earlier >= 0 else 0) - change.body.ahead_ns
+        is_delayed = setback_ns > 0 and before.time_ns < change.time_ns + setback_ns + RESET_AFTER_UPDATE_S * SECOND
+        return [change.cause] if is_delayed else []
+
+    def _find_other_instance(self, start: Event, guest: str) -> int:
+        """Return the ID of the latest start of a guest on another node where it hasn't stopped by `start`, or -1."""
+        kinds, seen, event = (ev.GuestStarted, ev.GuestStopped), {start.node}, start
+        while (event_id := self._find_previous(kinds, guest, event)) >= 0:
+            event = self.timeline[event_id]
+            if event.node not in seen and isinstance(event.body, ev.GuestStarted):
+                break
+            seen.add(event.node)
+        return event_id
 
     def _why_guest_start_failed(self, event: Event, body: ev.GuestStartFailed) -> Cause:
         """Attribute a failed start to the HA master's decision, or to the stop that the guest's node detected."""

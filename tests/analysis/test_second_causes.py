@@ -1,0 +1,62 @@
+"""Tests that the cards and explanations show every cause that an outcome needs."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.analysis.histories import list_arrows, simulate
+from tests.analysis.test_event_to_explain import HA, START, list_lines
+from tests.sim.runs import seconds
+from totemviz.sim import interventions as do
+
+pytestmark = pytest.mark.slow
+
+ISOLATION = do.CutLinks(at=START, nodes=(3,))
+RECOVERY = "the HA master on A looks for a node on which to start VM 130"
+
+
+@pytest.mark.parametrize(("at_s", "card"), [(12, "C quorate"), (30, "C HA lock regained")])
+def test_a_forced_quorum_is_a_cause_of_a_second_instance(at_s, card):
+    history = simulate(175, ISOLATION, do.SetExpectedVotes(at=seconds(at_s), node=3, votes=1), ha=HA)
+    assert {f"{cause} > VM 130 started twice" for cause in (card, "VM 130 in recovery")} <= {*list_arrows(history)}
+    lines = list_lines(history, 175)
+    assert "you: run pvecm expected 1 on C (another cause)" in lines
+    assert lines[-2] == "(C wasn't fenced and still runs the guest, because it had quorum in its own partition)"
+
+
+def test_a_watchdog_that_broke_earlier_is_named_together_with_the_recovery():
+    lines = list_lines(simulate(175, do.BreakWatchdog(at=seconds(4), node=3), ISOLATION, ha=HA), 175)
+    assert lines[:2] == ["you: break the watchdog of C (one of the causes)", "you: isolate C"]
+    assert f"→ {RECOVERY}" in lines
+    assert lines[-2] == "(C still runs the guest, because its watchdog hasn't reset it)"
+
+
+def test_a_broken_watchdog_that_never_expires_is_no_cause_of_a_second_instance():
+    forced = do.SetExpectedVotes(at=seconds(20), node=3, votes=1)
+    history = simulate(175, do.BreakWatchdog(at=seconds(4), node=3), ISOLATION, forced, ha=HA)
+    assert "C watchdog breaks > VM 130 started twice" not in list_arrows(history)
+
+
+def test_a_second_instance_is_explained_instead_of_the_pending_reset_of_a_frozen_node():
+    freeze = do.PauseProcess(at=START, node=3, process="host", duration=seconds(200))
+    lines = list_lines(simulate(180, freeze, ha=HA), 180)
+    assert f"→ {RECOVERY}" in lines
+    assert lines[-2] == "(C still has the guest, because its watchdog can't reset it while it is frozen)"
+
+
+def test_a_clock_that_was_set_back_is_a_cause_of_a_second_instance():
+    setback = do.SkewClock(at=seconds(9), node=3, offset=seconds(-300))
+    history = simulate(175, setback, do.CutLinks(at=seconds(11), nodes=(3,)), ha=HA)
+    assert "C clock 5 min behind > VM 130 started twice" in list_arrows(history)
+    assert "setting its clock back has delayed its watchdog" in list_lines(history, 175)[-2]
+
+
+def test_the_wait_for_a_new_master_is_part_of_the_explanation():
+    lines = list_lines(simulate(225, do.CutPower(at=seconds(11), node=1), ha=HA), 225)
+    assert any(line.endswith("becomes the HA master (HA had to wait for a master)") for line in lines)
+
+
+def test_a_card_shows_that_a_full_disk_stops_pmxcfs_again_after_the_reboot():
+    history = simulate(175, do.InjectDiskFault(at=seconds(11), node=3, fault="full"), ha=HA)
+    assert list_arrows(history).count("C disk is full > C pmxcfs fails to sync") == 1
+    assert "a write to config.db has failed, so pmxcfs on C" in list_lines(history, 175)[-1]
