@@ -26,6 +26,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.wire import DcdbMessageType
 from totemviz.state.cluster import ClusterState
+from totemviz.state.guest_recovery import is_lock_timeout_restarted
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.votes import count_votes
@@ -377,8 +378,10 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
     lock = f"{format_host(state, owner[1])}'s HA lock" if owner else f"the lock {body.path}"
     if body.age_s == ev.UNKNOWN:
         return f"{lock} has expired, so {node} can take it"
-    # The lock can be older than `age_s`, because pmxcfs restarts its timer when it restarts or synchronizes.
-    return f"{node} finds that {lock} has expired, because it has seen no renewal for {body.age_s} s by its own clock"
+    expired, event = f"{node} finds that {lock} has expired", state.last_event
+    if event and event.body == body and is_lock_timeout_restarted(state.nodes[event.node], body.path.split("/")[-1]):
+        return f"{expired}, after counting {body.age_s} s since a start or resync of pmxcfs restarted the timeout"
+    return f"{expired}, because it has seen no renewal for {body.age_s} s by its own clock"
 
 
 _TEXTS_FROM_TOML = {

@@ -119,6 +119,20 @@ class GuestWait(NamedTuple):
     due_ns: int = -1
 
 
+class LockTimeout(NamedTuple):
+    """The timeout of a node's HA lock, on the node that decides when locks expire.
+
+    Attributes:
+        counted_ns: The time that pmxcfs has counted by its own clock. The lock expires at `LOCK_EXPIRY_NS`.
+        elapsed_ns: The virtual time since the count began. It differs from `counted_ns` if that clock was set.
+        is_restarted: Whether the count began when pmxcfs started or resynchronized. If so, the lock is older.
+    """
+
+    counted_ns: int
+    elapsed_ns: int
+    is_restarted: bool
+
+
 def classify_guest(guest: GuestSnapshot) -> str:
     """Return the status of an HA-managed guest as one word.
 
@@ -192,10 +206,18 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
     return wait if is_predictable and not _is_join_expected(state, members, now_ns) else wait._replace(due_ns=-1)
 
 
-def measure_lock_age_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
-    """Return the age of a failed node's HA lock, which the master needs. A resync of /etc/pve can reset the age."""
-    free_ns = _find_lock_expiry_ns(_find_quorate_partition(state, now_ns), state.nodes[nodeid].ha_lock_name)
-    return now_ns + LOCK_EXPIRY_NS - free_ns
+def read_lock_timeout(state: ClusterState, nodeid: int, now_ns: int) -> LockTimeout:
+    """Return the timeout of a failed node's HA lock, which the master needs."""
+    members, lock = _find_quorate_partition(state, now_ns), state.nodes[nodeid].ha_lock_name
+    timer = _find_lock_timer(members)
+    elapsed_ns = now_ns - timer.lock_renewals_ns.get(lock, timer.lock_timers_restarted_ns)
+    counted_ns = now_ns + LOCK_EXPIRY_NS - _find_lock_expiry_ns(members, lock)
+    return LockTimeout(counted_ns, elapsed_ns, is_lock_timeout_restarted(timer, lock))
+
+
+def is_lock_timeout_restarted(node: NodeSnapshot, lock: str) -> bool:
+    """Return whether a node counts an HA lock's timeout from a start or resync of pmxcfs instead of from a renewal."""
+    return lock in node.lock_timers_ns and lock not in node.lock_renewals_ns
 
 
 def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
@@ -338,9 +360,14 @@ def _find_impairment(node: NodeSnapshot, daemon: str, now_ns: int) -> GuestWait 
     return next((GuestWait(obstacle, node.info.nodeid) for obstacle, is_true in applies.items() if is_true), None)
 
 
+def _find_lock_timer(members: list[NodeSnapshot]) -> NodeSnapshot:
+    """Return the node that decides when locks expire, which is the one with the lowest ID."""
+    return next((node for node in members if node.replicates_files), members[0])
+
+
 def _find_lock_expiry_ns(members: list[NodeSnapshot], lock: str) -> int:
     """Return the virtual time at which a lock expires unless it is renewed, or 0 if the lock is free."""
-    timer = next((node for node in members if node.replicates_files), members[0])  # The lowest-ID node expires locks.
+    timer = _find_lock_timer(members)
     since_ns = timer.lock_timers_ns.get(lock)
     return 0 if since_ns is None else since_ns - timer.clock_ahead_ns + LOCK_EXPIRY_NS
 

@@ -637,6 +637,7 @@ def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeAp
             node.lock_timers_ns = {lock: since_ns for lock, since_ns in node.lock_timers_ns.items() if lock != name}
         elif body.entry is not None:
             node.lock_timers_ns = node.lock_timers_ns | {name: event.time_ns + node.clock_ahead_ns}
+            node.lock_renewals_ns = node.lock_renewals_ns | {name: event.time_ns}
 
 
 def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
@@ -672,6 +673,7 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
     if body.rows:
         locks = [row.name for row in body.rows if row.name.startswith("ha_") and row.name.endswith("_lock")]
         node.lock_timers_ns = dict.fromkeys(locks, event.time_ns + node.clock_ahead_ns)  # All timeouts start again.
+        node.lock_renewals_ns, node.lock_timers_restarted_ns = {}, event.time_ns
         state.write_tracker.record_tree_replaced(event, body.rows)
         is_synced = state.run is not None and state.run.host_model == "article" and node.disk_fault != "lies"
         if isinstance(body, pmxcfs.ChangeCommitted) and is_synced:

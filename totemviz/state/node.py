@@ -215,6 +215,9 @@ class NodeSnapshot(msgspec.Struct):
 
     Copies of the node share this dict, so it is replaced and never changed.
     """
+    lock_renewals_ns: dict[str, int] = {}
+    """The virtual time of each HA lock's last renewal, if this node has seen one since `lock_timers_restarted_ns`."""
+    lock_timers_restarted_ns: int = -1
     ha_offline_since_ns: int = -1
     """When the HA master noticed that the node is offline, or -1 if it considers the node to be online."""
     ha_last_seen_ns: int = -1

@@ -15,7 +15,7 @@ from totemviz.analysis.causal_chain import CausalChain, build_causal_chain
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.event_text import describe_event, is_milestone
-from totemviz.pmxcfs.effects import ChangeApplied, PmxcfsExited
+from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, PmxcfsExited, TreeLoaded
 from totemviz.totem.effects import Log, StateEntered, TokenReceived
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
@@ -95,10 +95,23 @@ def is_reset_in_time(line: Line, seconds: str) -> bool:
     return is_cut_short or is_stopped or bool(resets)
 
 
-def has_seen_no_renewal(line: Line, seconds: str) -> bool:
+def measure_lock_age_s(line: Line) -> float:
     changes = (event for event in line.list_own(ChangeApplied) if event.body.path == line.event.body.path)
     renewed_ns = max((event.time_ns for event in changes if event.body.entry is not None), default=-SECOND * 1000)
-    return bool(line.list_own(ev.ClockSet)) or line.event.time_ns - renewed_ns >= (int(seconds) - 1) * SECOND
+    return (line.event.time_ns - renewed_ns) / SECOND
+
+
+def has_seen_no_renewal(line: Line, seconds: str) -> bool:
+    """Return whether the last renewal was the stated time ago. Only the timeouts of HA locks are tracked exactly."""
+    excess_s, is_exact = measure_lock_age_s(line) - int(seconds), "/ha_" in line.event.body.path
+    return bool(line.list_own(ev.ClockSet)) or (excess_s >= -1 and (excess_s <= 1 or not is_exact))
+
+
+def has_restarted_lock_timeout(line: Line, seconds: str) -> bool:
+    """Return whether the node replaced its whole tree the stated time ago, and has seen no renewal since then."""
+    loaded_ns = max(event.time_ns for event in line.list_own(ChangeCommitted, TreeLoaded) if event.body.rows)
+    ago_s = (line.event.time_ns - loaded_ns) / SECOND
+    return ago_s <= measure_lock_age_s(line) and (abs(ago_s - int(seconds)) <= 1 or bool(line.list_own(ev.ClockSet)))
 
 
 def has_taken_lock(line: Line) -> bool:
@@ -155,6 +168,7 @@ REASONS: dict[str, Callable[..., bool]] = {
         event.node != line.event.node for event in line.list_later(ev.NodeFenced, 13)
     ),
     r"because it has seen no renewal for (\d+) s": has_seen_no_renewal,
+    r"after counting (\d+) s since a start or resync of pmxcfs restarted the timeout": has_restarted_lock_timeout,
     r"so it considers \w+ fenced": has_taken_lock,
     r"so its /etc/pve is read-only|because \w+ has no quorum": is_without_quorum,
     "because pmxcfs isn't running": is_pmxcfs_gone,

@@ -18,7 +18,7 @@ from tests.oracle.sample import Sample
 from totemviz.corosync.effects import DaemonExited
 from totemviz.ha.file_formats import get_guest_config_path
 from totemviz.narration.statements import Statement, guests, watchdog
-from totemviz.pmxcfs.effects import PmxcfsExited
+from totemviz.pmxcfs.effects import ChangeApplied, PmxcfsExited
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.sim.interventions import RestartService
 from totemviz.totem.effects import Log
@@ -82,8 +82,8 @@ class Claim(NamedTuple):
         return [event for event in events if self.guest in (getattr(event.body, key, "") for key in ("guest", "name"))]
 
     @property
-    def lock_ages_s(self) -> list[int | None]:
-        """The age of the node's HA lock according to each quorate node, or None if the lock doesn't exist there."""
+    def lock_counts_s(self) -> list[int | None]:
+        """What each quorate node has counted toward the timeout of the node's HA lock, or None without a lock."""
         path, hosts = f"priv/lock/ha_agent_{self.node.host.info.name}_lock", (node.host for node in self.quorate)
         return [
             host.pmxcfs.memdb.lookup(path) and host.pmxcfs._dcdb.locks.age_s(path, host.processes.wall_s)
@@ -94,7 +94,7 @@ class Claim(NamedTuple):
     @property
     def is_lock_fresh(self) -> bool:
         """Whether the lock exists and hasn't expired. pmxcfs counts whole seconds."""
-        return any(age_s is not None and age_s <= LOCK_TIMEOUT_S + 1 for age_s in self.lock_ages_s)
+        return any(age_s is not None and age_s <= LOCK_TIMEOUT_S + 1 for age_s in self.lock_counts_s)
 
     @property
     def has_master(self) -> bool:
@@ -202,11 +202,29 @@ def is_listed_as_member(claim: Claim) -> bool:
 
 
 def waits_for_lock(claim: Claim) -> bool:
-    """Return whether a master is fencing the guest's node, whose lock is fresh and has the stated age, if any."""
-    has_age = claim.seconds < 0 or any(
-        age_s is not None and abs(age_s - claim.seconds) <= 1 for age_s in claim.lock_ages_s
-    )
-    return claim.has_master and "fence" in claim.ha_states and claim.is_lock_fresh and has_age
+    return claim.has_master and "fence" in claim.ha_states and claim.is_lock_fresh
+
+
+def measure_true_lock_age_s(claim: Claim) -> int:
+    """Return the time since a quorate node last applied a renewal of the node's HA lock."""
+    path, quorate = f"priv/lock/ha_agent_{claim.node.host.info.name}_lock", {node.nodeid for node in claim.quorate}
+    changes = (event for event in claim.sample.list_events(ChangeApplied) if event.node in quorate and event.body.entry)
+    return (claim.sample.now_ns - max(event.time_ns for event in changes if event.body.path == path)) // SECOND
+
+
+def waits_for_lock_age(claim: Claim) -> bool:
+    """Return whether pmxcfs counts from the lock's last renewal, which was the stated time ago, if any."""
+    age_s = measure_true_lock_age_s(claim)
+    has_age = claim.seconds < 0 or (claim.seconds if claim.low_s < 0 else claim.low_s) <= age_s <= claim.seconds
+    is_counted = any(count_s is not None and abs(count_s - age_s) <= 1 for count_s in claim.lock_counts_s)
+    return waits_for_lock(claim) and has_age and is_counted
+
+
+def has_restarted_lock_timeout(claim: Claim) -> bool:
+    """Return whether a quorate node has counted the stated time, unless its clock was set, and the lock is older."""
+    was_set = any(node.host.processes.clock.event >= 0 for node in claim.quorate)
+    is_counted = any(count_s is not None and abs(count_s - claim.seconds) <= 1 for count_s in claim.lock_counts_s)
+    return (is_counted or was_set) and claim.seconds <= measure_true_lock_age_s(claim)
 
 
 def is_synchronizing(claim: Claim) -> bool:
@@ -582,9 +600,12 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         lambda claim: is_in_fence_delay(claim) and has_new_master(claim) and claim.is_lock_fresh
     ),
     "The HA master hasn't marked <nodes> as missing yet": is_listed_as_member,
-    r"The HA master waits until <locks> <is> more than 2 minutes old(?: \(now (?:<seconds>|\d+ to \d+ s)\))?": (
-        waits_for_lock
+    r"The HA master waits until <locks> <is> more than 2 minutes old(?: \(now (?:(?P<low>\d+) to )?<seconds>\))?": (
+        waits_for_lock_age
     ),
+    "(?:HA|The HA master) waits for <locks>(?: to expire)?": waits_for_lock,
+    "pmxcfs restarted the 2-minute timeout <seconds> ago": has_restarted_lock_timeout,
+    "pmxcfs restarts the timeouts of all locks when it starts or resynchronizes": is_general,
     "The HA master must acquire <locks> to move <guests>": lambda claim: (
         claim.has_master and "fence" in claim.ha_states
     ),

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from totemviz.narration.statements import EventOccurred, Statement
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition
@@ -14,7 +16,7 @@ from totemviz.state.guest_recovery import (
     classify_guest,
     find_guest_wait,
     measure_fence_delay_ns,
-    measure_lock_age_ns,
+    read_lock_timeout,
     was_master_reelected,
 )
 from totemviz.trace import events as ev
@@ -69,6 +71,9 @@ class GuestsWaiting(Statement, frozen=True):
         within_ns: The time within which HA will try to start the guests, or -1 if that can't be predicted.
         are_all: Whether no other guest is down, so the guests don't have to be named again.
         lock_ages_ns: The ages of the HA locks that the master waits for, if the downtime doesn't imply them.
+        expires_by_age: Whether those locks expire 2 minutes after their last renewal. A restart of their timeouts or a
+            change of the clock can prevent that.
+        restarted_ago_ns: How long ago pmxcfs restarted the timeouts of all those locks, or -1.
         are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
         missing_ns: How much of `FENCE_DELAY` has passed for each node, or () if that isn't known for all of them.
         is_reelected: Whether `FENCE_DELAY` has begun again, because a former master has taken over once more.
@@ -81,6 +86,8 @@ class GuestsWaiting(Statement, frozen=True):
     within_ns: int
     are_all: bool
     lock_ages_ns: tuple[int, ...] = ()
+    expires_by_age: bool = True
+    restarted_ago_ns: int = -1
     are_locks_valid: bool = False
     missing_ns: tuple[int, ...] = ()
     is_reelected: bool = False
@@ -185,16 +192,17 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
     for (obstacle, _), names in groups.items():
         nodeids, due_ns = sorted({waits[name].node for name in names}), [waits[name].due_ns for name in names]
         within_ns = -((now_ns - max(due_ns)) // OUTLOOK_STEP_NS) * OUTLOOK_STEP_NS if min(due_ns) >= 0 else -1
-        ages_ns = _list_unexpected_lock_ages(state, names, now_ns) if obstacle is RecoveryObstacle.NODE_LOCK else ()
         are_valid = obstacle is RecoveryObstacle.FENCE_DELAY and all(
-            measure_lock_age_ns(state, nodeid, now_ns) < LOCK_EXPIRY_NS for nodeid in nodeids
+            read_lock_timeout(state, nodeid, now_ns).counted_ns < LOCK_EXPIRY_NS for nodeid in nodeids
         )
         are_all = len(names) == len(waits)
         missing_ns = _list_fence_delays(state, nodeids, now_ns) if obstacle is RecoveryObstacle.FENCE_DELAY else ()
         is_reelected = not missing_ns and was_master_reelected(state, state.guests[names[0]].down_since_ns, now_ns)
-        yield GuestsWaiting(
-            tuple(names), obstacle, tuple(nodeids), within_ns, are_all, ages_ns, are_valid, missing_ns, is_reelected
-        )
+        waiting = GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all)
+        if obstacle is RecoveryObstacle.NODE_LOCK:
+            yield _add_lock_timeouts(state, waiting, now_ns)
+        else:
+            yield replace(waiting, are_locks_valid=are_valid, missing_ns=missing_ns, is_reelected=is_reelected)
 
 
 def _list_fence_delays(state: ClusterState, nodeids: list[int], now_ns: int) -> tuple[int, ...]:
@@ -210,12 +218,17 @@ def _get_circumstances(state: ClusterState, wait: GuestWait) -> object:
     return None if wait.obstacle in _SHARED_OBSTACLES else wait.node
 
 
-def _list_unexpected_lock_ages(state: ClusterState, names: list[str], now_ns: int) -> tuple[int, ...]:
-    """Return the age of the HA lock that each guest waits for, or () if all ages are close to the downtimes."""
-    guests = [state.guests[name] for name in names]
-    ages_ns = tuple(measure_lock_age_ns(state, guest.home, now_ns) for guest in guests)
+def _add_lock_timeouts(state: ClusterState, waiting: GuestsWaiting, now_ns: int) -> GuestsWaiting:
+    """Return the statement with what the downtimes don't imply about the HA locks that the master waits for."""
+    guests = [state.guests[name] for name in waiting.guests]
+    timeouts = [read_lock_timeout(state, guest.home, now_ns) for guest in guests]
+    if all(timeout.is_restarted for timeout in timeouts):
+        return replace(waiting, expires_by_age=False, restarted_ago_ns=timeouts[0].elapsed_ns)
+    if any(timeout.is_restarted or timeout.counted_ns != timeout.elapsed_ns for timeout in timeouts):
+        return replace(waiting, expires_by_age=False)
+    ages_ns = tuple(timeout.elapsed_ns for timeout in timeouts)
     gaps_ns = (abs(now_ns - guest.down_since_ns - age_ns) for guest, age_ns in zip(guests, ages_ns, strict=True))
-    return ages_ns if max(gaps_ns) > LOCK_AGE_TOLERANCE_NS and min(ages_ns) >= 0 else ()
+    return replace(waiting, lock_ages_ns=ages_ns) if max(gaps_ns) > LOCK_AGE_TOLERANCE_NS else waiting
 
 
 def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statement]:
