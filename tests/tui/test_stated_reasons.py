@@ -6,7 +6,11 @@ import re
 
 import pytest
 
+from tests.analysis.histories import index_world
+from tests.sim.runs import find_events
 from tests.tui.test_combined_faults import explain_last, read_headline, simulate
+from totemviz.totem.effects import MembershipInstalled
+from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 pytestmark = pytest.mark.slow
@@ -24,3 +28,12 @@ def test_a_restarted_lock_timeout_is_not_given_as_the_age_of_the_lock() -> None:
 def test_a_changed_clock_does_not_change_the_age_of_a_lock() -> None:
     headline = read_headline(simulate(95, "power_loss node=3 at=10s", "skew_clock node=1 offset=20s at=50s"))
     assert "The HA master waits for C's HA lock to expire." in headline
+
+
+@pytest.mark.parametrize("paused", [3, 5])
+def test_resends_at_the_end_of_a_cut_are_not_blamed_on_a_rejoin(paused: int) -> None:
+    faults = "partition_one_way source=2 target=5 at=9s", f"pause node={paused} duration=14s at=27s", "heal at=52s"
+    history = index_world(simulate(56, *faults, nodes=5, seed=5433).world)
+    drops = (event for event, body in find_events(history.timeline, ev.DatagramDropped) if event.time_ns > 46 * SECOND)
+    causes = {type(history.graph.trace_back(drop.id, 2)[1][0].body) for drop in drops}
+    assert causes and MembershipInstalled not in causes

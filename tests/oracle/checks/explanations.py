@@ -16,7 +16,7 @@ from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.narration.event_text import describe_event, is_milestone
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, PmxcfsExited, TreeLoaded
-from totemviz.totem.effects import Log, StateEntered, TokenReceived
+from totemviz.totem.effects import Log, MembershipInstalled, StateEntered, TokenReceived
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.units import MS, SECOND
@@ -209,6 +209,8 @@ def can_lead_to(sample: Sample, cause: Event, effect: Event) -> bool:
             is_cut = getattr(sample.world.timeline[cause.cause].body, "action", "") in _CUTS
             is_same_link = (cause.body.source, cause.body.target) == (effect.body.source, effect.body.target)
             return is_same_link and is_cut != (effect.body.reason == ev.RANDOM_LOSS_REASON)
+        case MembershipInstalled(), ev.DatagramDropped():
+            return len({effect.body.source, effect.body.target} & {*cause.body.joined}) == 1
         case ev.DiskRepaired(), ev.ProcessResumed():
             return bool(sample.world.timeline[effect.cause].body.disk) and cause.node == effect.node
         case (ev.DiskFaulted() | ev.DiskChanged() | ev.DiskLoadStarted(), ev.ProcessBlocked()):

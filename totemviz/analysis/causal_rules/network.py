@@ -153,10 +153,19 @@ class NetworkRules(CausalIndex):
             return Cause(self._find_start_of("loss_percent", (body.source, body.target), event), "at random")
         if body.reason == ev.KNET_LINK_DOWN_REASON and self._is_simulated:
             installed = self._find_previous(totem.MembershipInstalled, "joined", event)
-            if installed > event.cause and {body.source, body.target} <= set(self.timeline[installed].body.members):
+            if installed > event.cause and self._is_link_late(body, installed, event):
                 return Cause(installed, "knet hasn't brought up all links to the new member yet")
         is_cut = event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.LinkChanged)
         return Cause(self._find_outage((body.source, body.target), event)) if is_cut else None
+
+    def _is_link_late(self, drop: ev.DatagramDropped, installed: int, before: Event) -> bool:
+        """Return whether a packet's link leads to a node that has joined, and has been free of faults since then."""
+        ends, pairs = {drop.source, drop.target}, ((drop.source, drop.target), (drop.target, drop.source))
+        membership = self.timeline[installed].body
+        if not ends <= set(membership.members) or len(ends.intersection(membership.joined)) != 1:
+            return False
+        repaired = max(self._find_last_repair(pair, before) for pair in pairs)
+        return repaired < installed and self._find_link_fault(pairs, before) < 0
 
     def _find_start_of(self, field: str, pair: tuple[int, int], before: Event) -> int:
         """Return the ID of the event that set a field of a (source, target) link, or -1 if the field is 0."""
