@@ -9,6 +9,8 @@ import pytest
 from tests.analysis.histories import index_world
 from tests.sim.runs import find_events
 from tests.tui.test_combined_faults import explain_last, read_headline, simulate
+from totemviz.api.outcome import build_outcome
+from totemviz.export.transcript import format_transcript
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -37,3 +39,9 @@ def test_resends_at_the_end_of_a_cut_are_not_blamed_on_a_rejoin(paused: int) -> 
     drops = (event for event, body in find_events(history.timeline, ev.DatagramDropped) if event.time_ns > 46 * SECOND)
     causes = {type(history.graph.trace_back(drop.id, 2)[1][0].body) for drop in drops}
     assert causes and MembershipInstalled not in causes
+
+
+def test_the_directories_of_a_new_node_are_not_written_by_ha() -> None:
+    session = simulate(20, "add_node at=8s", nodes=2, ha=False)
+    assert build_outcome(session).writes is None
+    assert {line.split()[1] for line in format_transcript(session.timeline)} == {"·", "pve1", "pve2", "pve3"}

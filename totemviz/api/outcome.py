@@ -270,7 +270,7 @@ def build_outcome(session: Simulation) -> Outcome:
         guests_stopped=tuple(
             name for name, guest in down.items() if guest.state in STOPPED_STATES or guest.down_since_ns < 0
         ),
-        writes=_measure_writes(measured, start_ns, now_ns),
+        writes=_measure_writes(measured, start_ns, now_ns, has_ha=world.has_ha),
         longest_token_wait_s=token_wait_ns / SECOND,
         token_timeout_s=min(timeouts_s.values(), default=history.data.get_timeout_ns("token", now_ns) / SECOND),
         token_timeouts_s=timeouts_s,
@@ -383,9 +383,10 @@ def _measure_watchdog_margin_s(events: Iterable[ev.Event], now_ns: int) -> float
     return max(0, min(left_ns) - RESET_AFTER_EXPIRY_S * SECOND) / SECOND if left_ns else None
 
 
-def _measure_writes(events: list[ev.Event], start_ns: int, now_ns: int) -> WriteTimes | None:
+def _measure_writes(events: list[ev.Event], start_ns: int, now_ns: int, *, has_ha: bool) -> WriteTimes | None:
     """Return the statistics of the requested writes, or else of HA's writes from `start_ns` on."""
-    started = {event.body.write: event.time_ns for event in events if isinstance(event.body, ev.WriteStarted)}
+    starts = ((event.body, event.time_ns) for event in events if isinstance(event.body, ev.WriteStarted))
+    started = {body.write: time_ns for body, time_ns in starts if _is_measured(body, has_ha=has_ha)}
     finished = {event.body.write: event.body for event in events if isinstance(event.body, ev.WriteFinished)}
     requested = [number for number in started if number > 0]
     numbers = requested or [number for number, time_ns in started.items() if time_ns >= start_ns]
@@ -393,7 +394,9 @@ def _measure_writes(events: list[ev.Event], start_ns: int, now_ns: int) -> Write
         return None
     ended = [finished[number] for number in numbers if number in finished]
     durations_s = _list_durations_s(ended)
-    earlier_s = _list_durations_s(write for number, write in finished.items() if started[number] < start_ns)
+    earlier_s = _list_durations_s(
+        write for number, write in finished.items() if started.get(number, start_ns) < start_ns
+    )
     return WriteTimes(
         by_ha=not requested,
         since_s=start_ns / SECOND,
@@ -404,6 +407,11 @@ def _measure_writes(events: list[ev.Event], start_ns: int, now_ns: int) -> Write
         longest_s=max(durations_s, default=None),
         usual_s=median_low(earlier_s) if earlier_s and not requested else None,
     )
+
+
+def _is_measured(write: ev.WriteStarted, *, has_ha: bool) -> bool:
+    """Return whether a write was requested or is HA's. A new node also writes, to create its directory in `nodes`."""
+    return write.write > 0 or (has_ha and write.path.rpartition("/")[0] != "nodes")
 
 
 def _list_durations_s(writes: Iterable[ev.WriteFinished]) -> list[float]:

@@ -22,6 +22,7 @@ from totemviz.trace.events import (
     DatagramSent,
     Event,
     Intervened,
+    NodeAdded,
     ProcessBlocked,
     RunStarted,
     WriteStarted,
@@ -75,6 +76,8 @@ def format_transcript(timeline: Timeline, event_filter: TranscriptFilter = ALL_E
     for event in timeline:
         if isinstance(event.body, RunStarted):
             names.update({info.nodeid: info.name for info in event.body.nodes})
+        elif isinstance(event.body, NodeAdded):
+            names[event.body.info.nodeid] = event.body.info.name
         if event_filter.matches(event):
             yield format_event_line(event, names.get(event.node, str(event.node)))
 

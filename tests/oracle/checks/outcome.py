@@ -26,6 +26,8 @@ def check_outcome(sample: Sample) -> Iterator[str]:
     yield from _compare_nodes(sample, outcome)
     yield from _compare_partitions(sample, outcome)
     yield from _compare_delays(sample, outcome)
+    if outcome.writes and outcome.writes.by_ha and not sample.world.has_ha:
+        yield "the outcome measures HA's writes in a cluster without HA"
     running = (node for node in sample.actual.values() if node.ring is not None)
     timeouts_s = {node.host.info.name: node.ring.config.token_ms / 1000 for node in running}
     if outcome.token_timeouts_s != timeouts_s:
