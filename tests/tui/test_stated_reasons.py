@@ -9,10 +9,14 @@ import pytest
 from tests.analysis.histories import index_world
 from tests.sim.runs import find_events
 from tests.tui.test_combined_faults import explain_last, read_headline, simulate
+from tests.tui.timeline.test_pictures import get_text
 from totemviz.api.outcome import build_outcome
 from totemviz.export.transcript import format_transcript
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.units import SECOND
 
 pytestmark = pytest.mark.slow
@@ -45,3 +49,10 @@ def test_the_directories_of_a_new_node_are_not_written_by_ha() -> None:
     session = simulate(20, "add_node at=8s", nodes=2, ha=False)
     assert build_outcome(session).writes is None
     assert {line.split()[1] for line in format_transcript(session.timeline)} == {"·", "pve1", "pve2", "pve3"}
+
+
+def test_a_compact_row_says_that_only_corosync_is_down() -> None:
+    session = simulate(12, "restart_service node=6 process=corosync downtime=25s at=5s", nodes=8)
+    assert "F pve6  no corosync" in get_text(
+        draw_scene(build_scene(RenderContext(session, session.cursor_time_ns)), 100, 24)
+    )

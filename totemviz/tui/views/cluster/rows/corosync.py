@@ -69,6 +69,8 @@ def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
     state, activity, _ = node.corosync
     if state.kind == "has_token" and Layer.STAGES in scene.layers:
         return create_label("stage", Tone.TOKEN, STAGE_NAMES[node.stop - 1])
+    if state.kind == "corosync_down" and state.tone is Tone.PROBLEM:  # The node itself is still running.
+        return state._replace(wordings=("no corosync",))
     if state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP):
         return state
     if activity.kind == "token_timeout":
