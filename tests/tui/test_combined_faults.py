@@ -408,7 +408,7 @@ def test_a_write_that_waits_for_the_vote_count_is_traced_to_it(write_s: float, r
 
 def test_a_minority_is_not_said_to_continue_without_the_reason() -> None:
     faults = "power_loss node=2 at=5s", "power_loss node=3 at=5s", "expected_votes node=1 votes=1 at=15s"
-    assert "The cluster has quorum only because expected_votes is 1." in read_headline(simulate(20, *faults))
+    assert "the cluster has quorum only because expected_votes is 1." in read_headline(simulate(20, *faults))
     assert "expected votes" not in read_headline(simulate(20, faults[0]))
 
 
@@ -647,7 +647,7 @@ def test_a_guest_waits_for_its_rebooting_node_and_not_only_for_a_master():
     session = simulate(140, *faults, seed=5039)
     text = " ".join(map(str, narrate(RenderContext(session, session.now_ns))))
     assert "To start VM 110, HA first needs A to boot or a new master to take over." in text
-    assert "To start VM 130, HA first needs a new master." in text
+    assert "To start VM 130, HA is waiting for a node to take over as master." in text
 
 
 async def test_why_keeps_the_card_of_an_action_that_is_not_a_known_cause():

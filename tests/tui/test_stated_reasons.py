@@ -15,6 +15,7 @@ from totemviz.export.transcript import format_transcript
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.narration_bar import fit_sentences, narrate
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.units import SECOND
@@ -56,3 +57,20 @@ def test_a_compact_row_says_that_only_corosync_is_down() -> None:
     assert "F pve6  no corosync" in get_text(
         draw_scene(build_scene(RenderContext(session, session.cursor_time_ns)), 100, 24)
     )
+
+
+@pytest.mark.parametrize(("nodes", "is_enough"), [(2, True), (4, False)])
+def test_advice_mentions_a_disconnected_qdevice_if_its_vote_is_enough(nodes: int, is_enough: bool) -> None:
+    faults = 'partition nodes=["qnetd"] at=5s', *(f"power_loss node={node} at=6s" for node in range(1, nodes))
+    session = simulate(60, *faults, "heal at=61s", nodes=nodes, qdevice=True, ha=False)
+    assert "To restore quorum, start A" in read_headline(session)
+    assert (", or reconnect the QDevice." in read_headline(session)) == is_enough
+    session.advance(40 * SECOND)
+    assert session.cursor.state.nodes[nodes].quorate == is_enough
+
+
+def test_lowered_votes_stay_on_the_screen_after_the_guests_have_recovered() -> None:
+    faults = "power_loss node=2 at=10s", "power_loss node=3 at=20s", "expected_votes node=1 votes=1 at=40s"
+    session = simulate(230, *faults)
+    lines = fit_sentences(narrate(RenderContext(session, session.cursor_time_ns)), 96, 2)
+    assert "only because expected_votes is 1." in lines[1][0]

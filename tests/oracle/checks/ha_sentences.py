@@ -584,7 +584,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
-    "HA is waiting for a node to take over as master|To start <guests>, HA first needs a new master": is_master_missing,
+    "(?:To start <guests>, )?HA is waiting for a node to take over as master": is_master_missing,
     "To start <guests>, HA first needs <nodes> to boot or a new master to take over": lambda claim: (
         is_master_missing(claim) and claim.node.ring is None and "started" in claim.ha_states
     ),

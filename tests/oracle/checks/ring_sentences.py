@@ -168,8 +168,19 @@ def has_no_other_quorum(sample: Sample, named: Nodes) -> bool:
     return all(True in node.quorum_verdicts for node in named) and all(False in node.quorum_verdicts for node in others)
 
 
+def is_qdevice_link_enough(sample: Sample, needed: int) -> bool:
+    """Return whether a node can't reach the running QNetd host, but reaches running nodes with the `needed` votes."""
+    running = [node for node in sample.actual.values() if node.ring]
+    return any(
+        count_votes(sample, [peer for peer in running if can_reach(node, peer.nodeid)]) >= needed
+        for node in running
+        if node.host.qdevice._server.powered and not can_reach(node, 0)
+    )
+
+
 def would_restore_quorum(sample: Sample, text: str) -> bool:
     """Check that the nodes can start, and that they have enough votes with the nodes that run or are awaited."""
+    text, reconnect, _ = text.partition(", or reconnect the QDevice")
     text, _, wait = text.partition(", and wait for ")
     awaited = parse_nodes(sample, wait)
     if any(node.ring or not sample.state.nodes[node.nodeid].is_returning for node in awaited):
@@ -178,6 +189,8 @@ def would_restore_quorum(sample: Sample, text: str) -> bool:
     majority = (count_votes(sample, everyone) + device_votes) // 2 + 1
     needed = min((node.host.daemon.votequorum.quorum for node in everyone if node.ring), default=majority)
     if not all(node.is_powered for node in parse_nodes(sample, text.partition("corosync on ")[2])):
+        return False
+    if reconnect and not is_qdevice_link_enough(sample, needed - device_votes):
         return False
     for option in text.split(" or "):
         started = parse_nodes(sample, option)
@@ -395,6 +408,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
         count_quorate_rings(sample) >= int(count)
     ),
     r"The cluster has quorum only because expected_votes is (\d+)": is_quorate_minority,
+    r"(.*), and the cluster has quorum only because expected_votes is (\d+)": lambda sample, outage, expected: (
+        not find_fault(sample, f"{outage}.") and is_quorate_minority(sample, expected)
+    ),
     "/etc/pve is read-only on @": are_all_read_only_nodes,
     "/etc/pve is read-only on all nodes": lambda sample: all(map(is_read_only, sample.actual.values())),
     "@ (?:has|have) no quorum, so /etc/pve is read-only there": each(is_read_only),

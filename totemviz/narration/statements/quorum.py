@@ -88,12 +88,14 @@ class NodesToStart(Statement, frozen=True):
         needs_all: Whether all of these nodes are needed. Otherwise, any one of them is enough.
         online: The IDs of those nodes that have power, so that only corosync must be started there.
         booting: The IDs of the nodes that start automatically, if their votes are needed too.
+        can_reconnect_qdevice: Whether the QDevice runs but is unreachable, and its votes alone would be enough too.
     """
 
     nodes: tuple[int, ...]
     needs_all: bool
     online: tuple[int, ...] = ()
     booting: tuple[int, ...] = ()
+    can_reconnect_qdevice: bool = False
 
 
 class QuorumLossPredicted(Statement, frozen=True):
@@ -241,8 +243,15 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
         online = tuple(peer for peer in chosen if peer in state.nodes and not state.nodes[peer].is_powered_off)
         added_votes = (min if enough else sum)([votes[peer_id] for peer_id in chosen])
         booting = list_returning_peers(state, nodeid)
-        is_sufficient = added_votes >= missing_votes + count_votes(state, booting)
-        yield NodesToStart(chosen, needs_all=not enough, online=online, booting=() if is_sufficient else booting)
+        needed_votes = missing_votes + count_votes(state, booting)
+        can_reconnect = _count_disconnected_qdevice_votes(state, unreachable) >= needed_votes
+        yield NodesToStart(chosen, not enough, online, () if added_votes >= needed_votes else booting, can_reconnect)
+
+
+def _count_disconnected_qdevice_votes(state: ClusterState, unreachable: set[int]) -> int:
+    """Return the QDevice's votes if its host is running but is among the IDs `unreachable`, and otherwise 0."""
+    is_running = state.qdevice is not None and state.qdevice.powered
+    return count_qdevice_votes(state) if is_running and QDEVICE_NODEID in unreachable else 0
 
 
 def _find_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
