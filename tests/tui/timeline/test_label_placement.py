@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from types import SimpleNamespace
+from typing import cast
 
 from tests.analysis.histories import simulate
 from tests.oracle.checks.lanes import find_misleading_labels
@@ -11,10 +13,12 @@ from tests.sim.runs import seconds
 from tests.tui.timeline.situations import HA, show
 from tests.tui.timeline.test_lanes_and_plots import get_lane
 from tests.tui.timeline.test_pictures import get_text
+from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
+from totemviz.analysis.history.state_lanes import LaneState
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
-from totemviz.state.facts import Component
-from totemviz.tui.views.timeline import lane_rows
+from totemviz.state.facts import Component, Status
+from totemviz.tui.views.timeline import lane_painter, lane_rows
 from totemviz.tui.views.timeline.scene import TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
@@ -62,3 +66,14 @@ def test_a_complete_split_is_not_called_partial() -> None:
 
 def test_every_label_of_a_partly_shared_countdown_names_the_countdown() -> None:
     assert all("counting" in label for label in lane_rows._PARTLY_COUNTING.labels)
+
+
+def test_a_bar_continues_only_if_the_fact_is_the_same() -> None:
+    def create_label(start: int, state: LaneState) -> lane_painter._Label:
+        span = SimpleNamespace(start=start, end=start + 1, state=state)
+        return cast("lane_painter._Label", SimpleNamespace(y=0, span=span))
+
+    paused, blocked = LANE_TEMPLATES[Status.PAUSED], LANE_TEMPLATES[Status.BLOCKED]
+    first = create_label(0, paused)
+    assert lane_painter._continues(first, create_label(1, paused._replace(labels=("reworded",), inferred=True)))
+    assert not lane_painter._continues(first, create_label(1, blocked._replace(labels=paused.labels)))

@@ -8,6 +8,8 @@ from functools import cache
 from pathlib import Path
 from string import Formatter
 
+from msgspec.structs import replace
+
 from totemviz.analysis.history.state_lanes import LaneSeverity, LaneState, SpecialLaneState
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.narration.formatting import format_count, format_duration
@@ -20,6 +22,7 @@ LANE_TEMPLATES = {
         LaneSeverity[row["severity"].upper()],
         tuple(row.get("labels", ())),
         SpecialLaneState[row.get("mark", "none").upper()],
+        fact=Fact(Status(name)),
     )
     for name, row in tomllib.loads(Path(__file__).with_name("lanes.toml").read_text(encoding="utf-8")).items()
 }
@@ -70,7 +73,7 @@ def describe_change(
     With `is_total_unknown`, the labels don't claim to know how many nodes the cluster has.
     """
     fact, template = change.fact, LANE_TEMPLATES[change.fact.status]
-    labels = template.labels
+    labels, described = template.labels, template.fact
     # A label without the link number would suggest that the whole network is down.
     if fact.status is Status.KNET_LINK_DOWN and fact.name:
         labels = tuple(label for label in labels if "name" in _list_fields(label))
@@ -81,7 +84,7 @@ def describe_change(
     elif fact.status is Status.LINKS_CUT and fact.name:  # The other direction still works.
         labels = (*(label for label in labels if "name" in _list_fields(label)), "one-way cut")
     if fact.status in _STATUSES_WITH_FIELDS:
-        fields = _format_fields(fact, format_nodes, is_total_unknown)
+        fields, described = _format_fields(fact, format_nodes, is_total_unknown), replace(fact, is_inferred=False)
         labels = tuple(label.format_map(fields) for label in labels if all(map(fields.get, _list_fields(label))))
     severity = LaneSeverity.FAULT if fact.lacks_quorum else template.severity
     if fact.status in OFFLINE_STATUSES and change.key.component is not Component.HOST:
@@ -92,4 +95,4 @@ def describe_change(
     is_onset_inferred = template.is_problem and change.event is not None and change.event.inferred
     if change.event is not None and isinstance(change.event.body, QuorumChanged) and change.event.body.is_undated:
         is_onset_inferred = False  # A line states the change, and only its time is missing.
-    return LaneState(severity, labels, template.mark, fact.is_inferred or is_onset_inferred)
+    return LaneState(severity, labels, template.mark, fact.is_inferred or is_onset_inferred, described)

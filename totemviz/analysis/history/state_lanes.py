@@ -7,6 +7,8 @@ from collections import defaultdict
 from enum import Enum, IntEnum, auto
 from typing import NamedTuple
 
+from totemviz.state.facts import UNKNOWN_FACT, Fact
+
 BEGINNING_NS = -(2**62)
 """The time of the first entry of every lane, which is before any event."""
 
@@ -59,19 +61,21 @@ class LaneState(NamedTuple):
         labels: Alternative descriptions, from the longest to the shortest. The view shows the first one that fits.
         mark: A tag for states that need special treatment.
         inferred: Whether a recording only implies the state.
+        fact: The status and those of its details that the labels describe, or None if the state isn't one fact.
     """
 
     severity: LaneSeverity
     labels: tuple[str, ...] = ()
     mark: SpecialLaneState = SpecialLaneState.NONE
     inferred: bool = False
+    fact: Fact | None = None
 
     @property
     def is_problem(self) -> bool:
         return self.severity > LaneSeverity.HEALTHY
 
 
-UNKNOWN_STATE = LaneState(LaneSeverity.UNKNOWN)
+UNKNOWN_STATE = LaneState(LaneSeverity.UNKNOWN, fact=UNKNOWN_FACT)
 
 
 class Lane:

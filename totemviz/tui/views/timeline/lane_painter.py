@@ -60,9 +60,9 @@ def _is_plain(state: LaneState) -> bool:
 
 
 def _continues(previous: _Label, label: _Label) -> bool:
-    """Return whether two adjacent spans have the same state, although only one of them might be inferred."""
+    """Return whether two adjacent spans show the same fact, although only one of them might be inferred."""
     is_adjacent = (previous.y, previous.span.end) == (label.y, label.span.start)
-    return is_adjacent and previous.span.state._replace(inferred=label.span.state.inferred) == label.span.state
+    return is_adjacent and label.span.state.fact is not None and previous.span.state.fact == label.span.state.fact
 
 
 class LanePainter:

@@ -441,7 +441,7 @@ def _contradicts(theirs: LaneSegment, ours: LaneSegment) -> bool:
     overlap = min(ours.end, theirs.end) - max(ours.start, theirs.start)
     has_middle = theirs.start <= (ours.start + ours.end - 1) // 2 < theirs.end
     is_now = ours.is_current and theirs.is_current
-    return (overlap > 1 or has_middle or is_now) and theirs.state.labels != ours.state.labels
+    return (overlap > 1 or has_middle or is_now) and theirs.state.fact != ours.state.fact
 
 
 def _unite_spans(spans: list[LaneSegment], others: list[LaneSegment]) -> list[LaneSegment]:
