@@ -691,3 +691,13 @@ def test_excerpt_that_mentions_two_nodes_does_not_imply_a_two_node_cluster() -> 
         "00:30 pve1 corosync[5]: [QUORUM] Members[2]: 1 2",
     )
     assert "Both known nodes were in the membership again" in summarize_incident(diagnosis)
+
+
+def test_arrival_that_an_unfinished_synchronization_repeats_is_not_a_rejoin() -> None:
+    diagnosis = diagnose(
+        "00:00 pve1 corosync[5]: [QUORUM] Sync members[2]: 1 3",
+        "00:00 pve1 corosync[5]: [QUORUM] Sync joined[1]: 3",
+        "00:00 pve1 corosync[5]: [QUORUM] Sync left[1]: 2",
+        "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.45) was formed. Members left: 2",
+    )
+    assert not diagnosis.history.latest_ring.joined

@@ -136,6 +136,8 @@ def _apply_entry(ring: RingChange, entry: LogEntry) -> None:
         ring.ring_id = values[0]
         id_lists = _parse_id_lists(values[1])
         ring.joined |= id_lists.get("joined", frozenset())
+        if "left" in id_lists:  # "Sync joined" also repeats the arrivals since the last completed synchronization.
+            ring.joined = id_lists.get("joined", frozenset())
         if id_lists or entry.text.endswith("Members"):  # Otherwise, a pager has truncated the line.
             # "Sync left" also repeats the earlier departures since the last completed synchronization.
             ring.left = id_lists.get("left", frozenset())
