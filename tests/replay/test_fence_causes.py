@@ -5,7 +5,7 @@ import pytest
 from tests.diagnosis import get_finding
 from tests.replay.exported_runs import export_run
 from tests.replay.read_back_causes import find_false_claims
-from tests.replay.test_log_claims import QUORATE_PAIR, diagnose, replay
+from tests.replay.test_log_claims import QUORATE_PAIR, diagnose, read_history, replay
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.state.cluster import ClusterState
 
@@ -69,3 +69,21 @@ def test_crm_that_hangs_after_losing_its_lock_is_not_the_master(is_reacquired: b
     ):
         state.apply(event)
     assert (state.nodes[1].crm_state == "master") == is_reacquired
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["partition nodes=1", "kill node=1", "kill node=1 process=corosync"])
+def test_excerpt_that_begins_within_a_removal_has_no_false_claims(fault: str) -> None:
+    run = export_run(ClusterOptions(nodes=3, ha=True, fault=(f"{fault} at=21s",), seed=5480), 85)
+    assert find_false_claims(run.cut("window per node", run.nodes), run.nodes) == []
+
+
+@pytest.mark.parametrize(("time", "is_cause"), [("00:01", True), ("00:25", False)])
+def test_much_later_loss_of_quorum_does_not_explain_a_lost_lock(time: str, is_cause: bool) -> None:
+    steps = read_history(
+        "00:00 pve2 pve-ha-lrm[8]: lost lock 'ha_agent_pve2_lock - cfs lock update failed - Device or resource busy",
+        "00:00 pve2 pve-ha-lrm[8]: status change active => lost_agent_lock",
+        f"{time} pve2 pve-ha-crm[7]: status change slave => wait_for_quorum",
+        "00:41 pve2 watchdog-mux[4]: client (PID 8) watchdog expired - disable watchdog updates",
+    ).steps
+    assert [step.time_ns == 0 for step in steps if step.kind == "finding:quorum_lost"] == [is_cause]

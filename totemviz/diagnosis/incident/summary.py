@@ -590,9 +590,12 @@ def _find_final_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> Ring
     last_ns = max(*times_ns, *(max(each.time_ns, each.began_ns) for each in failures))  # A reset follows its last line.
     end_ns = max(last_ns, history.latest_ring.time_ns + REACTION_S * SECOND)
     ring = history.find_full_ring(last_ns, end_ns) or history.latest_full_ring
-    if ring is None or ring.size == 1 or ring.time_ns <= max(times_ns) or (ring.ring_id and not ring.joined):
+    if ring is None or ring.size == 1 or ring.time_ns <= max(times_ns):
         return None
-    return ring
+    # A list of members alone can also follow a removal, unless an earlier membership lacked one of these nodes.
+    earlier = (each for host in history.hosts for each in host.rings if each.time_ns < ring.time_ns)
+    has_grown = not ring.ring_id and any(each.gone or each.size not in (None, ring.size) for each in earlier)
+    return ring if ring.joined or has_grown else None
 
 
 def _describe_full_ring(history: LogHistory, ring: RingChange) -> str:

@@ -149,6 +149,8 @@ class EpisodeBuilder:
             until = cause.values.get("until") if is_lock_after_quorum else None
             if isinstance(until, LogEntry) and effect.time_ns - until.time_ns > (HA_ROUND_S + REACTION_S) * SECOND:
                 return None  # The LRM has run a round since quorum returned.
+            if is_lock_after_quorum and cause.time_ns - effect.time_ns > (HA_ROUND_S + REACTION_S) * SECOND:
+                return None  # The CRM would have noticed the loss of quorum sooner.
             drafts = [draft for draft in drafts if self._can_lead_to(draft, effect, finding)]
             if isinstance(effect.body, ev.NodeSilent) and cause.kind in finding.type.superseded_by:
                 # One membership can remove several nodes that failed for different reasons.

@@ -140,6 +140,9 @@ def _match_last_unnamed_id(
     ids = {node for host in hosts for node in host.mentioned_ids | host.representative_ids} - set(names_by_id)
     if len(ids) != 1 or len(names) != 1:
         return {}
+    changes = [ring for host in hosts for ring in host.rings]
+    if changes and not any(ring.joined or ring.left or ring.host in names for ring in changes):
+        return {}  # The host might be the node whose removal these incomplete lines report.
     peer_ids = {entry.values[0] for host in hosts if host.name in names for entry in host.iter_entries(*PEER_TEMPLATES)}
     rings = (ring for host in hosts if host.name in names for ring in host.rings)
     peer_ids |= {node for ring in rings for node in (*ring.gone, *(ring.unannounced or ()))}
