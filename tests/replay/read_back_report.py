@@ -209,6 +209,8 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         (time_s,) = _parse_times_s(run, clause)
         has_joined = any(run.holds(node, "joins", time_s - DETECTION_S, time_s + TOLERANCE_S) for node in run.nodes)
         return has_joined and int(recovery[1] or 2) <= len(run.nodes)
+    if paused := re.fullmatch(r"(corosync on .* was paused.*), so (.*) temporarily (dropped out .*)", clause):
+        return all(_is_true(run, part, since_s, until_s) for part in (paused[1], f"{paused[2]} {paused[3]}"))
     if guests := re.findall(r"vm:\d+", clause):
         return _is_true_of_guests(run, clause, guests)
     if clause.startswith("It came back up at"):

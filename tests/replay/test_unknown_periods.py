@@ -7,6 +7,7 @@ import pytest
 from tests.diagnosis.incident.test_evidence import diagnose_text
 from tests.oracle.checks.lanes import find_misleading_labels
 from tests.replay.exported_runs import export_run
+from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_log_claims import ISOLATION, read_history, replay
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_lanes
@@ -14,6 +15,7 @@ from totemviz.analysis.history import History
 from totemviz.analysis.history.state_lanes import UNKNOWN_STATE
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.debugger.cursor import Cursor
+from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.headline import render_headline
@@ -120,3 +122,16 @@ def test_only_a_recent_stall_implies_a_rejoin(time: str, has_rejoined: bool) -> 
         f"{time} {corosync} [TOTEM ] A new membership (1.15) was formed. Members joined: 2 3 left: 2 3",
     )
     assert any(step.kind == "rejoined" for step in history.steps) == has_rejoined
+
+
+@pytest.mark.parametrize("logged", [[1], [2], [1, 2]])
+def test_paused_node_of_a_pair_rejoins_once(logged: list[int]) -> None:
+    assert [step.nodes for step in _read_pause(2, 9, logged).steps if step.kind == "rejoined"] == [[1]]
+
+
+@pytest.mark.parametrize(("nodes", "duration_s", "is_removed"), [(2, 9, True), (3, 9, True), (3, 4, False)])
+def test_summary_of_a_paused_nodes_log_names_its_removal(nodes: int, duration_s: int, is_removed: bool) -> None:
+    options = ClusterOptions(nodes=nodes, fault=(f"pause node=1 duration={duration_s}s at=27s",), seed=5379)
+    run = export_run(options, 30)
+    assert ("pve1 temporarily dropped out" in summarize_incident(run.open_logs([1]).diagnosis)) == is_removed
+    assert find_false_claims(run, [1]) == []

@@ -22,6 +22,8 @@ from totemviz.units import SECOND
 
 _REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
 """The steps that already explain a new membership with the same members."""
+_MERGE_NS = 5 * SECOND
+"""How soon a resumed node merges with its only peer. If that happens later, the peer might have restarted instead."""
 
 
 class MembershipSteps:
@@ -85,10 +87,11 @@ class MembershipSteps:
         """
         peers = set(body.members) - {event.node}
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
-        were_apart = len(peers) > 1 and peers == set(body.joined) == set(body.left)
+        were_apart = bool(peers) and peers == set(body.joined) == set(body.left)
         source, resumed_ns = self._data.source, self._data.facts.state.nodes[event.node].corosync_resumed_ns
-        has_stalled = resumed_ns >= max(0, event.time_ns - RECURRENCE_WINDOW_NS)
-        is_unseen = source is TimelineSource.CAPTURE or (source is TimelineSource.LOG and has_stalled)
+        window_ns = RECURRENCE_WINDOW_NS if len(peers) > 1 else _MERGE_NS
+        has_stalled = resumed_ns >= max(0, event.time_ns - window_ns)
+        is_unseen = has_stalled if source is TimelineSource.LOG else source is TimelineSource.CAPTURE and len(peers) > 1
         return (event.node,) if is_unseen and were_apart and not is_shown else ()
 
     def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:

@@ -99,6 +99,7 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
                 token_ms=round(threshold_ms / PAUSE_THRESHOLD_FRACTION),
                 since=TimeRelativeToEntry(entry, pause_ms) if entry.time_ns != NO_TIME else None,
                 until=entry,
+                has_dropped_out=_shows_own_removal(history, host, entry) or None,
             )
         pauses = host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE)  # A node that gives up sees the same pattern.
         for ring in host.rings:
@@ -178,6 +179,12 @@ def detect_unverified_pause(history: LogHistory, host: HostLog) -> Iterator[Find
         is_confirmed = host.select(*catalog.NOT_SCHEDULED).has_any_within(entry.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)
         if not (is_confirmed or _formed_ring_during_pause(host, entry)):
             yield make_finding([host.name], [entry], pause=parse_number(entry.values[0]))
+
+
+def _shows_own_removal(history: LogHistory, host: HostLog, pause: LogEntry) -> bool:
+    """Return whether all peers come from another membership after a pause, and no other log can report the removal."""
+    ring = find_next_ring(host, pause, REACTION_S) if len(history.hosts) == 1 and pause.time_ns != NO_TIME else None
+    return ring is not None and bool(ring.returned) and ring.size == len(ring.returned) + 1
 
 
 def _classify_pause(pause_ms: float, token_ms: float) -> str:
