@@ -116,7 +116,9 @@ class Sample:
         """Return whether no running pmxcfs has the content of a write."""
         running = [host.pmxcfs for host in self.world.hosts.values() if host.pmxcfs is not None]
         entries = [pmxcfs.memdb.lookup(pmxcfs.resolve_path(write.path)) for pmxcfs in running]
-        return not any(entry is not None and entry.data.startswith(write.content) for entry in entries)
+        stored = self.state.files.stored.get(write.write)  # A tool such as ha-manager composes its content later.
+        content = write.content or (stored.content if stored else b"")
+        return not any(entry is not None and entry.data.startswith(content) for entry in entries)
 
     def find_manual_migrations(self) -> dict[str, int]:
         """Return the ID of the target node for each running guest that a `qm migrate` command is copying."""

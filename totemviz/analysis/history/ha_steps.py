@@ -67,8 +67,8 @@ class HaSteps:
         causes = find_recovery_causes(self._chain, event)
         watchdog = self._data.facts.get_fact(event.node, Component.WATCHDOG)
         if self._data.is_simulation and watchdog.status is Status.EXPIRED:
-            causes = causes or self._chain.find_recent(["watchdog_expired"], 0, [event.node])
-            self._chain.add("lock_regained_late", event, [event.node], causes=causes)
+            expiries = [one for one in self._chain.steps if one.kind == "watchdog_expired" and event.node in one.nodes]
+            self._chain.add("lock_regained_late", event, [event.node], causes=causes or expiries[-1:])
         else:
             loss = find_recurring_fault(self._data, "lock_lost", causes)
             self._chain.add("lock_regained", event, [event.node], causes=causes, ends=loss)

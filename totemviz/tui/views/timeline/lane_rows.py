@@ -49,7 +49,7 @@ _PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",))
 """The state of a shared row while only some of its nodes use the component. A gap would mean that none does."""
 
 _PARTLY_COUNTING = LaneState(
-    LaneSeverity.WARNING, ("counting down on some nodes", "some counting down", "some counting")
+    LaneSeverity.WARNING, ("counting down on some nodes", "some counting down", "some at risk")
 )
 """The state of a shared row while the watchdog counts down on only some of its nodes."""
 
