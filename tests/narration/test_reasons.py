@@ -209,3 +209,11 @@ def test_advice_names_the_fenced_nodes_whose_votes_it_counts(nodes, qdevice, fau
     simulation = Simulation(*build_scenario(ClusterOptions(nodes=nodes, qdevice=qdevice, fault=timed)))
     simulation.advance(91 * SECOND)
     assert f"To restore quorum, {advice}" in read(Cursor(simulation.timeline), 90)
+
+
+def test_fence_delay_runs_for_a_node_that_fails_in_maintenance_mode() -> None:
+    faults = 'ha_manager node=1 command="crm-command node-maintenance enable pve2" at=6s', "power_loss node=2 at=17s"
+    simulation = Simulation(*build_scenario(ClusterOptions(nodes=4, ha=True, fault=faults, seed=5537)))
+    simulation.advance(83 * SECOND)
+    headline = read(Cursor(simulation.timeline), 82)
+    assert "HA waits until B has been missing for 60 s" in headline and "hasn't marked" not in headline

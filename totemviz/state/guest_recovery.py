@@ -63,8 +63,8 @@ class RecoveryObstacle(StrEnum):
         MIGRATING: The guest is being moved.
         LRM_ROUND: The LRM on the guest's node holds its lock, and can start the guest.
         START_FAILED: That LRM holds its lock, but its last start of the guest failed, so it might have given up.
-        UNNOTICED: The guest's node isn't a member, but the HA master still lists it as one.
-        FENCE_DELAY: The HA master has noticed that the node is missing, but hasn't begun to fence it.
+        UNNOTICED: The guest's node isn't a member, but the HA master still lists it as online.
+        FENCE_DELAY: The HA master lists the missing node as unknown or in maintenance, but hasn't begun to fence it.
         NODE_LOCK: The HA master has begun to fence the node, but the node's HA lock hasn't expired.
         MASTER_ROUND: The HA master has begun to fence the node, and only has to take its lock.
         UNKNOWN: The state doesn't show the obstacle, for example because two partitions have quorum.
@@ -322,7 +322,8 @@ def _find_failover_wait(
         obstacle = RecoveryObstacle.NO_MASTER
         noticed_ns = max(_find_lock_expiry_ns(members, MANAGER_LOCK), now_ns) + LOCK_RETRY_NS
     else:
-        has_noticed = home.ha_offline_since_ns >= 0
+        # The master doesn't mark a node in maintenance mode as missing, but the delay runs (`NodeStatus.pm: update`).
+        has_noticed = home.ha_offline_since_ns >= 0 and not home.is_in_ha_maintenance
         if guest.state == "fence" and free_ns > now_ns:
             obstacle = RecoveryObstacle.NODE_LOCK
         # In recovery, the master already has the lock. A jump of its clock can cut each of its waits short.
@@ -331,7 +332,8 @@ def _find_failover_wait(
         elif guest.state == "fence":
             obstacle = RecoveryObstacle.MASTER_ROUND
         else:
-            obstacle = RecoveryObstacle.FENCE_DELAY if has_noticed else RecoveryObstacle.UNNOTICED
+            is_counting = has_noticed or home.is_in_ha_maintenance
+            obstacle = RecoveryObstacle.FENCE_DELAY if is_counting else RecoveryObstacle.UNNOTICED
         noticed_ns = max(home.ha_offline_since_ns, master.crm_since_ns) if has_noticed else now_ns + ROUND_NS
     timeout_ns = max(noticed_ns + (0 if guest.state == "fence" else FENCE_DELAY_S * SECOND), free_ns)
     is_target_ready = all(node.ha_lock == "held" or node.ha_lock_name not in node.lock_timers_ns for node in members)

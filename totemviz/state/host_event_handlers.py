@@ -556,6 +556,7 @@ def _record_node_state(state: ClusterData, event: ev.Event, body: ev.HaStateChan
         if node.info.name == body.name:
             node.ha_offline_since_ns = -1 if body.new in _MEMBER_STATES else event.time_ns
             node.ha_last_seen_ns = event.time_ns - body.absent_s * SECOND if body.absent_s >= 0 else -1
+            node.is_in_ha_maintenance = body.new == "maintenance"
             if body.new == "online" and state.is_from_logs:
                 outdated_facts.end_silence(state, node, event.time_ns)
         elif master and is_first_round and nodeid not in master.members and node.ha_offline_since_ns < 0:

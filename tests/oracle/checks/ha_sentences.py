@@ -195,10 +195,10 @@ def has_new_master(claim: Claim) -> bool:
     return any(node.is_ha_master and node.nodeid != first for node in claim.quorate)
 
 
-def is_listed_as_member(claim: Claim) -> bool:
-    """Return whether a master, or the status file that a new master is about to read, lists the node as a member."""
+def is_listed_as_online(claim: Claim) -> bool:
+    """Return whether a master, or the status file that a new master is about to read, lists the node as online."""
     statuses = (status for node in claim.quorate if node.is_ha_master for status in node.ha_statuses)
-    return any(status.node_status.get(claim.node.host.info.name) in ("online", "maintenance") for status in statuses)
+    return any(status.node_status.get(claim.node.host.info.name) == "online" for status in statuses)
 
 
 def waits_for_lock(claim: Claim) -> bool:
@@ -599,7 +599,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     f"The new HA master {_FENCE_DELAY}{_AND_LOCKS}": (
         lambda claim: is_in_fence_delay(claim) and has_new_master(claim) and claim.is_lock_fresh
     ),
-    "The HA master hasn't marked <nodes> as missing yet": is_listed_as_member,
+    "The HA master hasn't marked <nodes> as missing yet": is_listed_as_online,
     r"The HA master waits until <locks> <is> more than 2 minutes old(?: \(now (?:(?P<low>\d+) to )?<seconds>\))?": (
         waits_for_lock_age
     ),
