@@ -15,14 +15,16 @@ from tests.replay.test_read_back import fold
 from tests.replay.test_shown_causes import list_cards
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
-from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.diagnosis.report import render_text
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
+from totemviz.session.simulation import Simulation
 from totemviz.state.facts import Component, FactKey
 from totemviz.trace.events import LogInterrupted
+from totemviz.units import SECOND
 
 
 def summarize(run: ExportedRun) -> str:
@@ -198,3 +200,39 @@ def test_node_that_only_rejoins_the_database_group_stays_without_quorum() -> Non
     diagnosis = diagnose_text("".join(f"Jan 05 10:{line}\n" for line in lines))
     timeline = build_log_timeline(derive_timeline_events(diagnosis))
     assert not any(isinstance(event.body, LogInterrupted) for event in timeline)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_simulated", [False, True])
+def test_start_of_a_frozen_guest_follows_from_the_takeover_that_it_waited_for(is_simulated: bool) -> None:
+    faults = "shutdown node=3 reboot=true at=14s", "power_loss node=1 at=45s"
+    options = ClusterOptions(nodes=4, ha=True, fault=faults, seed=5583)
+    if is_simulated:
+        simulation = Simulation(*build_scenario(options))
+        simulation.advance(170 * SECOND)
+        history = History(simulation.timeline)
+    else:
+        history = History(export_run(options, 170).open_logs([1, 2, 3, 4]).timeline)
+    history.update()
+    start = [step for step in history.steps if "vm:130" in step.guests][-1]
+    assert "master_changed" in [cause.kind for cause in start.causes]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("nodes", "faults", "is_normal"),
+    [
+        (4, ("shutdown node=3 reboot=true at=14s",), True),
+        (4, ("shutdown node=3 reboot=true at=14s", "power_loss node=1 at=45s"), False),
+        (5, ("shutdown node=3 reboot=true at=34s", "power_loss node=1 at=24s"), False),
+        (5, ("power_loss node=3 at=14s",), True),
+        (5, ("power_loss node=3 at=14s", "power_loss node=1 at=30s"), False),
+    ],
+)
+def test_downtime_is_not_normal_if_the_loss_of_the_master_prolonged_it(
+    nodes: int, faults: tuple[str, ...], is_normal: bool
+) -> None:
+    run = export_run(ClusterOptions(nodes=nodes, ha=True, fault=faults, seed=5583), 240)
+    report = " ".join(" ".join(render_text(run.open_logs(run.nodes).build_report())).split())
+    downtime = next(item for item in report.split(" - ") if item.startswith("vm:130 was down"))
+    assert ("is normal" in downtime.partition(" Evidence ")[0]) == is_normal

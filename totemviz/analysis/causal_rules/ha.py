@@ -514,7 +514,9 @@ class HaRules(MembershipRules, WriteRules):
 
     def _why_guest_started(self, event: Event, body: ev.GuestStarted) -> Cause | None:
         """Attribute a guest start to the HA master's decision, or to a stop that its node detected."""
-        if event.cause >= 0 and isinstance(self.timeline[event.cause].body, ev.ProblemReported | ev.NodeBooted):
+        trigger = self.timeline[event.cause].body if event.cause >= 0 else None
+        is_takeover = isinstance(trigger, ev.HaStateChanged) and trigger.subject == "crm" and not self._is_simulated
+        if is_takeover or isinstance(trigger, ev.ProblemReported | ev.NodeBooted):
             return None  # The diagnosis of the logs has already found the cause.
         before = self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.guest, event)
         if body.source:
@@ -531,7 +533,7 @@ class HaRules(MembershipRules, WriteRules):
         return Cause(before, "so its node starts it")
 
     def _also_guest_started(self, event: Event, body: ev.GuestStarted) -> Iterator[int]:
-        """Find why the old instance of a guest is still running, or the crash or rejoin before a start."""
+        """Find why the old instance of a guest is still running, or the crash, rejoin, or takeover before a start."""
         if body.twice:
             yield from self._find_reasons_for_survival(event, body.guest)
         elif (stop := self._find_previous(ev.GuestStopped, body.guest, event)) >= 0:
@@ -543,6 +545,15 @@ class HaRules(MembershipRules, WriteRules):
                 verdicts = self._event_ids.get((corosync.QuorumChanged, event.node), ()) if stop < started else ()
                 gains = (self.timeline[one] for one in verdicts if one > started and self.timeline[one].body.quorate)
                 yield from (self._why_sync_completed(gain, gain.body).event_id for gain in islice(gains, 1))
+                yield from self._find_takeover_before_thaw(event, body.guest, stop)
+
+    def _find_takeover_before_thaw(self, start: Event, guest: str, stop: int) -> list[int]:
+        """Return a list with the ID of the election of an HA master that ended a guest's freeze in its first round."""
+        change = self._find_previous(ev.HaStateChanged, guest, start)
+        if change < stop or self.timeline[change].body.old != "freeze":
+            return []
+        elected = self._find_latest(ev.HaStateChanged, [_MASTER_KEY], self.timeline[change], SECOND)
+        return [elected] if elected >= 0 else []
 
     def _find_reasons_for_survival(self, start: Event, guest: str) -> list[int]:
         """Return the IDs of the events that have saved a guest's old node from its reset until a second `start`.

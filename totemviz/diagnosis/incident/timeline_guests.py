@@ -16,7 +16,12 @@ from totemviz.pmxcfs.effects import LockExpired
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
-from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, find_guest_outages, find_last_placements
+from totemviz.replay.logs.guest_outages import (
+    LRM_INTERVAL_NS,
+    find_awaited_takeover,
+    find_guest_outages,
+    find_last_placements,
+)
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.state.cluster_data import START_FAILED_FINDING
 from totemviz.totem.effects import MembershipInstalled
@@ -85,8 +90,18 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
         if outage.until_ns != NO_TIME and target != ev.UNKNOWN and not starts:
             starts = [events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))]
         for start in starts if outage.cause is OutageCause.NODE else ():
-            during = select_draft_events_between(boots, outage.since_ns, start.time_ns)
-            start.cause = next((boot for boot in reversed(during) if boot.node == start.node), None)
+            start.cause = _find_cause_of_restart(events, outage, start, boots)
+
+
+def _find_cause_of_restart(
+    events: LogEvents, outage: GuestOutage, start: DraftEvent, boots: list[DraftEvent]
+) -> DraftEvent | None:
+    """Return the last thing that a guest needed to start on its own node again: a new HA master, or the node's boot."""
+    takeover = find_awaited_takeover(events.history, outage)
+    if takeover is not None and (elections := events.find_stated([takeover], ev.HaStateChanged)):
+        return elections[0]
+    during = select_draft_events_between(boots, outage.since_ns, start.time_ns)
+    return next((boot for boot in reversed(during) if boot.node == start.node), None)
 
 
 def _add_guests_of_silent_nodes(episodes: EpisodeBuilder) -> None:

@@ -315,6 +315,23 @@ class _GuestOutageTracker:
         )
 
 
+def find_awaited_takeover(history: LogHistory, outage: GuestOutage) -> LogEntry | None:
+    """Return the line in which a new HA master took over, if a frozen guest had to wait for that.
+
+    Only a master can end a freeze. A takeover that follows the boot of the guest's node immediately isn't a delay.
+    """
+    own = history.find_host(outage.original_node)
+    boot = own.starts.find_last_before(outage.until_ns) if own is not None else None
+    ready_ns = boot.time_ns + 2 * LRM_INTERVAL_NS if boot is not None else NO_TIME
+    for change in outage.evidence:
+        host = history.find_host(change.node)
+        if host is not None and change.template in catalog.GUEST_STATE and change.values[1:3] == ("freeze", "started"):
+            for line in host.select(*catalog.HA_STATUS).find_within(change.time_ns, 2, 0):
+                if line.values[1] == "master" and line.time_ns > ready_ns:
+                    return line
+    return None
+
+
 def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns: int) -> _DownTime | None:
     """Estimate when a node last went down within a period, from its own log and those of the other nodes.
 

@@ -31,7 +31,7 @@ from totemviz.logcatalog.phrases import phrases
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import HaManagerStatus
 from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
-from totemviz.replay.logs.guest_outages import find_guest_outages, is_failure_dated
+from totemviz.replay.logs.guest_outages import find_awaited_takeover, find_guest_outages, is_failure_dated
 from totemviz.replay.logs.node_history import MASTER_TAKEOVER_S, HostLog, LogHistory
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
 from totemviz.units import SECOND
@@ -410,8 +410,8 @@ def _was_shut_down_cleanly(outage: GuestOutage) -> bool:
 
 
 def _is_downtime_normal(history: LogHistory, group: Sequence[GuestOutage]) -> bool:
-    """Return whether all outages in a group were no longer than HA's own timeouts explain."""
-    if _measure_late_start_ms(history, group) and group[0].duration_ns > FAILOVER_S * SECOND:
+    """Return whether HA's own timeouts explain all outages in a group, and no other problem prolonged them."""
+    if _measure_late_start_ms(history, group) or any(_might_be_prolonged(history, outage) for outage in group):
         return False
     for outage in group:
         if (
@@ -431,6 +431,24 @@ def _is_downtime_normal(history: LogHistory, group: Sequence[GuestOutage]) -> bo
             if boot is None or outage.until_ns - boot.time_ns > (HA_LOCK_S + HA_ROUND_S + REACTION_S) * SECOND:
                 return False
     return True
+
+
+def _might_be_prolonged(history: LogHistory, outage: GuestOutage) -> bool:
+    """Return whether a lack of quorum, or the loss of an HA master on another node, might have prolonged an outage."""
+    if outage.until_ns == NO_TIME:
+        return False
+    if find_awaited_takeover(history, outage) or _find_delayed_quorum(history, outage):
+        return True
+    end_ns, length_s = outage.until_ns, outage.duration_ns / SECOND
+    recovering = {line.node for line in outage.evidence if line.template in catalog.GUEST_RECOVERED}
+    for host in history.hosts:
+        changes = host.select(*catalog.HA_STATUS).find_within(end_ns, length_s, 0)
+        gone = {node for ring in host.rings.find_within(end_ns, length_s + MASTER_TAKEOVER_S, 0) for node in ring.gone}
+        if len(gone) > 1 and any(line.values[1] == "master" for line in changes):
+            return True
+        if host.name in recovering and host.select(*catalog.NOT_QUORATE).has_any_within(end_ns, length_s, 0):
+            return True
+    return False
 
 
 def _measure_late_start_ms(history: LogHistory, group: Sequence[GuestOutage]) -> float | None:
