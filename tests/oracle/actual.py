@@ -117,7 +117,18 @@ class Actual(NamedTuple):
 
     @property
     def pmxcfs_mode(self) -> str:
-        return "" if self.host.pmxcfs is None else self.host.pmxcfs.dcdb.mode.name
+        """The mode of dcdb, or `DISCONNECTED` if the mode dates from a connection to corosync that has broken."""
+        if self.host.pmxcfs is None:
+            return ""
+        dcdb = self.host.pmxcfs.dcdb
+        # A pmxcfs that is about to exit closes the connection itself.
+        is_broken = self.host.daemon is None or not (dcdb.connection.open or self.host.pmxcfs._stopping)
+        return "DISCONNECTED" if is_broken and dcdb.mode.name in ("START_SYNC", "UPDATE", "SYNCED") else dcdb.mode.name
+
+    @property
+    def is_outside_group(self) -> bool:
+        """Whether pmxcfs is waiting to join or rejoin its CPG group."""
+        return self.pmxcfs_mode in ("START", "LEAVE", "DISCONNECTED")
 
     def _list_pending_modes(self) -> list[str]:
         """Return the modes that pmxcfs enters only after its pending requests to the disk have completed."""

@@ -57,6 +57,13 @@ def test_views_match_a_node_that_is_added_during_a_fault(fault: str, has_qdevice
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("fault", ["restart_service downtime=9s", "restart_service downtime=200ms", "kill"])
+def test_views_match_a_pmxcfs_that_loses_corosync(fault: str) -> None:
+    run = make_run(18, (4, "Run any", 1, f"action={fault} node=1 process=corosync"))
+    assert [str(mismatch) for mismatch in find_mismatches(run)] == []
+
+
+@pytest.mark.slow
 def test_views_match_links_with_jitter() -> None:
     run = make_run(30, (5, "Run any", 3, "action=delay nodes=3 delay=1ms jitter=900ms"))
     assert [str(mismatch) for mismatch in find_mismatches(run)] == []

@@ -13,7 +13,7 @@ import msgspec
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY
-from totemviz.state.node import STOPPED_STATES, GuestSnapshot, NodeSnapshot, ProcessWait
+from totemviz.state.node import STOPPED_STATES, UNJOINED_MODES, GuestSnapshot, NodeSnapshot, ProcessWait
 from totemviz.state.votes import can_keep_reforming
 from totemviz.state.watchdog import PASSING_CAUSES, WatchdogState, explain_late_update, read_watchdog
 from totemviz.trace import events as ev
@@ -324,7 +324,7 @@ def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
     if (wait := node.waits.get("pmxcfs")) is not None:
         return _describe_wait(state, "pmxcfs", wait)
     is_logged = node.is_pmxcfs_disconnected and node.quorate is not False  # A lack of quorum has its own lane.
-    if is_logged or (state.is_simulated and node.dcdb_mode in ("START", "LEAVE")):
+    if is_logged or (state.is_simulated and node.dcdb_mode in UNJOINED_MODES):
         return Fact(Status.DISCONNECTED if node.has_joined_group else Status.CONNECTING)
     if state.is_simulated and node.dcdb_mode in ("START_SYNC", "UPDATE"):  # A log can omit the end of a resync.
         return Fact(Status.RESYNCING)

@@ -22,6 +22,7 @@ from totemviz.state.cluster_data import (
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import (
     HA_DAEMONS,
+    JOINED_MODES,
     MAX_STARTUP_NS,
     MIGRATING_STATES,
     STATES_THAT_KEEP_STOPPED,
@@ -178,11 +179,13 @@ def _mark_corosync_down(state: ClusterData, event: ev.Event, reason: str) -> Non
         state.move_token(TokenPosition("lost" if state.is_simulated else "none", event.node, 0, event.time_ns))
     if state.is_from_logs:
         outdated_facts.forget_witnessed(state, state.get_or_add_node(event), event.time_ns)
-    state.get_or_add_node(event).mark_corosync_down(event, reason)
+    node = state.get_or_add_node(event)
+    node.mark_corosync_down(event, reason)
+    if node.dcdb_mode in JOINED_MODES:  # The connection breaks now, but pmxcfs changes its mode only when it retries.
+        node.dcdb_mode = "DISCONNECTED"
     state.multicasts.remove_node(event.node)
     state.queued_joins = {key: join for key, join in state.queued_joins.items() if key[1] != event.node}
     if not state.is_simulated:
-        node = state.get_or_add_node(event)
         has_pmxcfs_failed = node.dcdb_mode == "ERROR"  # Only a restart of pmxcfs ends that.
         outdated_facts.forget_corosync(state, node)
         node.dcdb_mode = "ERROR" if has_pmxcfs_failed else ""

@@ -21,6 +21,9 @@ from totemviz.units import MS, SECOND
 STARTUP_NS, MAX_STARTUP_NS = 5 * SECOND, 10 * SECOND
 """The limits of the time after the start of corosync in which it is normal to be alone and to have no quorum."""
 
+JOINED_MODES, UNJOINED_MODES = ("START_SYNC", "UPDATE", "SYNCED"), ("START", "LEAVE", "DISCONNECTED")
+"""The values of `dcdb_mode` while pmxcfs is in its CPG group, and while it is waiting to join the group."""
+
 STOPPED_STATES = ("stopped", "request_stop")
 """The HA states of a guest that was stopped on purpose."""
 
@@ -118,7 +121,8 @@ class NodeSnapshot(msgspec.Struct):
         only_wal_header_written: Whether the latest disk write was the header of SQLite's write-ahead log.
         has_unsynced_wal: Whether that log has content that is only in the page cache.
         dcdb_mode: The mode of the pmxcfs state machine that replicates /etc/pve, or "". It is `LEFT` if a capture
-            or a peer's log shows only that pmxcfs has left its group.
+            or a peer's log shows only that pmxcfs has left its group, and `DISCONNECTED` from the exit of a simulated
+            corosync until pmxcfs tries to reconnect.
         quorate: Whether the node has quorum, or None if that is unknown.
         quorum: The number of votes that quorum requires.
         qdevice_vote: The QDevice's latest answer: `granted`, `withheld`, `silent`, or `asked` (no answer for this ring
@@ -602,12 +606,12 @@ class NodeSnapshot(msgspec.Struct):
     @property
     def replicates_files(self) -> bool:
         """Whether pmxcfs is in its CPG group, so that it gets the changes to /etc/pve."""
-        return self.corosync_alive and self.dcdb_mode in ("START_SYNC", "UPDATE", "SYNCED")
+        return self.corosync_alive and self.dcdb_mode in JOINED_MODES
 
     @property
     def is_pmxcfs_disconnected(self) -> bool:
         """Whether pmxcfs has dropped out of its CPG group, although corosync is running."""
-        return self.dcdb_mode in ("START", "LEAVE") and self.has_joined_group and self.corosync_alive
+        return self.dcdb_mode in UNJOINED_MODES and self.has_joined_group and self.corosync_alive
 
     def on_pmxcfs_group_changed(self, event: ev.Event, body: ev.PmxcfsGroupChanged) -> None:
         """Record whether pmxcfs is outside its group. A failure that its own log reports is more specific."""
@@ -616,7 +620,8 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         """Set `dcdb_mode` if the event is about the pmxcfs state machine that replicates /etc/pve. Ignore others."""
-        if body.machine == "dcdb":
+        is_outdated = self.dcdb_mode == "DISCONNECTED" and body.mode in JOINED_MODES  # pmxcfs was blocked until now.
+        if body.machine == "dcdb" and not is_outdated:
             self.dcdb_mode = body.mode
             self.has_joined_group |= body.mode != "START"
 

@@ -12,7 +12,7 @@ import msgspec
 
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import RESET_AFTER_UPDATE_S
-from totemviz.state.node import HA_DAEMONS, NodeSnapshot
+from totemviz.state.node import HA_DAEMONS, UNJOINED_MODES, NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, find_process_stall
 from totemviz.trace.events import WatchdogChanged
 from totemviz.units import SECOND
@@ -269,7 +269,7 @@ _LASTING_CAUSES = (FenceCause.NO_QUORUM, FenceCause.NO_COROSYNC, FenceCause.NO_P
 """The causes that prevent every renewal of a lock, and that don't pass within seconds."""
 
 _CAUSE_BY_MODE = {
-    **dict.fromkeys(("START", "LEAVE"), FenceCause.DISCONNECTED),
+    **dict.fromkeys(UNJOINED_MODES, FenceCause.DISCONNECTED),
     **dict.fromkeys(("START_SYNC", "UPDATE"), FenceCause.SYNCING),
 }
 

@@ -228,7 +228,7 @@ def has_restarted_lock_timeout(claim: Claim) -> bool:
 
 
 def is_synchronizing(claim: Claim) -> bool:
-    return claim.node.is_syncing and claim.node.pmxcfs_mode not in ("START", "LEAVE")
+    return claim.node.is_syncing and not claim.node.is_outside_group
 
 
 def is_changing_membership(node: Actual) -> bool:
@@ -454,7 +454,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "pmxcfs isn't working on <nodes>" + _NO_RENEWAL: lambda claim: claim.node.pmxcfs_mode in ("", "ERROR"),
     "/etc/pve on <nodes> accepts no changes until all members have synchronized it" + _NO_RENEWAL: is_synchronizing,
     "pmxcfs on <nodes> isn't connected to the cluster" + _NO_RENEWAL: lambda claim: (
-        claim.node.pmxcfs_mode in ("START", "LEAVE") or (claim.node.is_syncing and claim.node.is_blocked("pmxcfs"))
+        claim.node.is_outside_group or (claim.node.is_syncing and claim.node.is_blocked("pmxcfs"))
     ),
     "The membership change on <nodes> isn't complete" + _NO_RENEWAL: lambda claim: is_changing_membership(claim.node),
     "<nodes> <has> quorum, but HA there hasn't updated the watchdog yet": lambda claim: (

@@ -324,8 +324,9 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         truth.world.now_ns
     ),
     nodes.PmxcfsUnavailable: lambda statement, truth: (
-        truth.sample.actual[statement.node].pmxcfs_mode
-        in (("ERROR",) if statement.has_failed else ("START", "LEAVE") if statement.is_disconnected else ("",))
+        truth.sample.actual[statement.node].is_outside_group
+        if statement.is_disconnected and not statement.has_failed
+        else truth.sample.actual[statement.node].pmxcfs_mode == ("ERROR" if statement.has_failed else "")
     ),
     nodes.NodesOffline: verify_offline,
     nodes.NodesShuttingDown: lambda statement, truth: all(map(truth.sample.is_shutting_down, statement.nodes)),

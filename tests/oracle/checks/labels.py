@@ -621,6 +621,7 @@ def check_no_problem_is_left_out(sample: Sample) -> Iterator[str]:
             "pmxcfs_down": node.host.pmxcfs is None,
             "pmxcfs_blocked": node.measure_block_ns("pmxcfs") > SECOND,
             "pmxcfs_error pmxcfs_blocked": node.has_pmxcfs_failed,
+            "pmxcfs_syncing pmxcfs_read_only pmxcfs_blocked": node.pmxcfs_mode == "DISCONNECTED",
             "corosync_down": node.ring is None and sample.now_ns > SECOND,
             "corosync_blocked": node.measure_block_ns("corosync") > SECOND,
             "no_quorum isolated removed": node.is_operational and node.quorum_verdicts == {False},

@@ -56,7 +56,7 @@ def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
         return {Status.FAILED}
     if process == "pmxcfs" and (node.pmxcfs_mode in ("START_SYNC", "UPDATE") or node.is_blocked(process)):
         working |= {Status.RESYNCING, Status.CONNECTING, Status.DISCONNECTED}
-    elif process == "pmxcfs" and node.pmxcfs_mode in ("START", "LEAVE"):
+    elif process == "pmxcfs" and node.is_outside_group:
         working = {Status.CONNECTING, Status.DISCONNECTED}
     if not node.is_blocked(process):
         return working

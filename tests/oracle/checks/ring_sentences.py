@@ -372,7 +372,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "@ was removed from the membership and is still frozen": each(lambda node: node.is_frozen),
     "@ stopped waiting and started to form a new membership": each(lambda node: node.is_in(GATHER)),
     "Until it responds, @ can't finish synchronizing /etc/pve and can't write to it": each(
-        lambda node: node.is_syncing and node.pmxcfs_mode not in ("START", "LEAVE")
+        lambda node: node.is_syncing and not node.is_outside_group
     ),
     "The disk on @ hangs, so /etc/pve on @ has been blocked for #": lambda sample, named, _, duration: (
         named[0].is_disk_hung and has_been_blocked(sample, "pmxcfs", named, "disk", duration)

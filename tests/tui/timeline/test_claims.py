@@ -19,7 +19,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.trace import events as ev
 from totemviz.tui.views.timeline.lane_rows import LaneRows
 from totemviz.tui.views.timeline.scene import DisplayedRun, EventExplanation, TimelineScene
@@ -412,3 +412,11 @@ def test_a_cause_is_named_by_number_only_if_the_screen_explains_that_number():
     with_key, without_key = (get_text(draw_timeline(scene, 100, height).canvas) for height in (19, 12))
     assert f"{re.search(r'([0-9]+) ▶    fenced', with_key)[1]} C watchdog expires" in with_key
     assert "due to" not in without_key
+
+
+@pytest.mark.parametrize("downtime_s", [0.2, 9])
+def test_pmxcfs_is_disconnected_as_soon_as_corosync_stops(downtime_s):
+    history = simulate(24, do.RestartService(at=START, node=1, process="corosync", downtime=seconds(downtime_s)))
+    lane = history.data.lanes[FactKey(1, Component.PMXCFS)]
+    statuses = [lane.get_state(seconds(second)).fact.status for second in (4.9, 5.1, 7, 23)]
+    assert statuses == [Status.RUNNING, Status.DISCONNECTED, Status.DISCONNECTED, Status.RUNNING]
