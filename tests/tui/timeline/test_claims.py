@@ -420,3 +420,16 @@ def test_pmxcfs_is_disconnected_as_soon_as_corosync_stops(downtime_s):
     lane = history.data.lanes[FactKey(1, Component.PMXCFS)]
     statuses = [lane.get_state(seconds(second)).fact.status for second in (4.9, 5.1, 7, 23)]
     assert statuses == [Status.RUNNING, Status.DISCONNECTED, Status.DISCONNECTED, Status.RUNNING]
+
+
+def test_a_pmxcfs_outage_is_not_left_out_if_another_node_has_a_pmxcfs_row():
+    fault = do.FailSwitch(at=seconds(8), duration=seconds(47))
+    history = simulate(62, fault, cluster=ClusterSpec(nodes=4), ha=HaSpec((1, 2, 3, 4)), seed=5507)
+
+    def list_shown(end_s: int) -> set[int | str]:
+        lanes = LaneRows(history.data, [seconds(second) for second in range(end_s + 1)], 8, set())
+        rows = lanes.list_node_rows(show_context=True, show_healthy=True, is_shown=bool)
+        return {key.owner for row in rows for key in row.keys if key.component is Component.PMXCFS}
+
+    assert list_shown(50) == set()  # So far, every outage only repeats the lack of quorum.
+    assert list_shown(62) == {1, 2, 3, 4}

@@ -388,11 +388,12 @@ def _group_owners(
     empty until then.
     """
     groups: list[_Group] = []
+    redundant = _find_redundant_lanes(rows)
     for owner in owners:
         own = {component: rows[key] for component in components if (key := FactKey(owner, component)) in rows}
         if not own:
             continue
-        if _repeats_lack_of_quorum(own.get(Component.PMXCFS), own.get(Component.QUORUM)):
+        if FactKey(owner, Component.PMXCFS) in redundant:
             del own[Component.PMXCFS]
         shapes = {
             component: _get_shape(row) for component, row in own.items() if _is_noteworthy(row, owner in logged_nodes)
@@ -410,9 +411,23 @@ def _group_owners(
     return sorted(groups, key=lambda group: group.first_problem_column)
 
 
-def _repeats_lack_of_quorum(pmxcfs: LaneRow | None, quorum: LaneRow | None) -> bool:
+def _find_redundant_lanes(rows: dict[FactKey, LaneRow]) -> set[FactKey]:
+    """Return the pmxcfs lanes that only repeat a lack of quorum, unless another node can get a row for pmxcfs.
+
+    Next to such a row, a node without one would seem to be unaffected.
+    """
+    troubled = {key for key, row in rows.items() if key.component in _STORAGE_STACK and row.has_problem}
+    are_all_redundant = all(
+        key.component is Component.PMXCFS
+        and _repeats_lack_of_quorum(rows[key], rows.get(FactKey(key.owner, Component.QUORUM)))
+        for key in troubled
+    )
+    return troubled if are_all_redundant else set()
+
+
+def _repeats_lack_of_quorum(pmxcfs: LaneRow, quorum: LaneRow | None) -> bool:
     """Return whether the only problem of pmxcfs is that it is disconnected while writes fail anyway."""
-    if pmxcfs is None or quorum is None or not pmxcfs.has_problem:
+    if quorum is None:
         return False
     outages = [span for span in quorum.spans if span.state.is_problem]
     return all(
