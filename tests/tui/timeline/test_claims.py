@@ -14,7 +14,7 @@ from tests.tui.timeline.situations import HA, get_scene, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import build_causal_chain, find_last_event
 from totemviz.analysis.history import History
-from totemviz.analysis.history.state_lanes import SpecialLaneState
+from totemviz.analysis.history.state_lanes import LaneState, SpecialLaneState
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
@@ -433,3 +433,13 @@ def test_a_pmxcfs_outage_is_not_left_out_if_another_node_has_a_pmxcfs_row():
 
     assert list_shown(50) == set()  # So far, every outage only repeats the lack of quorum.
     assert list_shown(62) == {1, 2, 3, 4}
+
+
+def test_rows_are_shared_regardless_of_their_wording():
+    history = simulate(20, do.CutPower(at=START, node=2), do.CutPower(at=START, node=3), cluster=ClusterSpec(nodes=5))
+    lane = history.data.lanes[FactKey(3, Component.HOST)]
+    original = lane.current
+    lane.states[-1] = LaneState(original.severity, ("other words",), original.mark, fact=original.fact)
+    lanes = LaneRows(history.data, [seconds(second) for second in range(21)], 8, set())
+    assert lanes.list_node_rows(show_context=False, show_healthy=False, is_shown=bool)[0].owners == "B C"
+    assert lane.current == original

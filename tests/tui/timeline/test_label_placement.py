@@ -75,5 +75,5 @@ def test_a_bar_continues_only_if_the_fact_is_the_same() -> None:
 
     paused, blocked = LANE_TEMPLATES[Status.PAUSED], LANE_TEMPLATES[Status.BLOCKED]
     first = create_label(0, paused)
-    assert lane_painter._continues(first, create_label(1, paused._replace(labels=("reworded",), inferred=True)))
-    assert not lane_painter._continues(first, create_label(1, blocked._replace(labels=paused.labels)))
+    assert lane_painter._continues(first, create_label(1, replace(paused, labels=("reworded",), inferred=True)))
+    assert not lane_painter._continues(first, create_label(1, replace(blocked, labels=paused.labels)))

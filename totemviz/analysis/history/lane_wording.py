@@ -85,6 +85,8 @@ def describe_change(
         labels = (*(label for label in labels if "name" in _list_fields(label)), "one-way cut")
     if fact.status in _STATUSES_WITH_FIELDS:
         fields, described = _format_fields(fact, format_nodes, is_total_unknown), replace(fact, is_inferred=False)
+        if fact.status is Status.DOWN_WITH_ERROR and "{node}" not in fact.name:  # No label names the node.
+            described = replace(described, nodes=())
         labels = tuple(label.format_map(fields) for label in labels if all(map(fields.get, _list_fields(label))))
     severity = LaneSeverity.FAULT if fact.lacks_quorum else template.severity
     if fact.status in OFFLINE_STATUSES and change.key.component is not Component.HOST:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
+from dataclasses import dataclass, field
 from enum import Enum, IntEnum, auto
-from typing import NamedTuple
 
 from totemviz.state.facts import UNKNOWN_FACT, Fact
 
@@ -43,6 +43,7 @@ class SpecialLaneState(Enum):
         COUNTDOWN: The watchdog isn't being updated, and is counting down.
         FORMING: A new membership is forming.
         RUNNING: The guest is running.
+        MIXED: The nodes that share a row are in different states.
     """
 
     NONE = auto()
@@ -51,21 +52,24 @@ class SpecialLaneState(Enum):
     COUNTDOWN = auto()
     FORMING = auto()
     RUNNING = auto()
+    MIXED = auto()
 
 
-class LaneState(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class LaneState:
     """A state of a component, such as a disk that hangs, which the Timeline view draws as a bar.
 
     Attributes:
         severity: How bad the state is, which determines the color.
         labels: Alternative descriptions, from the longest to the shortest. The view shows the first one that fits.
+            They have no effect on whether two states are equal.
         mark: A tag for states that need special treatment.
         inferred: Whether a recording only implies the state.
         fact: The status and those of its details that the labels describe, or None if the state isn't one fact.
     """
 
     severity: LaneSeverity
-    labels: tuple[str, ...] = ()
+    labels: tuple[str, ...] = field(default=(), compare=False)
     mark: SpecialLaneState = SpecialLaneState.NONE
     inferred: bool = False
     fact: Fact | None = None

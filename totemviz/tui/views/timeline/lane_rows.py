@@ -19,7 +19,7 @@ from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import format_count, format_guest
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY, QDEVICE_KEY
 from totemviz.state.fact_log import BRIEF_NS
-from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey, Status
+from totemviz.state.facts import BLOCKED_STATUSES, NODE_COMPONENTS, Component, FactKey, Status
 from totemviz.state.node import HA_DAEMONS
 from totemviz.tui.drawing.text import choose_label
 from totemviz.units import SECOND
@@ -44,8 +44,9 @@ _LOGGED_FAULTS_WITHOUT_LANE = ("finding:", "lock_expired", "removed")
 _COUNTDOWN = (SpecialLaneState.COUNTDOWN,)
 _BEFORE_COUNTDOWN = (LANE_TEMPLATES[Status.UPDATE_OVERDUE], LANE_TEMPLATES[Status.NOT_UPDATED])
 _ROUND_NS = ROUND_S * SECOND
+_WAITING_STATUSES = BLOCKED_STATUSES - {Status.PAUSED}
 
-_PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",))
+_PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",), SpecialLaneState.MIXED)
 """The state of a shared row while only some of its nodes use the component. A gap would mean that none does."""
 
 _PARTLY_COUNTING = LaneState(
@@ -444,9 +445,9 @@ def _merge_rows(row: LaneRow, other: LaneRow) -> None:
     if not row.has_problem or any(span.state.mark in _COUNTDOWN for span in (*row.spans, *other.spans)):
         row.spans = _unite_spans(row.spans, other.spans)
     for index, span in enumerate(row.spans):
-        is_neutral = not span.state.is_problem and span.state != _PARTLY_USED
+        is_neutral = not span.state.is_problem and span.state != _PARTLY_USED and span.state.labels
         if is_neutral and any(_contradicts(theirs, span) for theirs in other.spans):
-            row.spans[index] = span._replace(state=span.state._replace(labels=()))
+            row.spans[index] = span._replace(state=replace(span.state, labels=(), fact=None))
 
 
 def _contradicts(theirs: LaneSegment, ours: LaneSegment) -> bool:
@@ -475,7 +476,7 @@ def _unite_spans(spans: list[LaneSegment], others: list[LaneSegment]) -> list[La
         if is_idle and any(state.severity is LaneSeverity.HEALTHY for state in states):
             return ours._replace(state=_PARTLY_USED)
         prevails = theirs.state.mark is SpecialLaneState.COUNTDOWN or theirs.state.severity < ours.state.severity
-        prevails |= theirs.state == ours.state._replace(inferred=True)
+        prevails |= theirs.state == replace(ours.state, inferred=True)
         return theirs if prevails and not ours.state.is_problem else ours
 
     united: list[LaneSegment] = []
@@ -497,9 +498,10 @@ def _get_shape(row: LaneRow, *, is_exact: bool = True) -> _Shape:
     def get_problem(span: LaneSegment) -> tuple[object, ...]:
         if span.state.mark is SpecialLaneState.COUNTDOWN:
             return _COUNTDOWN
-        labels = span.state.labels
-        is_blocked = span.state.mark is SpecialLaneState.BLOCKED and not is_exact
-        return (labels[-1:] if is_blocked else labels) if span.state.is_problem else ()
+        fact = span.state.fact
+        if fact is not None and fact.status in _WAITING_STATUSES and not is_exact:
+            return (Status.BLOCKED,)
+        return (fact,) if span.state.is_problem else ()
 
     firsts = ((problem, next(spans)) for problem, spans in groupby(row.spans, get_problem))
     return [_Stretch(problem, first.start, first.since_ns) for problem, first in firsts]
