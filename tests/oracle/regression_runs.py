@@ -518,6 +518,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "the QDevice's vote expires in a block": (make_random_run(140046)._replace(duration_s=96), check_labels_are_true),
     "a lock returns too late without a repair": (make_random_run(199077)._replace(duration_s=150), check_causes),
     "a lock returns after another watchdog expired": (make_random_run(200105)._replace(duration_s=97), check_causes),
+    "a starting node is isolated and stopped": (make_busy_run(200196)._replace(duration_s=16), check_card_words),
     "a write is evicted while nodes apply it": (make_busy_run(199046)._replace(duration_s=14), check_card_words),
     "commands wait for a lock": (
         make_run(

@@ -205,26 +205,27 @@ def waits_for_lock(claim: Claim) -> bool:
     return claim.has_master and "fence" in claim.ha_states and claim.is_lock_fresh
 
 
-def measure_true_lock_age_s(claim: Claim) -> int:
-    """Return the time since a quorate node last applied a renewal of the node's HA lock."""
+def list_true_lock_ages_s(claim: Claim) -> list[int]:
+    """Return the time since each quorate node applied a renewal of the node's HA lock. A slow disk can delay that."""
     path, quorate = f"priv/lock/ha_agent_{claim.node.host.info.name}_lock", {node.nodeid for node in claim.quorate}
     changes = (event for event in claim.sample.list_events(ChangeApplied) if event.node in quorate and event.body.entry)
-    return (claim.sample.now_ns - max(event.time_ns for event in changes if event.body.path == path)) // SECOND
+    renewals_ns = {event.node: event.time_ns for event in changes if event.body.path == path}
+    return [(claim.sample.now_ns - time_ns) // SECOND for time_ns in renewals_ns.values()]
 
 
 def waits_for_lock_age(claim: Claim) -> bool:
     """Return whether pmxcfs counts from the lock's last renewal, which was the stated time ago, if any."""
-    age_s = measure_true_lock_age_s(claim)
-    has_age = claim.seconds < 0 or (claim.seconds if claim.low_s < 0 else claim.low_s) <= age_s <= claim.seconds
-    is_counted = any(count_s is not None and abs(count_s - age_s) <= 1 for count_s in claim.lock_counts_s)
-    return waits_for_lock(claim) and has_age and is_counted
+    low_s = claim.seconds if claim.low_s < 0 else claim.low_s
+    ages_s = [age_s for age_s in list_true_lock_ages_s(claim) if claim.seconds < 0 or low_s <= age_s <= claim.seconds]
+    counts_s = (count_s for count_s in claim.lock_counts_s if count_s is not None)
+    return waits_for_lock(claim) and any(abs(count_s - age_s) <= 1 for count_s in counts_s for age_s in ages_s)
 
 
 def has_restarted_lock_timeout(claim: Claim) -> bool:
     """Return whether a quorate node has counted the stated time, unless its clock was set, and the lock is older."""
     was_set = any(node.host.processes.clock.event >= 0 for node in claim.quorate)
     is_counted = any(count_s is not None and abs(count_s - claim.seconds) <= 1 for count_s in claim.lock_counts_s)
-    return (is_counted or was_set) and claim.seconds <= measure_true_lock_age_s(claim)
+    return (is_counted or was_set) and claim.seconds <= max(list_true_lock_ages_s(claim))
 
 
 def is_synchronizing(claim: Claim) -> bool:
