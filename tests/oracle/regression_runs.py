@@ -408,6 +408,17 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         ),
         check_removal_is_blamed_on_own_fault,
     ),
+    **{
+        f"a NIC flaps rapidly with {rhythm}": (
+            make_run(16, (5, "Run any", 3, f"action=flap_link {rhythm}")),
+            check_card_words,
+        )
+        for rhythm in (
+            "duration=7s interval=3s downtime=2500ms",
+            "duration=8s interval=1s downtime=500ms",
+            "duration=2s interval=1s downtime=500ms",
+        )
+    },
     "the NICs of two nodes flap": (
         make_run(16, (5, "Run any", 2, "action=flap_link"), (7, "Run any", 4, "action=flap_link"), nodes=5),
         check_rejoin_is_credited_to_own_nic,

@@ -183,8 +183,7 @@ def list_link_changes(sample: Sample, words: re.Match[str]) -> list[Report]:
         if event.body.cut and added & {(event.time_ns, event.body.source), (event.time_ns, event.body.target)}:
             continue  # The links of a new node join an outage that is in progress.
         if event.body.cut == ("flaps" in words[0]) and action == named_action:
-            nodeids = (sample.world.timeline[event.cause].node,) if action == "flap_link" else pair
-            owners.setdefault(event.time_ns, set()).update(nodeids)
+            owners.setdefault(event.time_ns, set()).add(sample.world.timeline[event.cause].node)
     starts = [event for event in sample.list_events(ev.Intervened) if event.body.action == "flap_link"]
     for event in starts if "flaps" in words[0] else ():  # The links might have been cut already.
         owners.setdefault(event.time_ns, set()).add(event.node)
@@ -592,10 +591,10 @@ def read_period(card: StepCard, first: StepCard) -> tuple[int, int]:
 
 def split_count(card: StepCard) -> tuple[str, int, bool]:
     """Return a card's words without its count, the least number of times that it claims, and whether that is exact."""
-    pattern = r"(.*?)(?: ×(\d+)|( \(repeated\)))?"
-    match = re.fullmatch(pattern, f"{card.subject} {card.verb}")
+    match = re.fullmatch(r"(.*?)(?: ×(\d+)|( \(repeated\)))?", f"{card.subject} {card.verb}")
     assert match is not None
-    return match[1], int(match[2] or (2 if match[3] else 1)), bool(match[2]) or match[1] == "packets lost"
+    is_always_exact = card.step.kind in ("packets_lost", "flap_link", "links_restored")  # No count means once.
+    return match[1], int(match[2] or (2 if match[3] else 1)), bool(match[2]) or is_always_exact
 
 
 def find_false_parts(sample: Sample, card: StepCard, first: StepCard, cursor_ns: int) -> Iterator[str]:
