@@ -9,6 +9,7 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
+from totemviz.analysis.history.step_graph import promote_causes
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.state.node import HA_DAEMONS
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
@@ -275,14 +276,16 @@ class PanelRenderer:
             return ["The log has no times", "No times"]
         steps = [step for step in self._steps if step.type.is_outcome and step.time_ns <= surface.cursor_ns]
         outcomes = [self._format_outcome(step) for step in steps]
-        fencings = [text for step, text in zip(steps, outcomes, strict=True) if step.kind == "fenced"]
+        fencings = [step for step in steps if step.kind == "fenced"]
         if is_comparison and (fencing := next(filter(self._is_pending_fencing, self._steps), None)):
             nodes, verb = surface.data.format_nodes(fencing.nodes), "might" if fencing.detail else "will"
+            steps.append(fencing)
             outcomes.append(f"{nodes} {verb} be fenced {self._format_when(fencing)}")
         if is_comparison and not self._steps:
             return ["Nothing has gone wrong"]
         # A later fencing is worse than the first outcome, so it is the last to be left out.
-        ranked = list(dict.fromkeys([*(fencings or outcomes[:1]), *reversed(outcomes)]))
+        by_importance = promote_causes([*(fencings or steps[:1]), *reversed(steps)])
+        ranked = list(dict.fromkeys(outcomes[steps.index(step)] for step in by_importance))
         summaries = [_join_outcomes(outcomes, ranked[:count]) for count in range(len(ranked), 0, -1)]
         longest = choose_label(summaries[:-2], surface.canvas.width * 2 // 3)  # The title needs room too.
         return [*filter(None, [longest]), *summaries[-2:], *(f"{outcome} …" for outcome in ranked[:1])]
