@@ -107,6 +107,8 @@ def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.Messa
 def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
     """Record stage 4 of a token visit, in which the event's node passes the token on or, on an idle ring, holds it."""
     node = state.get_or_add_node(event)
+    if event.inferred and event.cause == ev.NO_CAUSE and node.token_deadline_ns >= 0:
+        _arm_token_timer(state, node)  # The capture doesn't show the token's arrival.
     node.aru = body.my_aru
     node.seq = body.seq
     node.last_token, node.last_token_ns = body, event.time_ns

@@ -50,11 +50,15 @@ def measure_token_wait_ns(state: ClusterData, node: NodeSnapshot, now_ns: int) -
         return 0
     if find_process_stall(node, "corosync", now_ns):
         return 0
-    if state.are_timeouts_assumed and not _is_token_known_to_be_late(state, node, now_ns):
-        return 0  # With a longer token timeout than assumed, an idle ring holds the token longer too.
+    nodeid = node.info.nodeid
+    # A capture on the wire shows that a token has arrived only when the node forwards it, which can be after the end.
+    might_have_token = not state.is_simulated and state.token.status == "flying" and state.token.target == nodeid
+    # With a longer token timeout than assumed, an idle ring holds the token longer too.
+    if (might_have_token or state.are_timeouts_assumed) and not _is_token_known_to_be_late(state, node, now_ns):
+        return 0
     waited_ns, timeout_ns = now_ns - node.token_armed_ns, node.token_deadline_ns - node.token_armed_ns
     assumed_ms = state.run.timeouts_ms.get("hold", 0) if state.run else 0
-    hold_ns = (state.get_timeout_ms(node.info.nodeid, "hold") or assumed_ms) * MS
+    hold_ns = (state.get_timeout_ms(nodeid, "hold") or assumed_ms) * MS
     if 0 < node.token_ms * MS < timeout_ns:  # The timeouts were shortened, but the current hold might still be long.
         hold_ns = hold_ns * timeout_ns // (node.token_ms * MS)
     return waited_ns if waited_ns > HOLD_TOLERANCE * hold_ns > 0 else 0
