@@ -24,6 +24,7 @@ from totemviz.sim.host.host import Host
 from totemviz.sim.net.heartbeat import LinkHeartbeat
 from totemviz.sim.net.links import Link, Network
 from totemviz.sim.world import World
+from totemviz.totem.effects import TokenReceived
 from totemviz.units import SECOND
 
 
@@ -79,6 +80,7 @@ class CapturedRun(NamedTuple):
             Viewpoint((own, other), *cut()),
             Viewpoint((rng.choice(nodes),), *cut(), has_logs=True),
             Viewpoint((), 0, self.end_s),
+            Viewpoint((), 0, cut()[0], has_logs=True),
         ]
 
     def open(self, view: Viewpoint) -> Inputs | None:
@@ -101,7 +103,8 @@ class CapturedRun(NamedTuple):
             write_capture(paths[-1], self._encode(packets))
         if not view.nodes:
             paths.append(directory / "export.pcapng")
-            write_capture(paths[-1], self.exported)
+            end_ns = self.truth.epoch_s * SECOND + period_ns.stop
+            write_capture(paths[-1], [block for block in self.exported if _read_time_ns(block) <= end_ns])
         for name, text in self.truth.files.items() if view.has_logs else ():
             paths.append(directory / name)
             paths[-1].write_text(text)
@@ -112,6 +115,11 @@ class CapturedRun(NamedTuple):
         for time_ns, _, source, target, data in packets:
             addresses = f"10.0.0.{source}", f"10.0.0.{target}"
             yield encode_packet_block(self.truth.epoch_s * SECOND + time_ns, *addresses, (5405, 5405), data, "")
+
+
+def _read_time_ns(block: bytes) -> int:
+    high, low = struct.unpack_from("<II", block, 12)
+    return int(high << 32 | low)
 
 
 class _WireTap:
@@ -183,7 +191,11 @@ def capture_run(options: ClusterOptions, after_s: float = 25) -> CapturedRun:
     tap = _WireTap(world)
     tap.run_until(max(fault.at for fault in world.scenario.interventions) + round(after_s * SECOND))
     exported = [*iter_packet_blocks(world.timeline, range(len(world.timeline)))]
-    return CapturedRun(export_world(options, world), tap.packets, exported, world.now_ns / SECOND)
+    truth = export_world(options, world)
+    for event in world.timeline:
+        if isinstance(event.body, TokenReceived):
+            truth.periods.setdefault((event.node, "gets the token"), []).append((event.time_ns / SECOND,) * 2)
+    return CapturedRun(truth, tap.packets, exported, world.now_ns / SECOND)
 
 
 def choose_captured_options(seed: int) -> ClusterOptions:

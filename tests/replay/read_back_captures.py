@@ -18,6 +18,7 @@ from typing import Any
 from tests.replay.captured_runs import CapturedRun, Viewpoint, capture_run, choose_captured_options
 from tests.replay.exported_runs import OUTSIDE_GROUP, ExportedRun, name_fact
 from tests.replay.read_back_causes import CUT, DEAD, DETECTION_S, PAUSED, SILENT, STOPPED
+from tests.replay.test_shown_facts import draw_lanes
 from totemviz.analysis.history import History
 from totemviz.diagnosis.incident import Finding
 from totemviz.narration.headline import select_statements
@@ -32,10 +33,13 @@ from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
 
 _MAX_DELAY_S, _COUNTING_S = 1, 0.05
+_ROUNDING_S = 0.1
 _KNET_HEADER_SIZE = 14
 UNREACHABLE = f"{SILENT}, {STOPPED}"
 _LOSSES = "network isolated, network links_cut, network packet_loss, network knet_link_down"
 NOT_RUNNING = f"{DEAD}, {STOPPED}"
+_INTERRUPTIONS = f"is forming: True, {PAUSED}"
+_LONGEST_WAIT = re.compile(r"longest wait seen (?:on (?P<nodes>[\w, ]+): )?(?P<number>[\d.]+) (?P<unit>m?s)")
 
 
 class Judge:
@@ -170,6 +174,33 @@ def _is_gather_true(judge: Judge, statement: ring.NodeGathering) -> bool:
     return judge.each(node, "is forming: True") and (not reason or judge.each(node, reason, DETECTION_S))
 
 
+def _is_countdown_true(judge: Judge, said: Any) -> bool:
+    """A countdown that names no node is about the first timeout of any node, which a capture might not show."""
+    truth, now_s = judge.truth, judge.time_s
+    nodes = said.named or [node for node in truth.nodes if truth.holds(node, "corosync running", now_s, now_s)]
+
+    def have_all_had_token(margin_s: float) -> bool:
+        since_s = now_s - said.waited_s - margin_s
+        return all(truth.holds(node, "gets the token", since_s, now_s - _ROUNDING_S) for node in nodes)
+
+    return have_all_had_token(_ROUNDING_S) and not have_all_had_token(-_ROUNDING_S)
+
+
+def _is_longest_wait_true(judge: Judge, label: re.Match[str]) -> bool:
+    """A label that names no node is about all nodes. Only the waits that no membership change interrupts count."""
+    longest_s = float(label["number"]) / (1000 if label["unit"] == "ms" else 1) + _ROUNDING_S
+    return not any(
+        until_s - since_s > longest_s and not judge.truth.holds(node, _INTERRUPTIONS, since_s, until_s)
+        for node in _find_named_nodes(label["nodes"] or "") or judge.truth.nodes
+        for (since_s, _), (until_s, _) in pairwise(judge.truth.periods.get((node, "gets the token"), ()))
+        if judge.view.since_s < since_s and until_s < judge.view.until_s
+    )
+
+
+def _find_named_nodes(text: str) -> list[int]:
+    return [int(number) for number in re.findall(r"(?:pve|nodes? |, )(\d+)", text)]
+
+
 def _is_quorate_without(judge: Judge, node: int, absent: Iterable[int]) -> bool:
     """Return whether a node is quorate after it has had a moment to count its votes without some other nodes."""
     earlier_s = judge.time_s - _COUNTING_S
@@ -205,6 +236,7 @@ STATEMENTS: dict[str, Check] = {
     "RingFormed (not new)": lambda judge, said: judge.is_membership(said.members),
     "FilesSynchronized": lambda judge, said: judge.any("joins", DETECTION_S),
     "TokenTimeoutPending": lambda judge, said: judge.is_ring_disturbed(),
+    "TokenTimeoutPending (countdown)": _is_countdown_true,
     "TokenOverdue": lambda judge, said: judge.is_ring_disturbed(),
     "TokenCirculating": lambda judge, said: judge.any("corosync running"),
     "NodeBlocked": lambda judge, said: judge.each([said.node], f"{PAUSED}, pmxcfs paused, pmxcfs blocked_in_fsync"),
@@ -305,6 +337,9 @@ def find_false_claims(run: CapturedRun, view: Viewpoint) -> list[str]:
             false.setdefault(f"finding {name} {finding.nodes}{'' if check else ' (no check)'}", []).append(time_s)
     if time_s := _find_false_arrival(run, inputs):
         false["arrival"] = [time_s]
+    label = _LONGEST_WAIT.search(draw_lanes(inputs.timeline))
+    if label and not _is_longest_wait_true(Judge(run.truth, view, shown_nodes, view.until_s), label):
+        false[label[0]] = [view.since_s, view.until_s]
     return [f"{text} from {min(times_s):.1f} to {max(times_s):.1f} s" for text, times_s in false.items()]
 
 
@@ -367,6 +402,10 @@ def _list_headlines(timeline: Timeline) -> Iterator[_Claim]:
                 subject = getattr(said, "nodes", None) or getattr(said, "node", "")
                 is_old = isinstance(said, ring.RingFormed) and not re.search("new|forms", said.render(state))
                 yield STATEMENTS, type(said).__name__ + " (not new)" * is_old, subject, now_ns, said
+            if isinstance(said, ring.TokenTimeoutPending) and not state.are_timeouts_assumed:
+                waited_s = (now_ns - state.nodes[said.node].token_armed_ns) / SECOND
+                countdown = SimpleNamespace(named=_find_named_nodes(said.render(state)), waited_s=waited_s)
+                yield STATEMENTS, "TokenTimeoutPending (countdown)", said.node, now_ns, countdown
 
     for event in timeline:
         while next_ns < event.time_ns:

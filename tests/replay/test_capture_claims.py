@@ -53,7 +53,7 @@ def test_sequence_view_dates_only_the_memberships_that_form_on_the_wire() -> Non
 def test_timeline_marks_an_estimated_isolation_and_a_wait_of_one_node() -> None:
     picture = draw_lanes(open_isolated_node().timeline)
     assert picture.count("≈ 18:53:26") >= 2
-    assert "longest wait seen 6.9 s" in picture
+    assert "longest wait seen on pve3: 6.9 s" in picture
 
 
 def test_bare_majority_is_not_reported_after_the_capturing_node_has_stopped() -> None:

@@ -96,6 +96,23 @@ def test_captured_run_has_no_false_claim(name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    "view",
+    [
+        pytest.param(Viewpoint((2,), 2, 7), id="other nodes wait longer than the capturing node"),
+        pytest.param(Viewpoint(EXPORT, 0, 11.1), id="capture on the wire ends during an idle hold"),
+        pytest.param(Viewpoint((1,), 2, 11.1), id="capture on the holder ends during an idle hold"),
+    ],
+)
+def test_token_waits_are_described_only_as_far_as_the_capture_shows(view: Viewpoint) -> None:
+    faults = []
+    for node, since_s, until_s in ((1, 3.44, 3.66), (2, 4.38, 4.42), (3, 5.16, 5.2)):  # Three hops lose the token.
+        faults += [f"partition_one_way source={node} target={node + 1} at={since_s}s", f"heal at={until_s}s"]
+    run = capture_run(ClusterOptions(nodes=4, ha=False, fault=tuple(faults)), after_s=8)
+    assert find_false_claims(run, view._replace(has_logs=True)) == []  # A warning in the logs reveals the timeout.
+
+
+@pytest.mark.slow
 def test_split_by_packet_loss_is_not_dated_by_the_first_lost_token() -> None:
     run = capture_run(choose_captured_options(145000), after_s=4)
     assert find_false_claims(run, Viewpoint(EXPORT, 0, run.end_s)) == []

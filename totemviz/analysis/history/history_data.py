@@ -88,6 +88,8 @@ class HistoryData:
         self.chain = StepChain(graph, is_recording=not self.is_simulation)
         # A recording can end, or lose sight of a node, during a wait.
         self.token_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)
+        self.token_captured_nodes: set[int] = set()
+        """The IDs of the nodes at which a capture shows the token arriving. `token_waits` lacks the other nodes."""
         self.fsync_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)
         self.write_latency = PeakSeries()
         self.queue_depth = LevelSeries()

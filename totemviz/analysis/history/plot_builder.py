@@ -107,6 +107,7 @@ class PlotBuilder:
                 data.chain.add("messages_resent", event).repeats_ns += [event.time_ns] * (len(body.resent) - 1)
 
     def _on_token_captured(self, event: ev.Event, body: totem.TokenReceived) -> None:
+        self._data.token_captured_nodes.add(event.node)
         if event.node not in self._stalled:  # A capture also has the tokens that a stalled corosync doesn't read.
             self._data.token_waits.restart(event.node, event.time_ns)
         # A capture lacks the visits to other nodes, but `seq` counts their messages too.

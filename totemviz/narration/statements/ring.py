@@ -248,7 +248,8 @@ class TokenTimeoutPending(Statement, frozen=True):
     """A statement that the token is overdue.
 
     Attributes:
-        node: The ID of the node whose token timeout expires first.
+        node: The ID of the node whose token timeout expires first. A recording might not show the timers of the other
+            nodes, which can expire earlier.
         left_ns: The time until that timeout expires.
         is_on_slow_link: Whether the token is in flight on a link with a long delay.
     """

@@ -346,10 +346,7 @@ class TokenPlot:
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
         room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
         duration = format_duration(round(peak_ns, -8) if peak_ns >= SECOND else peak_ns)
-        node = surface.data.token_waits.find_longest_waiter(*self._columns[column])
-        if node and surface.data.is_simulation:
-            duration += f" on {surface.data.format_nodes([node])}"
-        # A node without its own capture might have waited longer.
+        duration = self._attribute_wait(duration, column)
         label = f" longest wait {'seen ' * (surface.data.source is TimelineSource.CAPTURE)}{duration} "
         short = f" at least {duration} " if is_warning else f" {duration} "
         label = f" the wait lasted{short}" if is_warning else label
@@ -363,6 +360,16 @@ class TokenPlot:
             return range(0)
         surface.put(start, y, text, surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
         return range(start, start + len(text) if y > self._top + self._height - 4 else start)
+
+    def _attribute_wait(self, duration: str, column: int) -> str:
+        """Add whose wait it is to the duration of the longest wait, unless it applies to the whole cluster."""
+        data = self._surface.data
+        if data.is_simulation and (node := data.token_waits.find_longest_waiter(*self._columns[column])):
+            return f"{duration} on {data.format_nodes([node])}"
+        if data.token_captured_nodes and data.names.keys() - data.token_captured_nodes:
+            # A node without its own capture might have waited longer.
+            return f"on {data.format_nodes(data.token_captured_nodes)}: {duration}"
+        return duration
 
     def _describe_calm_periods(self, verdicts: list[_Wait], peak: range) -> None:
         surface, bottom = self._surface, self._top + self._height - 1
