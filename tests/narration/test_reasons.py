@@ -119,6 +119,13 @@ def test_scheduled_end_of_a_fault_is_not_presented_as_doubtful(
     assert expected in read(simulate(30, pause, *other_faults), 30)
 
 
+@pytest.mark.parametrize(("duration_s", "left", "is_fenced"), [(59, "30 to 31", False), (59.5, "30", True)])
+def test_pause_that_ends_just_in_time_is_within_the_deadline(duration_s: float, left: str, is_fenced: bool) -> None:
+    cursor = simulate(84, do.PauseProcess(at=seconds(12), node=1, duration=seconds(duration_s), process="pve-ha-crm"))
+    assert f"within {left} s. The CRM on A is paused for another 31 s" in read(cursor, 40)
+    assert any(isinstance(event.body, ev.NodeFenced) for event in cursor.timeline) == is_fenced
+
+
 def test_rejected_write_is_not_said_to_have_had_an_effect() -> None:
     headline = read(simulate(7, do.CreateGuest(at=seconds(6), node=3, vmid=120)), 7)
     assert "(EEXIST). VMID 120 is already in use on B." in headline and "already been sent" not in headline

@@ -99,7 +99,17 @@ def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
         return _IN_TIME
     if max(forecast.latest_ns for forecast in forecasts) - lead_ns - now_ns < SECOND:
         return "immediately"
-    return f"within {format_time_left(forecasts, now_ns + lead_ns)}"
+    return f"within {format_time_left([_allow_for_close_call(each) for each in forecasts], now_ns + lead_ns)}"
+
+
+def _allow_for_close_call(forecast: Forecast) -> Forecast:
+    """Extend a forecast's range if its fault is scheduled to end in the second in which an update might still count.
+
+    watchdog-mux counts whole seconds, so an update is certain to count for 60 s, but usually counts for 61 s.
+    """
+    if forecast.is_repair_late or forecast.repair_ns < forecast.latest_ns - forecast.safe_lead_ns:
+        return forecast
+    return forecast._replace(slack_ns=forecast.slack_ns + forecast.safe_lead_ns - forecast.lead_ns)
 
 
 def format_time_left(forecasts: Sequence[Forecast], now_ns: int) -> str:
