@@ -59,8 +59,16 @@ def test_a_write_in_the_page_cache_of_a_killed_pmxcfs_is_lost_when_the_power_fai
     assert f"A B lose power > {LOSS}" in list_arrows(history)
 
 
+@pytest.mark.parametrize("faults", [(), (do.KillProcess(at=seconds(6.5), node=1, process="pmxcfs"),)])
+def test_a_lost_write_has_a_card_while_all_nodes_are_offline(faults):
+    write, outage = do.WriteFile(at=seconds(6), node=1), do.CutPower(at=seconds(7), node=1)
+    history = simulate(8, write, *faults, outage, cluster=ClusterSpec(nodes=1))
+    assert [step.time_ns for step in history.steps if step.kind == "write_lost"] == [seconds(7)]
+
+
 def test_a_loss_is_explained_while_the_headline_reports_it_even_after_a_fault_that_preceded_the_report():
-    history = cut_power_after_write(do.SetLinkDelay(at=seconds(7.5), delay=seconds(0.005)))
+    torn = do.CutPower(at=seconds(7), node=1, torn_writes=True)  # The loss is certain only after A has booted.
+    history = cut_power_after_write(torn, do.SetLinkDelay(at=seconds(7.5), delay=seconds(0.005)))
     assert ask_why(history, 16).first.body.action == "power_loss"
 
 

@@ -174,6 +174,12 @@ def test_power_failure_of_all_nodes_loses_a_write_until_it_is_durable(cut_s, sta
     assert (run.read_real_files()[1].get(PATH) == b"memory: 4096\n") == (status is Status.HOLDING)
 
 
+@pytest.mark.parametrize(("is_torn", "status"), [(False, Status.BROKEN), (True, Status.PENDING)])
+def test_write_that_no_disk_can_have_is_lost_before_a_node_boots(is_torn, status):
+    cuts = [do.CutPower(at=at(4), node=nodeid, torn_writes=is_torn and nodeid == 1) for nodeid in (1, 2, 3)]
+    assert Run(5, edit(3, 2, 4096), *cuts).verdicts[WRITES].status is status
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("rule", "status"), [("fencing", Status.BROKEN), ("", Status.HOLDING)])
 def test_only_fencing_keeps_an_isolated_guest_from_running_twice(rule, status):

@@ -267,7 +267,7 @@ def _describe_missing_write(event: ev.Event, cursor: Cursor) -> Iterator[str]:
     """Yield notes about an acknowledged write that no node has after an event. `cursor` must be on that event."""
     state = cursor.state
     missing = (each for each in state.files.stored.values() if each.is_acknowledged and not each.holders)
-    if (write := next((each for each in missing if not each.is_lost), None)) is None:
+    if (write := next((each for each in missing if not each.is_lost or each.lost_ns == event.time_ns), None)) is None:
         return
     before = cursor.fork(cursor.timeline, event.id - 1).state.files.stored.get(write.write)
     node = state.nodes[event.node] if before is not None and event.node in before.holders else None

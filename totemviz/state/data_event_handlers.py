@@ -11,7 +11,7 @@ from totemviz.pmxcfs import wire
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.deliveries import Message
 from totemviz.state.file_sync import SYNC_PURPOSES, advance_sync
-from totemviz.state.guarantees import check_replicas
+from totemviz.state.guarantees import check_replicas, check_writes_without_replicas
 from totemviz.state.watched_line import WatchedLine
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -188,6 +188,12 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
 on_tree_loaded = on_change_committed
 
 
+def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
+    """Record that a power loss with torn writes can leave any unsynced write on the disk of the event's node."""
+    if body.action == "power_loss" and body.arguments.get("torn_writes"):
+        state.files.unknown_disks.add(event.node)
+
+
 def on_pmxcfs_exited(state: ClusterData, event: ev.Event, body: object) -> None:
     """Discard the replica of the event's node. If the node has lost power, its page cache is gone too."""
     unsaved = [
@@ -196,7 +202,13 @@ def on_pmxcfs_exited(state: ClusterData, event: ev.Event, body: object) -> None:
         if state.nodes[event.node].is_powered_off
         and event.node not in state.writes[number].changes[stored.change].durable
     ]
+    for stored in (state.files.stored[number] for number in unsaved):
+        # Linux can flush a change while pmxcfs writes a later one, which doesn't mark the change as durable.
+        version = state.writes[stored.write].changes[stored.change].get_version(event.node)
+        if event.node in stored.holders and version <= state.nodes[event.node].durable_version:
+            state.files.unknown_disks.add(event.node)
     state.files.remove_replica(event.node, unsaved)
+    check_writes_without_replicas(state)
     state.files.forget_captured(event.node)
 
 

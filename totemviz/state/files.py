@@ -73,6 +73,7 @@ class FileTracker:
         joined_groups: The members of each CPG group that a node's pmxcfs is currently in, by (node ID, group name).
         unchecked: The nodes whose replicas have changed since `guarantees.check_replicas` last compared them.
         diverged: The nodes whose replicas differed from most of their group, although nothing was left to apply.
+        unknown_disks: The nodes that lost power, and whose disks might have a write that isn't known to be durable.
     """
 
     def __init__(self) -> None:
@@ -84,6 +85,7 @@ class FileTracker:
         self.joined_groups: dict[tuple[int, str], tuple[CpgMember, ...]] = {}
         self.unchecked: set[int] = set()
         self.diverged: set[int] = set()
+        self.unknown_disks: set[int] = set()
         self._regrouping: set[int] = set()
         self._last_unapplied: dict[int, tuple[int, int, int]] = {}
         """The (node ID, PID, count) of the latest change that was delivered to each node, until it is applied."""
@@ -241,6 +243,7 @@ class FileTracker:
         """Record that a node has loaded its tree from disk or adopted the leader's tree, with the entries `rows`."""
         replica = self.replicas[nodeid] = Replica(rows)
         self.diverged.discard(nodeid)
+        self.unknown_disks.discard(nodeid)
         self.unchecked.update(self.replicas)
         for write in self.stored.values():
             if replica.entries.get(write.path) in write.entries:

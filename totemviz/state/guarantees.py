@@ -169,6 +169,15 @@ def check_replicas(state: ClusterData, membership: Membership) -> None:
         files.unchecked.difference_update(membership.members)
 
 
+def check_writes_without_replicas(state: ClusterData) -> None:
+    """If pmxcfs runs nowhere, mark the acknowledged writes that no page cache and no disk can have as lost."""
+    files = state.files
+    if not (files.replicas or files.unknown_disks):
+        for write in [*files.stored.values()]:
+            if write.is_acknowledged and not (write.holders or write.is_lost):
+                files.mark_lost(write, state.time_ns)
+
+
 def _is_idle(state: ClusterData, nodeid: int) -> bool:
     """Return whether a node's pmxcfs has nothing left to apply.
 
