@@ -239,6 +239,14 @@ def test_full_disk_is_named_once_and_the_card_agrees_with_the_lane() -> None:
     assert re.search("pmxcfs .* disconnected", draw(session))
 
 
+def test_pending_guarantees_are_not_worded_as_if_they_held() -> None:
+    cuts = [do.CutPower(at=at(4), node=nodeid, torn_writes=True) for nodeid in (1, 2, 3)]
+    assert "◌ a write is at risk" in draw(simulate(5, do.WriteFile(at=at(3), node=1), *cuts))
+    assert "◌ files not in sync" in draw(
+        simulate(15, do.CutLinks(at=at(3), nodes=(3,)), do.WriteFile(at=at(12), node=1))
+    )
+
+
 def test_pending_ownership_says_what_is_happening() -> None:
     assert "◌ failover pending" in draw(simulate(100, do.CutPower(at=at(12), node=3), ha=True))
 

@@ -23,7 +23,11 @@ _BROKEN_WORDINGS = {
     Guarantee.NOTHING_LOST: ("an acknowledged write is lost", "write lost"),
     Guarantee.ONE_OWNER: ("a VM was started twice", "started twice"),
 }
-_PENDING_WORDINGS = _WORDINGS | {Guarantee.ONE_OWNER: ("failover pending", "VMs")}
+_PENDING_WORDINGS = {
+    Guarantee.SAME_FILES: ("files not in sync", "not synced"),
+    Guarantee.NOTHING_LOST: ("a write is at risk", "write at risk"),
+    Guarantee.ONE_OWNER: ("failover pending", "failover"),
+}
 _WORDINGS_AFTER_FAILURE = _WORDINGS | {Guarantee.NOTHING_LOST: ("you lost no confirmed write", "writes")}
 """After a write has failed, "none of your writes" would seem to include it."""
 _MARKS = {
@@ -52,12 +56,14 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     if scene.state.has_stranded_write:  # Only the client knows whether that write was acknowledged.
         del statuses[Guarantee.NOTHING_LOST]
     broken = [guarantee for guarantee, status in statuses.items() if status is Status.BROKEN]
+    pending = [guarantee for guarantee, status in statuses.items() if status is Status.PENDING]
     intact = [guarantee for guarantee in statuses if guarantee not in broken]
     wordings = {Status.BROKEN: _BROKEN_WORDINGS, Status.PENDING: _PENDING_WORDINGS}
     if any(write.failed for write in scene.state.writes.values()):
         wordings[Status.HOLDING] = _WORDINGS_AFTER_FAILURE
     # The guarantees that aren't broken are the first to be shortened, and then the first to be dropped.
-    for shortened, shown in ((), statuses), (intact, statuses), (statuses, statuses), (statuses, broken or statuses):
+    attempts = [(each, statuses) for each in ((), pending, intact, statuses)]
+    for shortened, shown in *attempts, (statuses, broken or pending or statuses):
         texts = {each: wordings.get(statuses[each], _WORDINGS)[each][each in shortened] for each in shown}
         spare = region.width + 2 * _OVERHANG - sum(len(text) + 2 for text in texts.values()) - 2 * len(broken)
         if spare >= 2 * (len(texts) - 1):
