@@ -28,12 +28,13 @@ def test_a_watchdog_that_broke_earlier_is_named_together_with_the_recovery():
     lines = list_lines(simulate(175, do.BreakWatchdog(at=seconds(4), node=3), ISOLATION, ha=HA), 175)
     assert lines[:2] == ["you: break the watchdog of C (one of the causes)", "you: isolate C"]
     assert f"→ {RECOVERY}" in lines
-    assert lines[-2] == "(C still runs the guest, because its watchdog hasn't reset it)"
+    assert lines[-2] == "(C still runs the guest, because the watchdog hasn't reset the node)"
 
 
 def test_a_broken_watchdog_that_never_expires_is_no_cause_of_a_second_instance():
     forced = do.SetExpectedVotes(at=seconds(20), node=3, votes=1)
     history = simulate(175, do.BreakWatchdog(at=seconds(4), node=3), ISOLATION, forced, ha=HA)
+    assert "VM 130 in recovery > VM 130 started twice" in list_arrows(history)
     assert "C watchdog breaks > VM 130 started twice" not in list_arrows(history)
 
 
@@ -41,7 +42,7 @@ def test_a_second_instance_is_explained_instead_of_the_pending_reset_of_a_frozen
     freeze = do.PauseProcess(at=START, node=3, process="host", duration=seconds(200))
     lines = list_lines(simulate(180, freeze, ha=HA), 180)
     assert f"→ {RECOVERY}" in lines
-    assert lines[-2] == "(C still has the guest, because its watchdog can't reset it while it is frozen)"
+    assert lines[-2] == "(C still has the guest, because the node is frozen and its watchdog can't reset it)"
 
 
 def test_a_clock_that_was_set_back_is_a_cause_of_a_second_instance():

@@ -34,7 +34,7 @@ COMBINATIONS = {
     "a full disk stops pmxcfs again after the reboot": ((5, "Fill the disk", 3),),
     "a guest runs twice": ((5, "Break the watchdog", 3), (5, "Isolate", 3)),
 }
-"""Situations that need two faults, and that a random run rarely reaches. See `make_run` for the format."""
+"""Situations that a random run rarely reaches. See `make_run` for the format."""
 
 PARAMETERS: dict[type, tuple[str, ...]] = {
     do.SkewClock: ("5min", "30s", "90s", "-70s", "-5min"),

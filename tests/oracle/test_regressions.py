@@ -183,7 +183,7 @@ def test_the_node_page_omits_a_cpg_group_that_pmxcfs_has_left() -> None:
 
 
 @pytest.mark.slow
-def test_the_removal_of_two_minorities_is_no_repetition_for_the_earlier_one() -> None:
+def test_two_removed_minorities_get_separate_cards_without_a_repeat_count() -> None:
     *_, sample = take_samples(make_busy_run(199001)._replace(duration_s=9))
     cards = [" ".join(sample.history.describe(step)) for step in sample.history.steps if step.kind == "removed"]
     assert cards == ["C loses its peers", "B removed", "C removed"]

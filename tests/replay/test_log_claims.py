@@ -693,7 +693,7 @@ def test_excerpt_that_mentions_two_nodes_does_not_imply_a_two_node_cluster() -> 
     assert "Both known nodes were in the membership again" in summarize_incident(diagnosis)
 
 
-def test_arrival_that_an_unfinished_synchronization_repeats_is_not_a_rejoin() -> None:
+def test_repeated_sync_joined_line_is_not_a_rejoin() -> None:
     diagnosis = diagnose(
         "00:00 pve1 corosync[5]: [QUORUM] Sync members[2]: 1 3",
         "00:00 pve1 corosync[5]: [QUORUM] Sync joined[1]: 3",

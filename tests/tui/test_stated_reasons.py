@@ -29,7 +29,7 @@ def test_a_restarted_lock_timeout_is_not_given_as_the_age_of_the_lock() -> None:
     assert "minutes old" not in read_headline(session)
     assert re.search(r"B's HA lock\. pmxcfs restarted the 2-minute timeout 1\d\d s ago\.", read_headline(session))
     session.advance(40 * SECOND)
-    assert "resync of pmxcfs restarted the timeout" in explain_last(session, "lock_expired")
+    assert "130 s after pmxcfs restarted the timeout" in explain_last(session, "lock_expired")
 
 
 def test_a_changed_clock_does_not_change_the_age_of_a_lock() -> None:

@@ -249,9 +249,9 @@ def _describe_survival(start: ev.Event, preconditions: Iterable[ev.Event], state
         if isinstance(event.body, QuorumChanged):
             yield f"{name} wasn't fenced and still runs the guest, because it had quorum in its own partition"
         elif isinstance(event.body, ev.WatchdogExpired):
-            yield f"{name} still runs the guest, because its watchdog hasn't reset it"
+            yield f"{name} still runs the guest, because the watchdog hasn't reset the node"
         elif isinstance(event.body, ev.Intervened) and event.body.arguments.get("process") == "host":
-            yield f"{name} still has the guest, because its watchdog can't reset it while it is frozen"
+            yield f"{name} still has the guest, because the node is frozen and its watchdog can't reset it"
         elif isinstance(event.body, ev.Intervened) and event.body.action == "skew_clock":
             yield f"{name} still runs the guest, because setting its clock back has delayed its watchdog"
 

@@ -100,7 +100,7 @@ BOOLEAN, NUMBER, TIME, TEXT, NODEID = "truth", "number", "time", "text", "node"
 
 ENUM_VALUES = {
     "state": ("OPERATIONAL", "GATHER", "COMMIT", "RECOVERY", "DOWN", "STARTING"),
-    "mode": ("START", "START_SYNC", "SYNCED", "UPDATE", "ERROR"),
+    "mode": ("START", "START_SYNC", "SYNCED", "UPDATE", "LEAVE", "DISCONNECTED", "ERROR"),
     "how": ("none", "at", "held", "flying", "waiting", "lost"),
 }
 """The valid values of each enumerated type: Totem state, pmxcfs mode, and token position."""

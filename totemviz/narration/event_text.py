@@ -380,7 +380,7 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
         return f"{lock} has expired, so {node} can take it"
     expired, event = f"{node} finds that {lock} has expired", state.last_event
     if event and event.body == body and is_lock_timeout_restarted(state.nodes[event.node], body.path.split("/")[-1]):
-        return f"{expired}, after counting {body.age_s} s since a start or resync of pmxcfs restarted the timeout"
+        return f"{expired}, {body.age_s} s after pmxcfs restarted the timeout during a start or resync"
     return f"{expired}, because it has seen no renewal for {body.age_s} s by its own clock"
 
 

@@ -103,7 +103,7 @@ def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
 
 
 def _allow_for_close_call(forecast: Forecast) -> Forecast:
-    """Extend a forecast's range if its fault is scheduled to end in the second in which an update might still count.
+    """Extend a forecast's range if the fault ends in the last second before the watchdog expires.
 
     watchdog-mux counts whole seconds, so an update is certain to count for 60 s, but usually counts for 61 s.
     """

@@ -217,7 +217,7 @@ class FileTracker:
         stored = self.stored.get(write.write)
         if stored is None or stored.change < change:
             entry = self.replicas[nodeid].entries.get(path)
-            # In a burst of writes, this one can have been evicted since other nodes applied it.
+            # In a burst of writes, this write might have been evicted after other nodes applied it.
             holders = (other for other, each in self.replicas.items() if entry and each.entries.get(path) == entry)
             stored = StoredWrite(write.write, change, write.node, path, membership, (entry,), frozenset(holders))
         if stored.change == change:

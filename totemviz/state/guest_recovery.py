@@ -363,7 +363,7 @@ def _find_impairment(node: NodeSnapshot, daemon: str, now_ns: int) -> GuestWait 
 
 
 def _find_lock_timer(members: list[NodeSnapshot]) -> NodeSnapshot:
-    """Return the node that decides when locks expire, which is the one with the lowest ID."""
+    """Return the node that decides when locks expire, which has the lowest ID in the CPG group of pmxcfs."""
     return next((node for node in members if node.replicates_files), members[0])
 
 

@@ -168,7 +168,7 @@ REASONS: dict[str, Callable[..., bool]] = {
         event.node != line.event.node for event in line.list_later(ev.NodeFenced, 13)
     ),
     r"because it has seen no renewal for (\d+) s": has_seen_no_renewal,
-    r"after counting (\d+) s since a start or resync of pmxcfs restarted the timeout": has_restarted_lock_timeout,
+    r"(\d+) s after pmxcfs restarted the timeout during a start or resync": has_restarted_lock_timeout,
     r"so it considers \w+ fenced": has_taken_lock,
     r"so its /etc/pve is read-only|because \w+ has no quorum": is_without_quorum,
     "because pmxcfs isn't running": is_pmxcfs_gone,

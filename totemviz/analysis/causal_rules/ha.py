@@ -548,7 +548,7 @@ class HaRules(MembershipRules, WriteRules):
                 yield from self._find_takeover_before_thaw(event, body.guest, stop)
 
     def _find_takeover_before_thaw(self, start: Event, guest: str, stop: int) -> list[int]:
-        """Return a list with the ID of the election of an HA master that ended a guest's freeze in its first round."""
+        """If a new HA master unfroze the guest in its first round, return a list with the election's ID."""
         change = self._find_previous(ev.HaStateChanged, guest, start)
         if change < stop or self.timeline[change].body.old != "freeze":
             return []
@@ -556,7 +556,7 @@ class HaRules(MembershipRules, WriteRules):
         return [elected] if elected >= 0 else []
 
     def _find_reasons_for_survival(self, start: Event, guest: str) -> list[int]:
-        """Return the IDs of the events that have saved a guest's old node from its reset until a second `start`.
+        """Return the IDs of the events that explain why a guest's old node wasn't fenced before `start`.
 
         The node is frozen, its watchdog is broken, it has quorum in its own partition, or its clock was set back. The
         list is in time order.

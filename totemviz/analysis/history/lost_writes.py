@@ -40,7 +40,7 @@ class LostWriteFinder:
         self.add_sync(event.id)  # If no other node has the write, it is lost without any synchronization.
 
     def add_sync(self, event_id: int) -> None:
-        """Record an event at or soon after which `ClusterState` checks for lost writes, such as a synchronization."""
+        """Record an event, such as a synchronization, that makes `ClusterState` check for lost writes."""
         self._last_sync_id = event_id if self._is_at_risk else -1
 
     def find_losses(self, end_id: int) -> Iterator[tuple[StoredWrite, ev.Event, ev.Event | None]]:

@@ -364,7 +364,7 @@ class StepBuilder:
         step.custom_type = StepType(subject, verb, role, weight, body.lane, also_about=body.also_about)
 
     def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
-        self._lost_writes.add_sync(event.id)  # The page cache can have had the last copy of a write.
+        self._lost_writes.add_sync(event.id)  # The page cache might have held the last copy of a write.
         cause = self._chain.by_event.get(event.cause)
         is_planned = cause is not None and cause.type.role is StepRole.NEUTRAL
         if not (self._data.is_simulation or is_planned):

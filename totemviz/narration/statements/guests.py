@@ -219,7 +219,7 @@ def _get_circumstances(state: ClusterState, wait: GuestWait) -> object:
 
 
 def _add_lock_timeouts(state: ClusterState, waiting: GuestsWaiting, now_ns: int) -> GuestsWaiting:
-    """Return the statement with what the downtimes don't imply about the HA locks that the master waits for."""
+    """Add the lock timeouts to the statement, unless they match the downtimes of the guests."""
     guests = [state.guests[name] for name in waiting.guests]
     timeouts = [read_lock_timeout(state, guest.home, now_ns) for guest in guests]
     if all(timeout.is_restarted for timeout in timeouts):

@@ -434,7 +434,7 @@ def _is_downtime_normal(history: LogHistory, group: Sequence[GuestOutage]) -> bo
 
 
 def _might_be_prolonged(history: LogHistory, outage: GuestOutage) -> bool:
-    """Return whether a lack of quorum, or the loss of an HA master on another node, might have prolonged an outage."""
+    """Return whether a lack of quorum, or a change of the HA master, might have prolonged an outage."""
     if outage.until_ns == NO_TIME:
         return False
     if find_awaited_takeover(history, outage) or _find_delayed_quorum(history, outage):

@@ -221,7 +221,8 @@ def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[
     mode = node.dcdb_mode.lower().replace("_", " ") or (
         "running" if node.pmxcfs_alive else "?" if context.is_recording else "down"
     )
-    is_problem = mode in ("down", "error", "leave", "left", "disconnected")
+    is_down = not (node.dcdb_mode or node.pmxcfs_alive or context.is_recording)
+    is_problem = is_down or node.dcdb_mode in ("ERROR", "LEAVE", "LEFT", "DISCONNECTED")
     lines.append(_draw_field("pmxcfs", mode, Tone.PROBLEM if is_problem else Tone.TEXT))
     durable = f", durable up to version {node.durable_version}" if node.durable_version >= 0 else ""
     files = "unavailable" if is_gone else f"version {_format_if_known(node.version)}"

@@ -50,7 +50,7 @@ _PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",), SpecialLan
 """The state of a shared row while only some of its nodes use the component. A gap would mean that none does."""
 
 _PARTLY_COUNTING = LaneState(
-    LaneSeverity.WARNING, ("counting down on some nodes", "some counting down", "some at risk")
+    LaneSeverity.WARNING, ("counting down on some nodes", "some counting down", "some counting")
 )
 """The state of a shared row while the watchdog counts down on only some of its nodes."""
 

@@ -362,7 +362,7 @@ class TokenPlot:
         return range(start, start + len(text) if y > self._top + self._height - 4 else start)
 
     def _attribute_wait(self, duration: str, column: int) -> str:
-        """Add whose wait it is to the duration of the longest wait, unless it applies to the whole cluster."""
+        """Add node names to the duration of the longest wait, unless it applies to the whole cluster."""
         data = self._surface.data
         if data.is_simulation and (node := data.token_waits.find_longest_waiter(*self._columns[column])):
             return f"{duration} on {data.format_nodes([node])}"
