@@ -8,6 +8,7 @@ import pytest
 from tests.replay.capture_files import EPOCH_S, read_frames, write_frames, write_node_capture
 from tests.replay.captured_runs import Viewpoint, capture_run, choose_captured_options
 from tests.replay.read_back_captures import find_false_claims
+from totemviz.analysis.history import History
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.conf import parse
 from totemviz.diagnosis.report import render_text
@@ -19,7 +20,7 @@ from totemviz.state.facts import Status, read_corosync
 from totemviz.totem.effects import StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace.events import UNKNOWN, NodeSilent
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 EXPORT = ()
 RUNS = {
@@ -260,3 +261,14 @@ def test_advice_does_not_blame_a_node_that_was_removed_during_packet_loss_elsewh
 )
 def test_ambiguous_packets_prove_nothing(seed: int, view: Viewpoint) -> None:
     assert find_false_claims(capture_run(choose_captured_options(seed)), view) == []
+
+
+@pytest.mark.slow
+def test_a_token_that_is_held_until_a_membership_forms_ends_a_wait() -> None:
+    restart = "restart_service node=2 process=corosync downtime=6s at=13s"
+    run = capture_run(ClusterOptions(nodes=3, seed=5793, fault=(restart,)), after_s=2)
+    inputs = run.open(Viewpoint(EXPORT, 0, run.end_s))
+    assert inputs is not None
+    history = History(inputs.timeline)
+    history.update()
+    assert 500 * MS < history.data.token_waits.get_peak(10 * SECOND, 14 * SECOND) < 600 * MS

@@ -183,8 +183,9 @@ def test_write_is_not_called_safe_while_some_nodes_lack_it() -> None:
 
 
 def test_write_is_not_in_the_ram_of_nodes_without_power() -> None:
-    session = simulate(4, do.WriteFile(at=at(2.5), node=1), *cut_power(1, 2, 3))
-    assert "was only in RAM" in get_scene(session).verdict.wordings[0]
+    write, torn = do.WriteFile(at=at(2.5), node=1), do.CutPower(at=at(3), node=3, torn_writes=True)
+    assert "was only in RAM" in get_scene(simulate(4, write, *cut_power(1, 2), torn)).verdict.wordings[0]
+    assert "is lost on every node" in get_scene(simulate(4, write, *cut_power(1, 2, 3))).verdict.wordings[0]
 
 
 def test_planned_shutdown_is_visible_before_the_node_goes_offline() -> None:

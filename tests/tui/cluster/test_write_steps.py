@@ -30,6 +30,7 @@ ISOLATE_C = do.CutLinks(at=at(3), nodes=(3,))
 FREEZE_C = do.PauseProcess(at=at(3), node=3, process="host", duration=at(10))
 RESTART_PMXCFS = do.RestartService(at=at(11.9), node=3)
 POWER_CYCLE = [WRITE, *(do.CutPower(at=at(12.5), node=node) for node in (1, 2, 3)), do.StartNode(at=at(13), node=1)]
+POWER_CYCLE_OF_A = [WRITE, do.CutPower(at=at(12.5), node=1), do.StartNode(at=at(13), node=1)]
 
 pytestmark = pytest.mark.slow
 
@@ -44,7 +45,8 @@ pytestmark = pytest.mark.slow
         (12.1, [RESTART_PMXCFS, WRITE], {}, "C – pmxcfs gets no changes", "C ✓"),
         (13, [RESTART_PMXCFS, WRITE], {}, "✓ copied", "C ○"),
         (13, [CREATE, RESTART_PMXCFS, DELETE], {}, "✓ copied", "C ○"),
-        (13.001, [CREATE, *POWER_CYCLE], {}, "lost on this node", "in page cache"),
+        (13.001, [CREATE, *POWER_CYCLE], {}, "✕ memory: 2048 is lost", "in page cache"),
+        (13.001, [CREATE, *POWER_CYCLE_OF_A], {}, "lost on this node", "is lost"),
         (12.1, [CREATE, DELETE], {}, "The deletion of 110.conf", "The write"),
         (12.1, [do.CutLinks(at=at(3), nodes=(1,)), DELETE], {}, "The deletion of 110.conf", "The write"),
         (12.1, [FREEZE_C], {}, "(C left)", "regular 1.d"),

@@ -49,6 +49,8 @@ class PlotBuilder:
         """The start and the end of each node's latest logged pause that was longer than the token timeout."""
         self._newcomers: set[int] = set()
         """The nodes that have been alone since their corosync started. Their timeouts don't affect the other nodes."""
+        self._unconfirmed_ns: dict[int, int] = {}
+        """When a captured token was last sent to each node, until the capture shows that the node has had it."""
         self._highest_seqs: dict[totem.RingId, int] = {}
         self._settled_ns = 0
         self._captured_requests: tuple[int, ...] = ()
@@ -108,6 +110,7 @@ class PlotBuilder:
 
     def _on_token_captured(self, event: ev.Event, body: totem.TokenReceived) -> None:
         self._data.token_captured_nodes.add(event.node)
+        self._unconfirmed_ns.pop(event.node, None)
         if event.node not in self._stalled:  # A capture also has the tokens that a stalled corosync doesn't read.
             self._data.token_waits.restart(event.node, event.time_ns)
         # A capture lacks the visits to other nodes, but `seq` counts their messages too.
@@ -117,8 +120,20 @@ class PlotBuilder:
             self._highest_seqs[body.ring_id] = body.seq
 
     def _on_token_forwarded(self, event: ev.Event, body: totem.TokenPassed) -> None:
+        self._end_wait_for_held_token(event.node, event.time_ns)
+        self._end_wait_for_held_token(body.successor, event.time_ns)
+        self._unconfirmed_ns[body.successor] = event.time_ns
         if event.cause == ev.NO_CAUSE and event.node in self._data.token_waits.open_waits:
             self._data.token_waits.restart(event.node, event.time_ns)  # The capture doesn't show the token's arrival.
+
+    def _end_wait_for_held_token(self, node: int, now_ns: int) -> None:
+        """End a node's wait if it might still have been holding the previous token when a new membership formed.
+
+        The node never forwards that token. A lost token looks the same, but isn't resent until the hold time is over.
+        """
+        waits, sent_ns = self._data.token_waits, self._unconfirmed_ns.pop(node, -1)
+        if waits.open_waits.get(node, now_ns) < sent_ns and now_ns - sent_ns < self._data.get_timeout_ns("hold", now_ns):
+            waits.restart(node, sent_ns)
 
     def _on_line_logged(self, event: ev.Event, body: totem.Log) -> None:
         """Record the wait that a token warning states. A warning after the timeout can be due to a pause instead."""
