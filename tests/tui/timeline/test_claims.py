@@ -211,6 +211,15 @@ def test_the_summary_keeps_the_cause_of_a_fencing_instead_of_a_later_split():
     assert "splits" in titles[3]
 
 
+def test_the_summary_does_not_show_a_later_split_instead_of_the_first_one():
+    kill, start = do.KillProcess(at=seconds(21), node=1, process="pve-ha-lrm"), do.StartNode(at=seconds(50), node=1)
+    flap = do.FlapLink(at=seconds(26), node=3, duration=seconds(30), interval=seconds(12), downtime=seconds(6))
+    history = simulate(60, kill, flap, start, ha=HaSpec((1, 2, 3)))
+    titles = [draw(history, width=width).splitlines()[0] for width in range(80, 181, 20)]
+    assert "repeated" in titles[-1]
+    assert all(title.count("splits") == 2 for title in titles if "repeated" in title)
+
+
 @pytest.mark.parametrize("height", [12, 35])
 def test_old_nodes_are_neither_blank_nor_connecting_before_a_new_one_has_joined(height: int):
     picture = draw_timeline(show(simulate(15, do.AddNode(at=START))), 200, height)

@@ -132,7 +132,9 @@ class PlotBuilder:
         The node never forwards that token. A lost token looks the same, but isn't resent until the hold time is over.
         """
         waits, sent_ns = self._data.token_waits, self._unconfirmed_ns.pop(node, -1)
-        if waits.open_waits.get(node, now_ns) < sent_ns and now_ns - sent_ns < self._data.get_timeout_ns("hold", now_ns):
+        if waits.open_waits.get(node, now_ns) < sent_ns and now_ns - sent_ns < self._data.get_timeout_ns(
+            "hold", now_ns
+        ):
             waits.restart(node, sent_ns)
 
     def _on_line_logged(self, event: ev.Event, body: totem.Log) -> None:
