@@ -551,9 +551,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     r"HA has given up on <guests> \(state “error”\)": lambda claim: "error" in claim.ha_states,
     "To retry, set the state to disabled and then started": is_general,
     "HA can't start guests without quorum": is_quorum_missing,
-    r"HA leaves <guests> on <nodes> \(state “freeze”\) until HA is active there again": lambda claim: (
-        "freeze" in claim.ha_states
-    ),
+    "HA keeps <guests> in “freeze” until HA is active on <nodes>": lambda claim: "freeze" in claim.ha_states,
     "HA is moving <guests> to another node": lambda claim: claim.ha_states & {"migrate", "relocate"},
     "HA doesn't start or migrate <guests> while <nodes> is shutting down": lambda claim: claim.sample.is_shutting_down(
         claim.node.nodeid
