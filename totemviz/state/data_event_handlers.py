@@ -161,7 +161,7 @@ def on_cpg_delivered(state: ClusterData, event: ev.Event, body: corosync.CpgDeli
 
 def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
     """Record that pmxcfs on the event's node has reacted to a change of its group."""
-    if body.mode in ("LEAVE", "START"):
+    if body.mode in ("LEAVE", "START") and body.machine in wire.GROUPS:  # A saved run can have any name.
         state.files.forget_groups(event.node, wire.GROUPS[body.machine])
     if body.machine == "dcdb":
         state.files.record_mode(event.node, body.mode)
