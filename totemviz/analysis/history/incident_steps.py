@@ -525,9 +525,14 @@ class StepChain:
                 return causes[0] if is_restated else self.add("token_lost", event, causes=causes)
             case ev.HostLinkChanged(change="down") if not event.inferred:
                 causes = [(one.kind == "resumed" and one.ends) or one for one in self.find_causes(event)]
-                if any(cause.kind in _INDIRECT_LINK_FAULTS for cause in causes):
+                if any(cause.kind in _INDIRECT_LINK_FAULTS for cause in causes) and not self._is_overtaken(event):
                     return self.add("link_down", event, [event.node], causes=causes)
         return None
+
+    def _is_overtaken(self, event: ev.Event) -> bool:
+        """Return whether a step for a past event would follow a shared step that its node joined clearly later."""
+        earlier = (step for step in self.steps if 0 <= event.time_ns - step.time_ns <= step.spread_ns)
+        return any(step.reports_ns.get(event.node, [0])[0] > event.time_ns + SECOND for step in earlier)
 
 
 def _get_rhythm(action: ev.Event) -> list[object]:
