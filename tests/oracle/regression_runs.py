@@ -531,6 +531,8 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a lock returns after another watchdog expired": (make_random_run(200105)._replace(duration_s=97), check_causes),
     "a starting node is isolated and stopped": (make_busy_run(200196)._replace(duration_s=16), check_card_words),
     "a write is evicted while nodes apply it": (make_busy_run(199046)._replace(duration_s=14), check_card_words),
+    "a resync waits for a slow disk": (make_random_run(200232)._replace(duration_s=80), check_ha_sentences_are_true),
+    "a link failure is explained late": (make_random_run(200240)._replace(duration_s=100), check_order_of_cards),
     "commands wait for a lock": (
         make_run(
             20,
