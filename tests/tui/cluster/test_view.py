@@ -99,9 +99,15 @@ async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
 
 
 def test_sentences_are_dropped_whole():
-    sentences = ["The first.", "The second.", "The third is too long."]
-    assert fit_sentences(sentences, 30, 2) == [("The first.", True), ("The second.", False)]
-    assert fit_sentences(["It ends within 22 s."], 18, 2) == [("It ends within", True), ("22 s.", True)]
+    sentences = ["The first.", "The second.", "The third is much too long for the rest."]
+    assert fit_sentences(sentences, 30, 2) == [("The first.", 10), ("The second.", 0)]
+    assert fit_sentences(["It ends within 22 s."], 18, 2) == [("It ends within", 14), ("22 s.", 5)]
+
+
+def test_a_narrow_screen_joins_sentences_to_show_what_a_guest_waits_for():
+    sentences = ["A is offline.", "VM 110 is down.", "HA waits for a master.", "Go on."]
+    assert fit_sentences(sentences, 30, 2) == [("A is offline. VM 110 is down.", 13), ("HA waits for a master.", 0)]
+    assert fit_sentences(sentences, 116, 2)[0] == ("A is offline.", 13)
 
 
 def measure_luminance(color: Color) -> float:

@@ -20,6 +20,8 @@ from totemviz.tui.views.cluster.scene_builder import is_too_fast_to_follow
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 
 _MIN_INDENTED_WIDTH = 60
+_FULL_WIDTH = 116
+"""The length of the lines that the narration is written for, which a terminal with 120 columns provides."""
 _NUMBER_WITH_UNIT = re.compile(r"\d (?:[mµ]?s|min)\b")
 
 
@@ -45,27 +47,31 @@ def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> li
     return [sentence for statement in statements for sentence in statement.render_sentences(state)]
 
 
-def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, bool]]:
+def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, int]]:
     """Wrap sentences into at most `height` lines of `width` characters.
 
-    The first sentence has its own lines. The first two sentences are truncated if necessary, and any others follow only
-    if they fit completely.
+    The first two sentences are truncated if necessary, and any others follow only if they fit completely. The first
+    sentence has its own lines, unless a narrow screen needs the space to complete the second or third sentence.
 
     Returns:
-        A (text, whether it is part of the first sentence) pair for each line.
+        A (text, number of characters that belong to the first sentence) pair for each line.
     """
     if not sentences or width < 4 or height < 1:
         return []
     first = _wrap(sentences[0], width, height)
-    rest: list[str] = []
-    for count in range(2, len(sentences) + 1):
-        lines = _wrap(" ".join(sentences[1:count]), width)
-        if len(first) + len(lines) > height:
-            if not rest and len(first) < height:
-                rest = _wrap(sentences[1], width, height - len(first))
-            break
-        rest = lines
-    return [*((line, True) for line in first), *((line, False) for line in rest)]
+    free_lines = height - len(first)
+    count = 1 + _count_fitting(sentences[1:], width, free_lines)
+    if width < _FULL_WIDTH and (joined_count := _count_fitting(sentences[:3], width, height)) > count:
+        lines = _wrap(" ".join(sentences[:joined_count]), width)
+    else:
+        lines = [*first, *(_wrap(" ".join(sentences[1 : max(count, 2)]), width, free_lines) if free_lines else ())]
+    return [(line, len(first[y]) if y < len(first) else 0) for y, line in enumerate(lines)]
+
+
+def _count_fitting(sentences: Sequence[str], width: int, height: int) -> int:
+    """Return how many of the leading sentences fit completely as one paragraph."""
+    counts = range(len(sentences))
+    return next((n for n in counts if len(_wrap(" ".join(sentences[: n + 1]), width)) > height), len(sentences))
 
 
 def _wrap(text: str, width: int, max_lines: int | None = None) -> list[str]:
@@ -117,10 +123,11 @@ class NarrationBar(CanvasWidget):
         indent = 3 if width >= _MIN_INDENTED_WIDTH else 1
         room, sentences = width - indent - 1, self.sentences
         lines = fit_sentences(sentences, room, height)
-        if self.notice and not any(self.notice.endswith(line) for line, _ in lines[-1:]):
+        if self.notice and not " ".join(line for line, _ in lines).endswith(self.notice):
             # The user is waiting for the notice, so it takes the place of a first sentence that leaves no space for it.
-            lines = [(line, False) for line, _ in fit_sentences(sentences[-1:], room, height)]
+            lines = [(line, 0) for line, _ in fit_sentences(sentences[-1:], room, height)]
         canvas = Canvas(width, height)
-        for y, (text, is_first) in enumerate(lines):
-            canvas.put_line(indent, y, [(text, Tone.HEAD if is_first else Tone.DATA if self.notice else Tone.DIM)])
+        tone = Tone.DATA if self.notice else Tone.DIM
+        for y, (text, length) in enumerate(lines):
+            canvas.put_line(indent, y, [(text[:length], Tone.HEAD), (text[length:], tone)])
         return canvas
