@@ -74,3 +74,8 @@ def test_lowered_votes_stay_on_the_screen_after_the_guests_have_recovered() -> N
     session = simulate(230, *faults)
     lines = fit_sentences(narrate(RenderContext(session, session.cursor_time_ns)), 96, 2)
     assert "only because expected_votes is 1." in lines[1][0]
+
+
+def test_a_lost_write_is_reported_while_all_nodes_are_off() -> None:
+    outages = (f"power_loss node={node} at=6s" for node in (1, 2, 3))
+    assert "is lost on every node." in read_headline(simulate(9, "write node=1 at=5s", *outages))

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from totemviz.corosync.effects import RING_ID_WRITE_FAILED
 from totemviz.narration.statements import Statement
-from totemviz.narration.statements.quorum import suggest_nodes_to_start
+from totemviz.narration.statements.quorum import report_lost_writes, suggest_nodes_to_start
 from totemviz.narration.statements.ring import find_peers_with_node_as_member, is_corosync_blocked, is_corosync_running
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
@@ -302,12 +302,13 @@ def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator
 
 
 def report_all_nodes_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """If all nodes are down, yield a statement that says so, and advice on which nodes to start.
+    """If all nodes are down, yield statements about that, any lost writes, and which nodes to start.
 
     Logs never prove this, because they might not mention every node.
     """
     if not state.is_from_logs and all(node.state == "DOWN" for node in state.nodes.values()):
         yield AllNodesDown()
+        yield from report_lost_writes(state, now_ns)
         yield from report_offline_nodes(state, now_ns)
         yield from suggest_nodes_to_start(state, state.nodes, now_ns)
 
