@@ -39,7 +39,7 @@ UNREACHABLE = f"{SILENT}, {STOPPED}"
 _LOSSES = "network isolated, network links_cut, network packet_loss, network knet_link_down"
 NOT_RUNNING = f"{DEAD}, {STOPPED}"
 _INTERRUPTIONS = f"is forming: True, {PAUSED}"
-_LONGEST_WAIT = re.compile(r"longest wait seen (?:on (?P<nodes>[\w, ]+): )?(?P<number>[\d.]+) (?P<unit>m?s)")
+LONGEST_WAIT = re.compile(r"longest wait seen (?:on (?P<nodes>[\w, ]+): )?(?P<number>[\d.]+) (?P<unit>m?s)")
 
 
 class Judge:
@@ -337,7 +337,7 @@ def find_false_claims(run: CapturedRun, view: Viewpoint) -> list[str]:
             false.setdefault(f"finding {name} {finding.nodes}{'' if check else ' (no check)'}", []).append(time_s)
     if time_s := _find_false_arrival(run, inputs):
         false["arrival"] = [time_s]
-    label = _LONGEST_WAIT.search(draw_lanes(inputs.timeline))
+    label = LONGEST_WAIT.search(draw_lanes(inputs.timeline))
     if label and not _is_longest_wait_true(Judge(run.truth, view, shown_nodes, view.until_s), label):
         false[label[0]] = [view.since_s, view.until_s]
     return [f"{text} from {min(times_s):.1f} to {max(times_s):.1f} s" for text, times_s in false.items()]

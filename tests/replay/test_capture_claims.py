@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.diagnosis.incident.test_timeline_events import ROOT, list_arrows, open_files
+from tests.replay.read_back_captures import LONGEST_WAIT
 from tests.replay.recordings import DATA, KNET, TRACES, needs_lab_recordings
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
@@ -54,6 +55,7 @@ def test_timeline_marks_an_estimated_isolation_and_a_wait_of_one_node() -> None:
     picture = draw_lanes(open_isolated_node().timeline)
     assert picture.count("≈ 18:53:26") >= 2
     assert "longest wait seen on pve3: 6.9 s" in picture
+    assert LONGEST_WAIT.search(picture), "the comparison with simulated runs must recognize the label"
 
 
 def test_bare_majority_is_not_reported_after_the_capturing_node_has_stopped() -> None:

@@ -141,10 +141,8 @@ def test_a_log_line_is_not_attributed_to_the_step_before_it():
     assert not any("Cause" in text for row in rows for text, _ in row)
 
 
-def test_the_node_page_shows_current_cpg_groups_before_it_has_read_all_events(monkeypatch):
+def test_the_node_page_omits_a_killed_process_from_the_cpg_groups():
     session, page = simulate(6, do.KillProcess(at=at(4), node=3, process="pmxcfs")), NodePage()
-    page._fsyncs.sync(session.timeline, session.timeline.position_at(at(3)))
-    monkeypatch.setattr(page._fsyncs, "sync", lambda timeline: True)
     text = str(page.list_lines(RenderContext(session, session.now_ns, selected_node=1), 80))
     assert "B/" in text
     assert "C/" not in text

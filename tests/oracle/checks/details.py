@@ -170,10 +170,10 @@ def find_false_fields(sample: Sample, nodeid: int = 1) -> Iterator[str]:
     lines = page.list_lines(RenderContext(sample.session, sample.now_ns, selected_node=nodeid), 120)
     rows = ["".join(text for text, _ in line) for line in lines[1:]]
     fields = [(row[: LABEL_WIDTH + 1].strip(), row[LABEL_WIDTH + 1 :]) for row in rows]
-    if age := re.search(r"renewed its HA lock (\d+) s ago", dict(fields).get("LRM", "")):
+    if age := re.search(r"(\d+) s ago", dict(fields).get("LRM", "")):
         middle = Label("lock_renewed", value=int(age[1]) * SECOND + SECOND // 2)
         if not shows_lock_age(Shown(middle, [node], sample)):
-            yield f"the Node page of node {nodeid} says that it {age[0]}"
+            yield f"the Node page of node {nodeid} says that it renewed its HA lock {age[0]}"
     groups = " ".join(text for _, text in fields if text.startswith("pve_"))  # Each group has its own line.
     for name, line in fields:
         text = groups if name == "CPG groups" else line

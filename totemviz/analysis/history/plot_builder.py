@@ -130,11 +130,11 @@ class PlotBuilder:
         """End a node's wait if it might still have been holding the previous token when a new membership formed.
 
         The node never forwards that token. A lost token looks the same, but isn't resent until the hold time is over.
+        The plot shows only the wait that the capture proves, which is why its label says "seen".
         """
         waits, sent_ns = self._data.token_waits, self._unconfirmed_ns.pop(node, -1)
-        if waits.open_waits.get(node, now_ns) < sent_ns and now_ns - sent_ns < self._data.get_timeout_ns(
-            "hold", now_ns
-        ):
+        was_waiting = waits.open_waits.get(node, now_ns) < sent_ns
+        if was_waiting and now_ns - sent_ns < self._data.get_timeout_ns("hold", now_ns):
             waits.restart(node, sent_ns)
 
     def _on_line_logged(self, event: ev.Event, body: totem.Log) -> None:
