@@ -47,12 +47,12 @@ def test_a_network_fault_belongs_to_the_nodes_that_it_names():
 def test_a_command_that_times_out_waiting_for_a_lock_has_a_card():
     slow = do.CreateGuest(at=seconds(5), node=2, vmid=300, storage="nfs", duration=seconds(30))
     history = simulate(17, slow, do.CreateGuest(at=seconds(6), node=3, vmid=301, storage="nfs"))
-    assert list_arrows(history) == ["command fails on C"]
+    assert list_arrows(history) == ["qm create on C fails: lock timeout"]
 
 
 def test_a_refused_command_has_a_card():
     history = simulate(START / 1e9 + 0.01, do.SetExpectedVotes(at=START, node=1, votes=1))
-    assert list_arrows(history)[-1] == "pvecm expected 1 run on A > command fails on A"
+    assert list_arrows(history)[-1] == "pvecm expected 1 run on A > pvecm expected 1 on A fails: value too low"
 
 
 @pytest.mark.slow

@@ -67,6 +67,17 @@ MAX_REBOOT_NS = 600 * SECOND
 
 _SILENCE_KINDS = ("node_silent", "node_missed", "node_isolated", "node_stalled")
 
+_FAILURE_VERBS = {
+    "too_few_votes": "fails: value too low",
+    "too_many_votes": "fails: value too high",
+    "lock_timeout": "fails: lock timeout",
+    "lock_error": "fails: lock error",
+    "write_error": "fails: write error",
+    "no_config": "fails: no config",
+    "LIBRARY": "fails: no corosync",
+}
+"""The verb for a command that has failed, by its `ToolAnswered.reason` or else by corosync's result code."""
+
 _COMPLETED_VERBS = {"rename": "moved", "delete": "deleted"}
 """What a card says about a guest's configuration file after the request has succeeded."""
 
@@ -318,7 +329,12 @@ class StepBuilder:
         action = self._chain.find_causing_action(event)
         is_from_user = event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.Intervened)
         if is_from_user and body.answer != "OK":
-            self._chain.add_on_node("command_failed", event)
+            verb = _FAILURE_VERBS.get(body.reason or body.answer, "")
+            latest = self._chain.get_latest("command_failed")
+            if latest is not None and (latest.process, latest.detail) != (body.command, verb):
+                self._chain.close("command_failed")
+            step = self._chain.add_on_node("command_failed", event)
+            step.process, step.detail = body.command, verb
         elif action is not None and action.kind == "expected_votes":
             self._forced_quorums = dict.fromkeys(self._data.names.keys() - {event.node}, action)
 

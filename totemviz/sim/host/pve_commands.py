@@ -79,10 +79,11 @@ class NextWrite(NamedTuple):
 
 
 class ErrorMessage(NamedTuple):
-    """A step in which the tool `command` prints `text`, because it fails."""
+    """A step in which the tool `command` prints `text`, because it fails. For `reason`, see `ToolAnswered`."""
 
     command: str
     text: str
+    reason: str
 
 
 ClientProgram: TypeAlias = Generator[SystemCall | SleepStep | ClusterLogWrite | NextWrite | ErrorMessage, int, int]
@@ -249,7 +250,8 @@ def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram, tool
         result = yield from protected
         yield LockCall("delete", f"{LOCK_DIRECTORY}/{name}")
     else:
-        yield ErrorMessage(tool, format_lock_error(name, result))
+        reason = "lock_timeout" if result == -Errno.ETIMEDOUT else "lock_error"
+        yield ErrorMessage(tool, format_lock_error(name, result), reason)
     return result
 
 
@@ -263,7 +265,7 @@ def edit_ha_file(process: ClientProcess, path: str, transform: Callable[[bytes],
     def edit() -> ClientProgram:
         result = yield from file_set_contents(process, path, transform(process.read_file(path) or b""))
         if result < 0:
-            yield ErrorMessage("ha-manager", strerror(result))
+            yield ErrorMessage("ha-manager", strerror(result), "write_error")
         return result
 
     return (yield from run_with_lock(process.read_file, "domain-ha", edit(), "ha-manager"))
@@ -315,7 +317,7 @@ def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, cop
     """
     config = process.read_file(guest.path)
     if config is None:
-        yield ErrorMessage(f"{guest.tool} migrate", f"Configuration file '{guest.path}' does not exist")
+        yield ErrorMessage(f"{guest.tool} migrate", f"Configuration file '{guest.path}' does not exist", "no_config")
         return -Errno.ENOENT
     task = process.make_upid("qmigrate" if guest.kind == "qemu" else "vzmigrate", guest.vmid)
     yield ClusterLogWrite("pvedaemon", f"starting task {task}")
