@@ -66,7 +66,9 @@ _LOCK_LABELS = {
 }
 
 _FEED_LABELS = {
-    FenceCause.EXPIRED: create_label("feed_expired", Tone.PROBLEM, "✕ updates no longer count", "✕ reset due"),
+    FenceCause.EXPIRED: create_label(
+        "feed_expired", Tone.PROBLEM, "✕ updates no longer count", "✕ a reset follows", "✕ will reset"
+    ),
     FenceCause.CLOCK_JUMPED: create_label("feed_clock", Tone.PROBLEM, "✕ the clock jumped ahead", "✕ clock jump"),
     FenceCause.FROZEN: create_label("feed_paused", Tone.PROBLEM, "✕ watchdog-mux is paused", "✕ node frozen"),
     FenceCause.MUX_PAUSED: create_label("feed_paused", Tone.PROBLEM, "✕ watchdog-mux is paused", "✕ mux paused"),
@@ -311,7 +313,7 @@ class HostLabels:
             return create_label("watchdog_at_risk", Tone.PROBLEM, "gets no updates", "no updates", "at risk"), share
         status = read_watchdog_fact(self._state, self._node, self._now_ns).status
         if status is Status.CLOCK_SET_BACK:
-            wordings = ["armed, clock set back", "clock set back", "clock"]
+            wordings = ["armed, clock set back", "clock set back", "can be late", "armed"]
             return create_label("watchdog_clock", Tone.PROBLEM, *wordings), share
         if status is Status.UPDATE_OVERDUE:
             return create_label("watchdog_overdue", Tone.PROBLEM, "update is overdue", "overdue"), share
