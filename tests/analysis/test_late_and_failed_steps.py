@@ -30,8 +30,8 @@ def test_the_lock_of_a_failed_master_is_found_expired_long_after_it_expired():
     history = simulate(195, do.CutPower(at=seconds(10), node=1), ha=HA)
     (step,) = (step for step in history.steps if step.kind == "lock_expired")
     age_s = history.timeline[step.event_id].body.age_s
-    assert history.describe(step) == ("A HA lock", "has expired")
-    assert explain(history, step.time_ns / 1e9 + 2)[-1].endswith(f"no renewal for {age_s} s by its own clock")
+    assert history.describe(step) == ("A HA lock", "found already expired")
+    assert explain(history, step.time_ns / 1e9 + 2)[-1].endswith(f"had already expired {age_s - 121} s earlier")
 
 
 @pytest.mark.slow
@@ -143,7 +143,7 @@ def test_a_card_shows_that_the_majority_adopts_the_changes_of_a_node_with_forced
 @pytest.mark.slow
 def test_a_failure_after_the_reboot_does_not_explain_an_expired_lock():
     history = simulate(198, do.InjectDiskFault(at=seconds(11), node=1, fault="io_error"), ha=HA)
-    *causes, election, expiry = explain(history, 198)
+    *causes, election, _fence, expiry = explain(history, 198)
     assert "A's HA lock" in expiry
     assert "becomes the HA master" in election
     assert causes[-1] == "(meanwhile, the watchdog resets A)"  # So every cause precedes the reset.
@@ -199,7 +199,7 @@ def test_a_guest_that_fails_while_it_is_about_to_be_stopped_is_not_down():
 )
 def test_an_ha_command_whose_write_fails_is_shown_as_failed(fault):
     history = simulate(20, fault, do.RunHaManager(at=seconds(9), node=2, command="crm-command arm-ha"))
-    assert "ha-manager arm-ha > command fails on B" in list_arrows(history)
+    assert "ha-manager arm-ha > ha-manager on B fails: lock error" in list_arrows(history)
     assert ask_why(history, 20).first.body.action == fault.__struct_config__.tag
 
 

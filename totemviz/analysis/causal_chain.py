@@ -236,7 +236,15 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState) 
     """Describe a cause that isn't a step of the chain. `state` is that of the next step."""
     if not isinstance(event.body, ev.Intervened):
         state = cursor.fork(cursor.timeline, event.id).state
-    role = "HA had to wait for a master" if isinstance(event.body, ev.HaStateChanged) else "another cause"
+    match event.body:
+        case ev.HaStateChanged(new="fence"):
+            role = "HA first had to give the node a minute to return"
+        case ev.HaStateChanged():
+            role = "HA had to wait for a master"
+        case ev.ProcessResumed():
+            role = "HA had to wait for the master"
+        case _:
+            role = "another cause"
     return f"{describe_event(event, state, cursor.timeline)} ({role})"
 
 

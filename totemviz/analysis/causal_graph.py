@@ -120,14 +120,14 @@ class CausalGraph(HaRules):
         """Return the secondary causes that the text about an event can't omit, in time order.
 
         For the second instance of a guest, they explain why the first one is still running. For an HA lock that has
-        expired late, the cause is the election of the HA master.
+        expired late, they show what the HA master was waiting for instead.
         """
         self._catch_up()
         body, event_ids = event.body, []
         if isinstance(body, ev.GuestStarted) and body.twice:
             event_ids = self._find_reasons_for_survival(event, body.guest)
         elif isinstance(body, LockExpired):
-            event_ids = list(self._also_lock_expired(event, body))
+            event_ids = [*self._also_lock_expired(event, body), *self._find_end_of_wait(event, body)]
         return [self.timeline[event_id] for event_id in event_ids if event_id >= 0]
 
     def find_guest_stop(self, guest: str, before: Event) -> int:

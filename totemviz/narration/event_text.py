@@ -26,7 +26,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.wire import DcdbMessageType
 from totemviz.state.cluster import ClusterState
-from totemviz.state.guest_recovery import is_lock_timeout_restarted
+from totemviz.state.guest_recovery import LOCK_EXPIRY_NS, MAX_LOCK_EXPIRY_NS, is_lock_timeout_restarted
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.votes import count_votes
@@ -41,6 +41,7 @@ from totemviz.trace.multicast_dissector import (
     iter_file_changes,
 )
 from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
@@ -379,7 +380,11 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
     if body.age_s == ev.UNKNOWN:
         return f"{lock} has expired, so {node} can take it"
     expired, event = f"{node} finds that {lock} has expired", state.last_event
-    if event and event.body == body and is_lock_timeout_restarted(state.nodes[event.node], body.path.split("/")[-1]):
+    timer = state.nodes[event.node] if event and event.body == body else None
+    is_late = owner and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS
+    if is_late and timer and max(timer.clock_jumped_ns, timer.clock_set_back_ns) < 0:
+        return f"{node} finds that {lock} had already expired {body.age_s - LOCK_EXPIRY_NS // SECOND} s earlier"
+    if timer and is_lock_timeout_restarted(timer, body.path.split("/")[-1]):
         return f"{expired}, {body.age_s} s after pmxcfs restarted the timeout during a start or resync"
     return f"{expired}, because it has seen no renewal for {body.age_s} s by its own clock"
 

@@ -29,6 +29,9 @@ ROUND_NS = ROUND_S * SECOND
 LOCK_EXPIRY_NS = (LOCK_TIMEOUT_S + 1) * SECOND
 """The age at which a lock expires. The timeout must be exceeded, in whole seconds."""
 
+MAX_LOCK_EXPIRY_NS = (LOCK_TIMEOUT_S + 15) * SECOND
+"""The maximum age that a failed node's HA lock can reach before a running HA master notices its expiry."""
+
 LOCK_RETRY_NS = (IDLE_ROUND_S + 2) * SECOND
 """The longest time that a waiting HA daemon needs to take a lock that has expired."""
 
@@ -331,6 +334,8 @@ def _find_failover_wait(
             obstacle = RecoveryObstacle.UNKNOWN
         elif guest.state == "fence":
             obstacle = RecoveryObstacle.MASTER_ROUND
+        elif guest.home in master.members and home.pmxcfs_alive:  # It has rejoined, but doesn't have quorum yet.
+            obstacle = RecoveryObstacle.UNKNOWN
         else:
             is_counting = has_noticed or home.is_in_ha_maintenance
             obstacle = RecoveryObstacle.FENCE_DELAY if is_counting else RecoveryObstacle.UNNOTICED

@@ -216,7 +216,23 @@ def list_lock_expiries(sample: Sample, words: re.Match[str]) -> list[Report]:
     paths = {f"priv/lock/ha_agent_{node.host.info.name}_lock": nodeid for nodeid, node in sample.actual.items()}
     is_timely = words[0].endswith("expires")
     events = (event for event in sample.list_events(pmxcfs.LockExpired) if event.body.age_s <= 150 or not is_timely)
+    events = (event for event in events if event.body.age_s > 130 or not words[0].endswith("already expired"))
     return [Report(event.time_ns, (paths.get(event.body.path, 0),)) for event in events]
+
+
+def has_command_failed(body: ev.ToolAnswered, words: re.Match[str]) -> bool:
+    """Return whether the command that a card names got an answer that matches the card's reason."""
+    is_true = {
+        None: body.answer != "OK",
+        "value too low": body.reason == "too_few_votes",
+        "value too high": body.reason == "too_many_votes",
+        "lock timeout": body.answer.endswith("got lock request timeout"),
+        "lock error": body.answer.startswith("cfs-lock"),
+        "write error": body.command == "ha-manager" and not body.answer.startswith("cfs-lock"),
+        "no config": body.answer.endswith("does not exist"),
+        "no corosync": body.answer == "LIBRARY",
+    }
+    return body.command == words["command"] and is_true[words["reason"]]
 
 
 def list_failed_migrations(sample: Sample, _words: re.Match[str]) -> list[Report]:
@@ -453,7 +469,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),
     "NODES watchdog updates stop": reported(ev.WatchdogExpired, lambda body, _: not body.silent_s),
     "NODES fenced": reported(ev.NodeFenced),
-    "NODES HA lock (?:expires|has expired)": list_lock_expiries,
+    "NODES HA lock (?:expires|found already expired)": list_lock_expiries,
     "NODES HA lock expired on other side": list_lock_expiries,
     "GUESTS config (?:moved|deleted|move requested|deletion requested)": list_config_removals,
     "HA disarmed": reported(ev.HaStateChanged, lambda body, _: body.new == "disarmed"),
@@ -473,7 +489,9 @@ REPORTS: dict[str, Reporter] = {
     "GUESTS start fails on NODES": reported(ev.GuestStartFailed),
     "NODES LRM can't find GUESTS": reported(ev.GuestNotFound),
     "GUESTS crashed on NODES": reported(ev.GuestStopped, lambda body, _: body.reason == "crashed"),
-    "command fails on NODES": reported(ev.ToolAnswered, lambda body, _: body.answer != "OK"),
+    "(?P<command>(?:qm|pct|pvecm|edit|ha-manager|corosync-cfgtool).*) on NODES fails(?:: (?P<reason>.+))?": reported(
+        ev.ToolAnswered, has_command_failed
+    ),
     "HA master ignores the command": reported(ev.HaCommandIgnored),
 }
 """For the words of each card about an effect, a function that lists when that happened, and to whom."""

@@ -107,6 +107,14 @@ def has_seen_no_renewal(line: Line, seconds: str) -> bool:
     return bool(line.list_own(ev.ClockSet)) or (excess_s >= -1 and (excess_s <= 1 or not is_exact))
 
 
+def has_expired_earlier(line: Line, seconds: str) -> bool:
+    """Return whether the lock's timeout had run for more than 120 s at the stated time."""
+    age_s = str(int(seconds) + 121)
+    return not line.list_own(ev.ClockSet) and (
+        has_seen_no_renewal(line, age_s) or has_restarted_lock_timeout(line, age_s)
+    )
+
+
 def has_restarted_lock_timeout(line: Line, seconds: str) -> bool:
     """Return whether the node replaced its whole tree the stated time ago, and has seen no renewal since then."""
     loaded_ns = max(event.time_ns for event in line.list_own(ChangeCommitted, TreeLoaded) if event.body.rows)
@@ -169,6 +177,7 @@ REASONS: dict[str, Callable[..., bool]] = {
     ),
     r"because it has seen no renewal for (\d+) s": has_seen_no_renewal,
     r"(\d+) s after pmxcfs restarted the timeout during a start or resync": has_restarted_lock_timeout,
+    r"had already expired (\d+) s earlier": has_expired_earlier,
     r"so it considers \w+ fenced": has_taken_lock,
     r"so its /etc/pve is read-only|because \w+ has no quorum": is_without_quorum,
     "because pmxcfs isn't running": is_pmxcfs_gone,

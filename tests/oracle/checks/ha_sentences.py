@@ -40,7 +40,7 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
-_FENCE_DELAY = "gives <nodes> a minute after the takeover to return"
+_FENCE_DELAY = "first gives <nodes> a minute to return"
 _MISSING_MINUTE = r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> so far\))?"
 _SECOND_DELAY = "The HA master took over again, so it gives <nodes> another minute to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"
@@ -169,10 +169,14 @@ def is_master_missing(claim: Claim) -> bool:
 def is_in_fence_delay(claim: Claim) -> bool:
     """Return whether a master has seen the node, or has taken over, within the fence delay and two rounds.
 
-    If the sentence has a time, it must match the master's own count, which is in whole seconds.
+    The node must not have rejoined. If the sentence has a time, it must match the master's count of whole seconds.
     """
-    name = claim.node.host.info.name
-    masters = [node.get_ha_daemon(CRM) for node in claim.quorate if node.is_ha_master]
+    name, is_up = claim.node.host.info.name, claim.node.host.pmxcfs is not None
+    masters = [
+        node.get_ha_daemon(CRM)
+        for node in claim.quorate
+        if node.is_ha_master and not (is_up and node.is_operational and claim.node.nodeid in node.ring.members)
+    ]
     seen_s = [(crm, crm.manager.nodes._last_online_s.get(name) if crm.manager else None) for crm in masters]
     if claim.seconds >= 0:
         low_s = claim.seconds if claim.low_s < 0 else claim.low_s
@@ -551,7 +555,12 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     r"HA has given up on <guests> \(state “error”\)": lambda claim: "error" in claim.ha_states,
     "To retry, set the state to disabled and then started": is_general,
     "HA can't start guests without quorum": is_quorum_missing,
-    "HA keeps <guests> in “freeze” until HA is active on <nodes>": lambda claim: "freeze" in claim.ha_states,
+    r"HA won't restart <guests> until HA is active on <nodes> again \(state “freeze”\)": lambda claim: (
+        "freeze" in claim.ha_states
+    ),
+    r"HA won't restart <guests> until HA is armed again \(state “freeze”\)": lambda claim: (
+        "freeze" in claim.ha_states and claim.sample.is_ha_in_state("disarmed")
+    ),
     "HA is moving <guests> to another node": lambda claim: claim.ha_states & {"migrate", "relocate"},
     "HA doesn't start or migrate <guests> while <nodes> is shutting down": lambda claim: claim.sample.is_shutting_down(
         claim.node.nodeid

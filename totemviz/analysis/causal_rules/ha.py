@@ -18,8 +18,8 @@ from totemviz.ha.file_formats import CRM_COMMANDS_PATH
 from totemviz.ha.watchdog_mux import RESET_AFTER_UPDATE_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.pmxcfs.vmlist import parse_guest_path
+from totemviz.state.guest_recovery import MAX_LOCK_EXPIRY_NS
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
@@ -46,9 +46,6 @@ _HA_ROUTINE = (
 
 HA_DELAY_NS = 30 * SECOND
 """The longest time that the HA daemons need to notice a change. Each of them checks every 10 seconds."""
-
-MAX_LOCK_EXPIRY_NS = (LOCK_TIMEOUT_S + 15) * SECOND
-"""The maximum age that a failed node's HA lock can reach before a running HA master notices its expiry."""
 
 _MASTER_KEY = ("", "master")
 """The index key of the events in which a simulated CRM becomes the HA master."""
@@ -382,6 +379,16 @@ class HaRules(MembershipRules, WriteRules):
             installed = self._find_previous(totem.MembershipInstalled, event.node, event)
             if elected >= 0 and self.timeline[elected].node in self.timeline[installed].body.members:
                 yield elected  # The master of another partition has no effect on this copy of the lock.
+
+    def _find_end_of_wait(self, event: Event, body: pmxcfs.LockExpired) -> list[int]:
+        """If the master asked for an agent lock long after its expiry, list the end of its fence delay or stall."""
+        is_late = self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS
+        name = next((name for name, nodeid in self._node_ids.items() if nodeid == self._get_lock_owner(body)), "")
+        if not (is_late and name) or self._find_latest(ev.ClockSet, self._votes, event, body.age_s * SECOND) >= 0:
+            return []
+        master = self.timeline[self._find_previous(ev.HaStateChanged, _MASTER_KEY, event)].node
+        resumed = self._find_latest(ev.ProcessResumed, [("stall", master)], event, ROUND_S * SECOND)
+        return [max(resumed, self._find_latest(ev.HaStateChanged, [(name, "fence")], event, ROUND_S * SECOND))]
 
     def _also_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Iterator[int]:
         """Find the reset that removed a simulated guest's node, and the quorum or arming that its recovery needed."""

@@ -6,7 +6,6 @@ import re
 
 from totemviz.analysis.causal_index import AVAILABILITY_STATES
 from totemviz.analysis.causal_rules.cause import BECAUSE
-from totemviz.analysis.causal_rules.ha import MAX_LOCK_EXPIRY_NS
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.recoveries import (
     find_recovery_causes,
@@ -14,6 +13,7 @@ from totemviz.analysis.history.recoveries import (
 )
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.facts import Component, Status
+from totemviz.state.guest_recovery import MAX_LOCK_EXPIRY_NS
 from totemviz.state.node import MIGRATING_STATES
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -90,7 +90,7 @@ class HaSteps:
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
             step = self._chain.add("lock_expired", event, nodes)
             if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
-                step.detail = "has expired"  # Nobody asked for the lock when it expired.
+                step.detail = "found already expired"  # Nobody asked for the lock when it expired.
             if any(state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):
                 step.detail = "expired on other side"  # In a split brain, each partition has its own copy of the lock.
             waiting = (
