@@ -146,7 +146,23 @@ class ExportedRun(NamedTuple):
         if name.startswith("lacks "):
             keys = (key for key in self.periods if key[0] == owner and key[1].startswith("members: "))
             return [each for key in keys if name.split()[1] not in key[1].split() for each in self.periods[key]]
+        if name.startswith(("updates ", "overwrites")):
+            return self._get_sync_periods(owner, *name.split())
         return self.periods.get((owner, name), [])
+
+    def _get_sync_periods(self, leader: int, verb: str, recipient: str = "") -> list[Period]:
+        """Return when a leader `updates` a node, or any node. It `overwrites` one that just had quorum without it."""
+        return [
+            (at_s, at_s)
+            for at_s, _ in self._get_periods(leader, "leads")
+            for node in ([int(recipient)] if recipient else self.nodes)
+            if self.holds(node, "awaits updates", at_s - 1, at_s + 1)
+            if verb == "updates"
+            or any(
+                0 <= at_s - end_s <= 2 * DETECTION_S and self.holds(node, "quorate: True", end_s - 0.1, end_s - 0.1)
+                for _, end_s in self._get_periods(node, f"lacks {leader}")
+            )
+        ]
 
     @property
     def nodes(self) -> list[int]:

@@ -85,9 +85,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "(pmxcfs on N couldn't write its database|N reported disk errors).*": ("disk disk_fails, disk disk_full", 0, 0),
     "pmxcfs wasn't running on N": ("pmxcfs killed, pmxcfs crashed, pmxcfs stopped", 0, 0),
     "pmxcfs on N left its CPG group, while corosync kept running": (OUTSIDE_GROUP, 0, 0),
-    "N returned as the leader and sent .*": ("overwrites", 0, 0),
     "pmxcfs on N was stopped cleanly.*": ("pmxcfs stopped", 0, 0),
-    "N returned as the leader and overwrote .*": ("overwrites", 0, 0),
 }
 """For each clause, the conditions of which one must hold for every node in its first list `N`, and how many seconds
 before and after the stated time."""
@@ -115,9 +113,16 @@ _ABOUT_THE_INPUT = re.compile(
     r"(These|None of these|This excerpt|The (input|logs?)|Its log|A single log line|No failure is logged|That was the"
     r"|This might be only|This is normal if|If the node rebooted|totemviz).*"
     r"|.*(the log doesn't show that|until synchron).*"
-    r"|.* (logged message retransmissions|token was late on .*|received the changes to .*)",
+    r"|.* (logged message retransmissions|token was late on .*)",
 )
 """The sentences that describe the input, or that only repeat one of its lines."""
+_LEADER, _RECIPIENTS = f"(?P<leader>{_NODE_LIST})", f"(?P<recipients>{_NODE_LIST})"
+_SYNCS = {
+    f"the leader(?:, {_LEADER},)? sent {_RECIPIENTS} the changes .* missed": "updates",
+    f"{_RECIPIENTS} received the changes .* missed(?: from the leader, {_LEADER})?": "updates",
+    f"{_LEADER} returned as the leader and (?:sent .* to|overwrote .* on) {_RECIPIENTS}": "overwrites",
+}
+"""For each clause about a synchronization of pmxcfs, what the leader must have done to each recipient."""
 _RECOVERIES = {
     "If N still ha(?:s|ve) no quorum": (
         "within the primary|node has quorum",
@@ -222,10 +227,8 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         (time_s,) = _parse_times_s(run, clause)
         starts_s = (start_s for node in run.nodes for start_s, _ in run.periods.get((node, "pmxcfs running"), ()))
         return any(abs(start_s - time_s) <= DETECTION_S for start_s in starts_s)
-    if sent := re.fullmatch(
-        rf"the leader(?:, ({_NODE_LIST}),)? sent ({_NODE_LIST}) the changes .* missed", clause, re.I
-    ):
-        return _has_sent_changes(run, _parse_nodes(sent[1] or ""), _parse_nodes(sent[2]), since_s, until_s)
+    if (is_synced := _is_true_of_sync(run, clause, since_s - TOLERANCE_S, until_s + TOLERANCE_S)) is not None:
+        return is_synced
     if regained := re.fullmatch(rf"({_NODE_LIST}) (rejoined and )?regained quorum", clause):
         for node in _parse_nodes(regained[1]):
             if not any(
@@ -249,11 +252,16 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
     return None
 
 
-def _has_sent_changes(run: ExportedRun, leaders: list[int], nodes: list[int], since_s: float, until_s: float) -> bool:
-    """Return whether some nodes were waiting for updates in a period, while the leader, if one is named, sent them."""
-    period_s = since_s - TOLERANCE_S, until_s + TOLERANCE_S
-    has_led = all(run.holds(node, "leads", *period_s) for node in leaders)
-    return has_led and all(run.holds(node, "awaits updates", *period_s) for node in nodes)
+def _is_true_of_sync(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:
+    """Return whether the leader sent its files to each named node, or None if the clause is about something else."""
+    for pattern, verb in _SYNCS.items():
+        if match := re.fullmatch(pattern, clause, re.IGNORECASE):
+            leaders = _parse_nodes(match["leader"] or "") or run.nodes
+            return all(
+                any(run.holds(leader, f"{verb} {node}", since_s, until_s) for leader in leaders)
+                for node in _parse_nodes(match["recipients"])
+            )
+    return None
 
 
 def _is_true_of_guests(run: ExportedRun, clause: str, guests: list[str]) -> bool | None:

@@ -106,3 +106,14 @@ def test_isolation_ends_when_a_link_returns() -> None:
 def test_misleading_excerpt_has_no_false_claim(seed: int, excerpts: dict[str, tuple[int, ...]]) -> None:
     run = export_run(choose_options(seed))
     assert not [claim for kind, nodes in excerpts.items() for claim in find_false_claims(run.cut(kind, nodes), nodes)]
+
+
+@pytest.mark.slow
+def test_member_outside_the_pmxcfs_group_gets_no_files() -> None:
+    faults = "disk_fault node=2 fault=full at=13s", "kill node=3 process=corosync at=41s"
+    run = export_run(ClusterOptions(nodes=3, ha=True, fault=faults, seed=5884), 179)
+    for nodes in (run.nodes, [1], [3]):
+        diagnosis = run.open_logs(nodes).diagnosis
+        assert [text for text in find_false_sentences(run, diagnosis) if "leader" in text] == []
+        overwritten = [each.values["others"] for each in diagnosis.events if each.kind == "majority_overwritten"]
+        assert [len(others) for others in overwritten] == [1]

@@ -6,7 +6,7 @@ On its own, such a line doesn't show whether the node, its network, corosync, or
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from typing import NamedTuple
 
 from totemviz.logcatalog.matcher import PMXCFS, catalog
@@ -97,12 +97,25 @@ def stays_in_status_group(host: HostLog, node: int, time_ns: int, duration_s: fl
     return bool(before) and is_covered and all(node in members for members in (*before, *during))
 
 
+def find_group_members(host: HostLog, line: LogEntry, within_s: float) -> set[int]:
+    """Return the IDs that a host's pmxcfs last listed in its group shortly before one of its lines, if it did."""
+    earlier = takewhile(lambda entry: entry is not line, host.entries.find_within(line.time_ns, within_s, 0))
+    lists = [_parse_members(entry) for entry in earlier if entry.template in catalog.PMXCFS_MEMBERS]
+    return next(filter(None, reversed(lists)), set())
+
+
+def _parse_members(entry: LogEntry, group: str = "dcdb") -> set[int]:
+    """Return the IDs in a `members:` line, or an empty set if the line is damaged or is about another group."""
+    members = [member.partition("/") for member in entry.values[0].split(", ")]
+    is_intact = all(node.isdecimal() and pid.isdecimal() for node, _, pid in members)
+    is_usable = is_intact and entry.process == PMXCFS and entry.tag == group and entry.time_ns != NO_TIME
+    return {int(node) for node, _, _ in members} if is_usable else set()
+
+
 def _iter_member_lists(host: HostLog, group: str = "dcdb") -> Iterator[tuple[LogEntry, set[int]]]:
     for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
-        members = [member.partition("/") for member in entry.values[0].split(", ")]
-        is_intact = all(node.isdecimal() and pid.isdecimal() for node, _, pid in members)
-        if is_intact and entry.process == PMXCFS and entry.tag == group and entry.time_ns != NO_TIME:
-            yield entry, {int(node) for node, _, _ in members}
+        if members := _parse_members(entry, group):
+            yield entry, members
 
 
 def _has_noticed(lists: list[tuple[LogEntry, set[int]]], observer: int, time_ns: int) -> bool:

@@ -27,7 +27,12 @@ from totemviz.replay.logs import (
     WRITE_RECOVERED,
     LogEntry,
 )
-from totemviz.replay.logs.group_departures import GroupAbsence, iter_group_absences, stays_in_status_group
+from totemviz.replay.logs.group_departures import (
+    GroupAbsence,
+    find_group_members,
+    iter_group_absences,
+    stays_in_status_group,
+)
 from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeRelativeToEntry, parse_number
 from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
@@ -110,6 +115,7 @@ class _Sync(NamedTuple):
         outdated: The nodes that received updates.
         updates: The number of updated entries, or None if it is unknown.
         names: The names of the updated files, if a capture shows them.
+        absent: The nodes that corosync had just joined with the leader, but whose pmxcfs wasn't in the group.
     """
 
     lines: list[LogEntry]
@@ -117,6 +123,7 @@ class _Sync(NamedTuple):
     outdated: frozenset[str]
     updates: int | None
     names: tuple[str, ...]
+    absent: frozenset[str]
 
     @property
     def time_ns(self) -> int:
@@ -142,13 +149,22 @@ def _iter_syncs(history: LogHistory) -> Iterator[_Sync]:
         candidates = [entry.node for entry in sent] or [entry.values[0].partition("/")[0] for entry in elections]
         leader = history.resolve_names(candidates[:1])
         # Members of one ring have the same files, so the nodes that joined the leader's side are the outdated ones.
-        outdated = frozenset(entry.node for entry in received) | _split_by_side(history, leader, lines[0])[1]
+        joined = _split_by_side(history, leader, lines[0])[1]
+        absent = joined - (_find_group(history, lines) or joined)
+        outdated = frozenset(entry.node for entry in received) | (joined - absent)
         for entry in synced.find_within(lines[0].time_ns, SETTLING_S, 0)[-1:]:
             outdated -= history.resolve_names(member.partition("/")[0] for member in entry.values[0].split(", "))
         names = tuple(name for entry in sent if entry.template == FILES_SYNCED for name in entry.values[1:])
         updates = max(round(parse_number(entry.values[0])) for entry in lines)
         if outdated:
-            yield _Sync([*received, *elections, *sent], leader, outdated, updates or None, names)
+            yield _Sync([*received, *elections, *sent], leader, outdated, updates or None, names, absent)
+
+
+def _find_group(history: LogHistory, lines: list[LogEntry]) -> frozenset[str]:
+    """Return the nodes whose pmxcfs was in the group at any of some lines, or an empty set if no log lists them."""
+    hosts = ((history.find_host(line.node), line) for line in lines)
+    groups = (find_group_members(host, line, SETTLING_S) for host, line in hosts if host is not None)
+    return history.resolve_names(str(node) for group in groups for node in group)
 
 
 def _split_by_side(history: LogHistory, nodes: frozenset[str], line: LogEntry) -> tuple[frozenset[str], frozenset[str]]:
@@ -173,7 +189,7 @@ def _has_returning_leader(history: LogHistory, sync: _Sync) -> bool:
     started = {host.name for host in history.hosts if host.is_starting(sync.time_ns, BOOT_S)}
     # Nodes in the same partition have the same files, and a minority partition can't have changed any files.
     waiting = {host.name for host in history.hosts if _was_waiting(host, sync.time_ns)}
-    if not other_side <= sync.outdated or 2 * len(other_side - waiting) < len(history.ids):
+    if not other_side <= sync.outdated | sync.absent or 2 * len(other_side - waiting) < len(history.ids):
         return False
     if len(own_side) != len(other_side):
         return len(own_side) < len(other_side)
