@@ -50,7 +50,8 @@ from totemviz.units import MS, SECOND
 
 _MAX_CLAUSES = 3
 _MAX_MINOR_EVENTS = 5
-_LASTING_KINDS = ("link_flapping", "no_stable_ring")
+_LASTING_KINDS = ("link_flapping", "links_interrupted", "no_stable_ring", "power_lost")
+"""The kinds whose evidence spans a period, which the summary states instead of one time."""
 OTHER_STACK_NOTICE = (
     "This looks like a Pacemaker cluster rather than Proxmox VE, so only the messages about corosync, quorum, and "
     "self-fencing were analyzed."
@@ -412,7 +413,12 @@ def _find_last_onset(history: LogHistory, findings: Sequence[Finding]) -> Findin
     """
     is_repeated = findings[0].kind == "corosync_gave_up" and "times" in findings[0].values
     if is_repeated or findings[0].kind in (*_LASTING_KINDS, "disk_fault"):
-        lines = (line for each in findings for line in each.evidence if line.process == each.evidence[0].process)
+        lines = (
+            line
+            for each in findings
+            for line in each.evidence
+            if line.process == each.evidence[0].process or each.kind == "power_lost"  # Any process can log last.
+        )
         return replace(findings[0], evidence=[max(lines, key=lambda line: line.time_ns)], earlier_ms=0.0)
     counted = findings if findings[0].type.category is FindingCategory.HARMLESS else _find_onsets(history, findings)
     return max(counted, key=lambda finding: finding.began_ns)

@@ -110,7 +110,6 @@ def detect_power_failure(history: LogHistory) -> Iterator[Finding]:
             and not any(_had_lost_quorum(host, end, INCIDENT_S) for host, end in simultaneous)
         ):
             case = "booted_together" if all(_is_end_unknown(end) for _, end in simultaneous) else ""
-            yield make_finding(
-                sorted(nodes), [end.last for _, end in simultaneous], case, is_explained=True, count=count
-            )
+            lines = sorted((end.last for _, end in simultaneous), key=lambda line: line.time_ns)
+            yield make_finding(sorted(nodes), lines, case, is_explained=True, count=count)
             return
