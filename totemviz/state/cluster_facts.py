@@ -67,7 +67,8 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
         rings[0] = _keep_restarted_members(state, rings[0], starting)
     missing = _list_missing_nodes(state, rings)
     memberships = tuple(group.nodeids for group in rings)
-    is_size_known = not any(nodes[group.witness].are_members_assumed for group in rings)
+    witnesses = (nodes[group.witness] for group in rings)
+    is_size_known = not any(node.are_members_assumed or node.unconfirmed_membership for node in witnesses)
     if rings and not missing:
         if _is_synchronizing(state, nodes[rings[0].witness]):
             return Fact(Status.SYNCHRONIZING)

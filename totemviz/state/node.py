@@ -249,6 +249,10 @@ class NodeSnapshot(msgspec.Struct):
     """Whether the current pmxcfs process has ever been a member of its CPG group."""
     quorum_ring_id: totem.RingId | None = None
     """The ring for which the node last calculated quorum."""
+    logged_ring_id: totem.RingId | None = None
+    """The last ring that the node's own log shows it installing."""
+    unconfirmed_membership: totem.MembershipInstalled | None = None
+    """A logged membership that interrupted a synchronization. Until its own completes, other members might lack it."""
     synced_ring_id: totem.RingId | None = None
     """In a recording, the last ring for which the node logged that its services had synchronized."""
     quorate: bool | None = None

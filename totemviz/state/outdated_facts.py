@@ -169,6 +169,7 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
     if node.quorate and body.left and node.synced_ring_id not in (None, body.ring_id):
         node.quorate = None  # corosync reports a loss of quorum only at the end of the synchronization.
     node.are_members_assumed = state.is_from_logs and event.inferred
+    _note_interrupted_sync(node, body, is_logged=state.is_from_logs and not event.inferred)
     for nodeid in state.nodes.keys() & {*body.joined}:
         state.nodes[nodeid].is_stop_logged = False
     old_members = {nodeid: peer.members for nodeid, peer in state.nodes.items()}
@@ -196,6 +197,13 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
             _forget_failed_links(state, source, target)
 
 
+def _note_interrupted_sync(node: NodeSnapshot, body: MembershipInstalled, *, is_logged: bool) -> None:
+    """Doubt a membership if the previous one never synchronized, because packets are probably still being lost."""
+    is_interrupted = node.synced_ring_id not in (None, node.logged_ring_id) and node.logged_ring_id is not None
+    node.unconfirmed_membership = body if is_logged and is_interrupted and body.members[1:] else None
+    node.logged_ring_id = body.ring_id if is_logged else None
+
+
 def apply_quorum(state: ClusterData, event: ev.Event, body: QuorumChanged) -> None:
     """Forget what contradicts the quorum that the event's node reports. Call this before the report is recorded."""
     node = state.get_or_add_node(event)
@@ -221,6 +229,10 @@ def apply_sync(state: ClusterData, event: ev.Event, body: SyncCompleted) -> None
     """Record that a node has synchronized its services. If it has reported no loss of quorum, it is still quorate."""
     node = state.get_or_add_node(event)
     node.synced_ring_id = body.ring_id
+    membership, node.unconfirmed_membership = node.unconfirmed_membership, None
+    if membership is not None and membership.ring_id == node.ring_id:
+        for nodeid in sorted(state.nodes.keys() & {*membership.members} - {event.node}):
+            _infer_member(state, event, membership, state.nodes[nodeid])
     if node.quorate is None and node.reported_quorate and node.ring_members and node.ring_id == body.ring_id:
         node.quorate = carry_over_quorum(state, node.reported_quorate, node.members)
 
@@ -252,7 +264,8 @@ def _infer_member(state: ClusterData, event: ev.Event, body: MembershipInstalled
         is_recent and (peer.state == "DOWN" or _is_newer(peer, body))
     ):
         return
-    if state.nodes[event.node].are_members_assumed and peer.info.nodeid not in body.joined:
+    node = state.nodes[event.node]
+    if node.unconfirmed_membership or (node.are_members_assumed and peer.info.nodeid not in body.joined):
         if peer.state == "OPERATIONAL":  # Its earlier membership has ended, but it might not be in this one.
             forget_membership(state, peer, event.time_ns)
         return
@@ -263,7 +276,7 @@ def _infer_member(state: ClusterData, event: ev.Event, body: MembershipInstalled
     peer.is_inferred = peer.corosync_alive = True
     peer.state, peer.state_text, peer.state_since_ns = "OPERATIONAL", "", event.time_ns
     peer.ring_id, peer.members = body.ring_id, body.members
-    peer.are_members_assumed = state.nodes[event.node].are_members_assumed
+    peer.are_members_assumed, peer.unconfirmed_membership = node.are_members_assumed, None
     peer.quorate = carry_over_quorum(state, peer.quorate, body.members)
     peer.forget_token()
     state.multicasts.install_ring(peer.info.nodeid, body.ring_id, ev.UNKNOWN)
