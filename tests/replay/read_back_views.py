@@ -257,8 +257,9 @@ def _list_host_claims(statement: Statement, named: list[int], ids: dict[int, int
             return [Claim((ids[node], ids[host]), "link is down: True")]
         case nodes.NicsFailed():
             return [Claim(node, CUT) for node in named]
-        case nodes.NodeBlocked(node=node):
-            return [Claim(ids[node], f"{PAUSED}, pmxcfs paused, pmxcfs blocked_in_fsync, pmxcfs blocked_by_disk")]
+        case nodes.NodeBlocked(node=node) | nodes.PmxcfsUnavailable(node=node, has_failed=True):
+            blocked = f"{PAUSED}, pmxcfs paused, pmxcfs blocked_in_fsync, pmxcfs blocked_by_disk"
+            return [Claim(ids[node], blocked if isinstance(statement, nodes.NodeBlocked) else "pmxcfs failed")]
         case nodes.LatentDiskProblem():
             return [Claim(node, "disk disk_fails, disk disk_full") for node in named]
         case watchdog.NodesFenced():

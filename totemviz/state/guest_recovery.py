@@ -177,7 +177,8 @@ def list_node_guests(state: ClusterState, nodeid: int) -> list[GuestSnapshot]:
 
 def _find_last_known_home(state: ClusterState, guest: GuestSnapshot) -> int:
     # In logs, a crash gets the earliest possible timestamp, so only a failed start proves that the guest is down.
-    if state.is_from_logs and (guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)):
+    has_failed = guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)
+    if state.is_from_logs and (has_failed or (guest.stop_reason, guest.state) == ("stopped", "freeze")):
         return guest.previous_node  # Logs don't show where the configuration is.
     return guest.home
 

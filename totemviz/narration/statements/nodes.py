@@ -175,11 +175,15 @@ class PmxcfsUnavailable(Statement, frozen=True):
 
 
 def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[PmxcfsUnavailable]:
-    """Yield a statement about each simulated member on which pmxcfs has exited, has failed, or is disconnected."""
+    """Yield a statement about each member on which pmxcfs has exited, has failed, or is disconnected.
+
+    In a recording, only a failure counts, because it is the only one of these that never ends automatically.
+    """
     for nodeid, node in state.nodes.items():
         # Without quorum, pmxcfs leaves its group as expected, so that isn't a separate problem.
         has_failed, is_disconnected = node.dcdb_mode == "ERROR", node.is_pmxcfs_disconnected and bool(node.quorate)
-        if state.is_simulated and node.state == "OPERATIONAL" and (node.pmxcfs_exit or has_failed or is_disconnected):
+        is_unavailable = has_failed or (state.is_simulated and (node.pmxcfs_exit or is_disconnected))
+        if node.state == "OPERATIONAL" and is_unavailable:
             yield PmxcfsUnavailable(nodeid, has_failed, is_disconnected)
 
 
