@@ -10,7 +10,8 @@ from totemviz.analysis.value_origins import NODE_VALUE_FORMATTERS
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.formatting import format_duration, format_guest, format_node_state, format_nodes, format_seconds
 from totemviz.state.cluster import ClusterState
-from totemviz.state.node import STARTUP_NS, GuestSnapshot
+from totemviz.state.guest import GuestSnapshot
+from totemviz.state.node import STARTUP_NS
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline

@@ -19,8 +19,9 @@ from totemviz.state.fact_log import NEVER_NS, FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import check_guarantees
+from totemviz.state.guest import STOPPED_STATES
 from totemviz.state.membership_delays import MembershipDelays, measure_membership_delays
-from totemviz.state.node import STOPPED_STATES, NodeSnapshot
+from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, has_removed
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import count_votes, is_connected_to_qdevice

@@ -5,8 +5,9 @@ from __future__ import annotations
 from totemviz.state.deliveries import DeliveryLog
 from totemviz.state.file_sync import RECENT_SYNC_NS, FileSync
 from totemviz.state.files import FileTracker
+from totemviz.state.guest import GuestSnapshot
 from totemviz.state.multicasts import MulticastTracker
-from totemviz.state.node import GuestSnapshot, NodeSnapshot
+from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.state.writes import WriteProgress, WriteStageRecord, WriteTracker
 from totemviz.totem import effects as totem

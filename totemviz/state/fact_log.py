@@ -26,8 +26,9 @@ from totemviz.state.facts import (
     read_guest_fact,
     read_node_facts,
 )
+from totemviz.state.guest import GuestSnapshot
 from totemviz.state.membership_changes import MembershipChange, MembershipChanges
-from totemviz.state.node import GuestSnapshot, NodeSnapshot
+from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RING_STATES, find_removed_stalled_nodes
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.state.votes import find_unreachable_peers, is_cut_off_from_quorum

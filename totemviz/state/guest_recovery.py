@@ -17,7 +17,8 @@ from totemviz.ha.file_formats import get_guest_config_path
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.cluster import ClusterState
-from totemviz.state.node import MAX_STARTUP_NS, MIGRATING_STATES, STOPPED_STATES, GuestSnapshot, NodeSnapshot
+from totemviz.state.guest import MIGRATING_STATES, STOPPED_STATES, GuestSnapshot
+from totemviz.state.node import MAX_STARTUP_NS, NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, has_degraded_link
 from totemviz.state.watchdog import WatchdogState, read_watchdog

@@ -19,17 +19,9 @@ from totemviz.state.cluster_data import (
     WRITE_LOST_FINDING,
     ClusterData,
 )
+from totemviz.state.guest import MIGRATING_STATES, STATES_THAT_KEEP_STOPPED, STOPPED_STATES, GuestSnapshot
 from totemviz.state.multicasts import MulticastTracker
-from totemviz.state.node import (
-    HA_DAEMONS,
-    JOINED_MODES,
-    MAX_STARTUP_NS,
-    MIGRATING_STATES,
-    STATES_THAT_KEEP_STOPPED,
-    STOPPED_STATES,
-    GuestSnapshot,
-    NodeSnapshot,
-)
+from totemviz.state.node import HA_DAEMONS, JOINED_MODES, MAX_STARTUP_NS, NodeSnapshot
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev

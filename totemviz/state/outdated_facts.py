@@ -13,7 +13,8 @@ from msgspec.structs import replace
 
 from totemviz.corosync.effects import QuorumChanged, SyncCompleted
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED, ClusterData
-from totemviz.state.node import MIGRATING_STATES, NodeSnapshot
+from totemviz.state.guest import MIGRATING_STATES
+from totemviz.state.node import NodeSnapshot
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import SECOND

@@ -13,8 +13,8 @@ from totemviz.analysis.history.recoveries import (
 )
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.facts import Component, Status
+from totemviz.state.guest import MIGRATING_STATES
 from totemviz.state.guest_recovery import MAX_LOCK_EXPIRY_NS
-from totemviz.state.node import MIGRATING_STATES
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 

@@ -10,6 +10,7 @@ from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync, read_guest_fact, read_pmxcfs, read_watchdog_fact
 from totemviz.state.forecasts import Forecast
+from totemviz.state.guest import GuestSnapshot
 from totemviz.state.guest_recovery import classify_guest, find_unreachable_guests, list_node_guests
 from totemviz.state.host_status import (
     Durability,
@@ -23,7 +24,7 @@ from totemviz.state.host_status import (
     is_lock_overdue,
     is_lock_renewal_failing,
 )
-from totemviz.state.node import GuestSnapshot, NodeSnapshot
+from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall, list_disk_users
 from totemviz.state.watchdog import (
     FULL_COUNTDOWN_NS,
