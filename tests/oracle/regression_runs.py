@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from tests.oracle.checks.card_words import check_card_words, check_last_recovery, check_order_of_cards
+from tests.oracle.checks.card_order import check_last_recovery, check_order_of_cards
+from tests.oracle.checks.card_words import check_card_words
 from tests.oracle.checks.cards import (
     check_arrows_of_shared_cards,
     check_causes,
@@ -533,6 +534,10 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a write is evicted while nodes apply it": (make_busy_run(199046)._replace(duration_s=14), check_card_words),
     "a resync waits for a slow disk": (make_random_run(200232)._replace(duration_s=80), check_ha_sentences_are_true),
     "a link failure is explained late": (make_random_run(200240)._replace(duration_s=100), check_order_of_cards),
+    "two nodes rejoin in turn": (
+        make_random_run(202030)._replace(duration_s=70),
+        check_order_of_cards,
+    ),
     "commands wait for a lock": (
         make_run(
             20,

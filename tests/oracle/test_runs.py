@@ -15,6 +15,7 @@ import pytest
 from tests.oracle import runner
 from tests.oracle.__main__ import main
 from tests.oracle.checks import (
+    card_order,
     card_words,
     cluster_screen,
     forecasts,
@@ -192,7 +193,7 @@ MUTATIONS = {
     "the last card is a recovery that didn't last": (
         lambda patch: patch.setattr(IncidentStep, "is_undone", lambda *_: False),
         make_run(28, (5, "Run any", 3, "action=flap_link interval=15s downtime=9s")),
-        card_words.check_last_recovery,
+        card_order.check_last_recovery,
         "the last card of node 3 is “node C quorate”",
     ),
     "the token plot exaggerates a wait": (

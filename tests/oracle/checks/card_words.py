@@ -308,7 +308,10 @@ def list_first_memberships(sample: Sample, _words: re.Match[str]) -> list[Report
 
 
 def list_rejoins(sample: Sample, _words: re.Match[str]) -> list[Report]:
-    """List the members of each membership that gained a node, unless it gained only nodes that are new."""
+    """List the members of each membership that gained a node, unless it gained only nodes that are new.
+
+    Nodes that were already in a majority didn't rejoin.
+    """
     new = {event.node for event in sample.list_events(ev.NodeAdded)}
     merges = [event for event in sample.list_events(totem.MembershipInstalled) if event.body.joined]
     expansions = set()
@@ -317,7 +320,13 @@ def list_rejoins(sample: Sample, _words: re.Match[str]) -> list[Report]:
             if new.issuperset(event.body.joined):
                 expansions.add(event.body.ring_id)
             new.difference_update(event.body.members)
-    return [Report(event.time_ns, event.body.members) for event in merges if event.body.ring_id not in expansions]
+    reports = []
+    for event in merges:
+        members, joined = event.body.members, event.body.joined
+        stayed = {*members} - {*joined}
+        if event.body.ring_id not in expansions:
+            reports.append(Report(event.time_ns, joined if is_majority(sample, stayed) else members))
+    return reports
 
 
 def list_late_locks(sample: Sample, _words: re.Match[str]) -> list[Report]:
@@ -671,47 +680,3 @@ def check_card_words(sample: Sample) -> Iterator[str]:
             else:  # The forecast of a reset has its own checks.
                 problems = find_false_parts(sample, card, cards[0], cursor_ns) if card.step.event_id >= 0 else []
             yield from (f"“{card.subject} {card.verb}” ({card.time}) {problem}" for problem in problems)
-
-
-@sometimes(0)
-def check_order_of_cards(sample: Sample) -> Iterator[str]:
-    """Check that the cards that name a node are in the order in which that node experienced them, within a second."""
-    latest: dict[int, tuple[int, str]] = {}
-    for step in sample.history.steps:
-        text = " ".join(sample.history.describe(step)).strip()
-        _, reports = find_reports(sample, text) or (None, [])
-        for node in step.nodes:
-            own = (report for report in reports if node in report.owners)
-            first = next((report for report in own if report.time_ns >= step.time_ns), None)
-            if first is None:
-                continue
-            previous_ns, previous = latest.get(node, (0, ""))
-            if first.time_ns < previous_ns - SECOND:
-                yield f"“{previous}” precedes “{text}”, but node {node} had {previous_ns} ns and {first.time_ns} ns"
-            latest[node] = max((previous_ns, previous), (first.time_ns, text))
-
-
-def list_setbacks(sample: Sample, verb: str) -> list[Report]:
-    """List the faults that undo the recovery of a card with a verb. A normal startup begins without quorum."""
-    if verb == "quorate":
-        starts = find_reports(sample, "A no quorum at start")[1]
-        return [report for report in find_reports(sample, "A no quorum")[1] if report not in starts]
-    if verb != "rejoined":
-        return find_reports(sample, "A fenced")[1]
-    failures = list_failures(sample)
-    return [Report(time_ns, (*failed,)) for time_ns, members, failed in failures if is_majority(sample, members)]
-
-
-@sometimes(0.1)
-def check_last_recovery(sample: Sample) -> Iterator[str]:
-    """Check that a node's last card about quorum, membership, or power is no recovery that has since been undone."""
-    cards = list_cards(sample, sample.now_ns)
-    for (index, card), verb in product(enumerate(cards), ("quorate", "rejoined", "boots?")):
-        if not match_words(f"NODES {verb}", text := split_count(card)[0]):
-            continue
-        later = [other.step for other in cards[index + 1 :] if other.step.type.place == card.step.type.place]
-        for nodeid in set(card.step.nodes).difference(*(step.nodes for step in later)):
-            recovered_ns = max(each.time_ns for each in find_reports(sample, text)[1] if nodeid in each.owners)
-            for fault in list_setbacks(sample, verb):
-                if nodeid in fault.owners and recovered_ns < fault.time_ns:
-                    yield f"the last card of node {nodeid} is “{text}”, which was undone at {fault.time_ns} ns"
