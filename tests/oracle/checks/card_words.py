@@ -320,13 +320,13 @@ def list_rejoins(sample: Sample, _words: re.Match[str]) -> list[Report]:
             if new.issuperset(event.body.joined):
                 expansions.add(event.body.ring_id)
             new.difference_update(event.body.members)
-    reports = []
-    for event in merges:
-        members, joined = event.body.members, event.body.joined
-        stayed = {*members} - {*joined}
-        if event.body.ring_id not in expansions:
-            reports.append(Report(event.time_ns, joined if is_majority(sample, stayed) else members))
-    return reports
+    returned = {
+        event.body.ring_id: event.body.joined
+        for event in merges
+        if is_majority(sample, {*event.body.members} - {*event.body.joined})
+    }
+    rejoins = (event for event in merges if event.body.ring_id not in expansions)
+    return [Report(event.time_ns, returned.get(event.body.ring_id, event.body.members)) for event in rejoins]
 
 
 def list_late_locks(sample: Sample, _words: re.Match[str]) -> list[Report]:
