@@ -420,7 +420,9 @@ class EpisodeBuilder:
 
     # Findings without events of their own
 
-    def create_cards(self, finding: Finding, entry: LogEntry | None = None) -> list[DraftEvent]:
+    def create_cards(
+        self, finding: Finding, entry: LogEntry | None = None, card: CardText | None = None
+    ) -> list[DraftEvent]:
         """Add a `ProblemReported` event, which the timeline shows as a card, for each node of a finding.
 
         A finding without a known node gets one event for the whole cluster. Unlike `add_card`, this doesn't register
@@ -429,11 +431,12 @@ class EpisodeBuilder:
         Args:
             finding: The finding.
             entry: The log entry at which to place the events. The default is the finding's first line.
+            card: The text of the card. The default is the text for the finding's kind.
 
         Returns:
             The new events. The list is empty if this kind of finding gets no card.
         """
-        card = CARD_TEXTS[finding.kind]
+        card = card or CARD_TEXTS[finding.kind]
         summary = card.summaries.get(finding.case, card.summary)
         if summary is None:
             summary = "" if finding.type.is_routine else finding.kind.replace("_", " ")
@@ -454,7 +457,7 @@ class EpisodeBuilder:
             cards += [self.events.add(line, node, body, inferred=line is None) for node in nodes]
         return cards
 
-    def add_card(self, finding: Finding, shown: Finding | None = None) -> None:
+    def add_card(self, finding: Finding, shown: Finding | None = None, text: CardText | None = None) -> None:
         """Show a finding in the timeline as one `ProblemReported` event for each of its nodes.
 
         The events can be linked to causes and effects. Nothing is added if a more detailed finding supersedes this one,
@@ -462,11 +465,12 @@ class EpisodeBuilder:
         event is preceded by another one for its cause.
 
         `shown` is a copy of the finding with the nodes or lines at which to place the events, if those differ.
+        `text` replaces the text for the finding's kind.
         """
         if self.diagnosis.graph.find_superseding(finding) is not None:
             return
         spec = CARD_TEXTS[finding.kind]
-        for card in self.create_cards(shown or finding):
+        for card in self.create_cards(shown or finding, card=text):
             origin = None
             if finding.case in spec.origins:
                 assert isinstance(card.body, ev.ProblemReported)

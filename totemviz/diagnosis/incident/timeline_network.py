@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.rules.links import find_token_delayed_by_link
+from totemviz.diagnosis.incident.templates import render_finding
 from totemviz.diagnosis.incident.timeline_episodes import (
+    CARD_TEXTS,
+    CardText,
     EpisodeBuilder,
     select_draft_events_between,
 )
@@ -78,4 +83,19 @@ def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
     if any(cause.kind == "split" and cause.case != "halves" for cause in causes):
         return  # Each side of a partition is unreachable only for the other side.
     if not any(select_draft_events_between(episodes.onsets[node], since_ns, until_ns) for node in nodes):
-        episodes.add_card(finding, shown)
+        episodes.add_card(finding, shown, _name_both_ends(episodes, shown))
+
+
+def _name_both_ends(episodes: EpisodeBuilder, finding: Finding) -> CardText | None:
+    """Return the text of a card that says which node can't reach which, or None if the general text must be used.
+
+    Several findings can share a card, which then can't name one node as the observer.
+    """
+    if finding.case or sum(other.kind == finding.kind for other in episodes.diagnosis.findings) > 1:
+        return None
+    observer, peers = (render_finding(name, finding, episodes.history) for name in ("{{ observer }}", "{{ others }}"))
+    if (count := len(finding.evidence)) > 1:  # Each peer has one line.
+        peers = f"{count} nodes"
+    elif episodes.events.find_node_id(finding.writer) not in episodes.find_node_ids(finding):
+        peers = "{node}"  # The card belongs to the peer, whose name the views might know.
+    return replace(CARD_TEXTS[finding.kind], subject=observer, summary=f"can't reach {peers}")
