@@ -87,6 +87,7 @@ def test_card_distinguishes_a_local_edit_of_corosync_conf(directory: str, words:
     ("fault", "is_forecast"),
     [
         ("flap_link node=3 downtime=100ms", False),
+        ("flap_link node=3 duration=100ms", False),
         ("fail_switch duration=500ms", False),
         ("flap_link node=3 downtime=8s", True),
     ],

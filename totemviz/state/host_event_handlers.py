@@ -269,7 +269,8 @@ def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Interve
         ends_ns = state.flapping_until_ns if body.action == "flap_link" else state.switch_down_until_ns
         nodeid = body.arguments.get("node", 0)
         ends_ns[nodeid] = max(ends_ns.get(nodeid, 0), event.time_ns + body.arguments["duration"])
-        state.outage_lengths_ns[event.id] = body.arguments.get("downtime", body.arguments["duration"])
+        duration_ns = body.arguments["duration"]  # The end of the flapping also ends the last downtime.
+        state.outage_lengths_ns[event.id] = min(duration_ns, body.arguments.get("downtime", duration_ns))
 
 
 def on_tool_answered(state: ClusterData, event: ev.Event, body: ev.ToolAnswered) -> None:
