@@ -26,6 +26,8 @@ SYNC_HANG_FINDING = "sync_not_completed"
 """The `finding` of the `ProblemReported` event for a new membership that never finishes synchronizing."""
 WRITE_LOST_FINDING = "write_lost"
 """The `finding` of the `ProblemReported` event for a captured write that didn't reach the other nodes."""
+RUNNING_COROSYNC_FINDINGS = ("stranger_refused", "message_never_arrived")
+"""The `finding` of each `ProblemReported` event whose lines only a running corosync on the event's node writes."""
 PLANNED_STOP_FINDING = "node_left_in_order"
 """The `finding` of the `ProblemReported` event that says that a recorded node was stopped on purpose."""
 
@@ -179,9 +181,10 @@ class ClusterData:
         return self.write_tracker.writes
 
     def is_corosync_reporting(self, nodeid: int) -> bool:
-        """Return whether a node's own reports about links or quorum show that its corosync runs, in whatever state."""
+        """Return whether a node's own reports, such as about links or quorum, show that its corosync is running."""
         node = self.nodes[nodeid]
-        has_reported = node.quorate is not None or any(key[0] == nodeid for key in self.host_links)
+        has_reported = node.quorate is not None or node.has_corosync_finding
+        has_reported = has_reported or any(key[0] == nodeid for key in (*self.host_links, *self.links))
         return has_reported and node.state_text not in (REMOVED, LEFT_CLEANLY)
 
     def is_membership_current(self, ring_id: totem.RingId) -> bool:

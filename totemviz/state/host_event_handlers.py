@@ -14,6 +14,7 @@ from totemviz.state.cluster_data import (
     PLANNED_STOP_FINDING,
     PMXCFS_MISSING_FINDING,
     QDEVICE_LOST_FINDING,
+    RUNNING_COROSYNC_FINDINGS,
     START_FAILED_FINDING,
     SYNC_HANG_FINDING,
     WRITE_LOST_FINDING,
@@ -565,6 +566,8 @@ def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemRep
         outdated_facts.apply_planned_stop(state, event)
     if body.finding == QDEVICE_LOST_FINDING and event.node in state.nodes:
         on_qdevice_voted(state, event, ev.QdeviceVoted("silent", 0))
+    if body.finding in RUNNING_COROSYNC_FINDINGS and event.node in state.nodes:
+        state.nodes[event.node].has_corosync_finding = True
     state.has_stranded_write |= body.finding == WRITE_LOST_FINDING
     if body.finding == SYNC_HANG_FINDING:
         state.sync_hang_ns = event.time_ns

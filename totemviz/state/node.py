@@ -277,6 +277,8 @@ class NodeSnapshot(msgspec.Struct):
     """When each of these services starts, if it has already exited. Copies of the node share both dicts."""
     shutdown_since_ns: int = -1
     """When the simulated node began the clean shutdown that is in progress, or -1."""
+    has_corosync_finding: bool = False
+    """Whether the node's current corosync process has logged one of the `RUNNING_COROSYNC_FINDINGS`."""
     is_stop_logged: bool = False
     """Whether a log shows a planned stop of the node or its corosync, and the node hasn't come back since."""
     is_rebooting: bool = False

@@ -36,7 +36,7 @@ def forget_corosync(state: ClusterData, node: NodeSnapshot) -> None:
 
     The mode of pmxcfs becomes unknown too, because it depends on corosync.
     """
-    node.reported_quorate, node.dcdb_mode = None, ""
+    node.reported_quorate, node.dcdb_mode, node.has_corosync_finding = None, "", False
     _forget_lost_qdevice(state, node)
     for peer in state.nodes:
         _forget_links(state, node.info.nodeid, peer)
