@@ -581,7 +581,12 @@ def _find_source_of_loss(step: IncidentStep) -> IncidentStep:
 
 
 def _must_precede(step: IncidentStep, kind: str, nodes: set[int]) -> bool:
-    """Return whether a step must stay ahead of a later event of a kind on some nodes. A repair precedes a recovery."""
+    """Return whether a step must stay ahead of a later event of a kind on some nodes.
+
+    A repair precedes a recovery. A rejoin precedes the next removal, or else the nodes would seem to be away together.
+    """
+    if step.kind == "rejoined" and kind == "removed":
+        return True
     is_repair = step.kind in _REPAIRS or step.kind == "links_restored"
     return not nodes.isdisjoint(step.nodes) or (is_repair and not step.nodes and kind in _FAULTS_BY_RECOVERY)
 
