@@ -538,6 +538,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         make_random_run(202030)._replace(duration_s=70),
         check_order_of_cards,
     ),
+    "both daemons are killed during an fsync": (make_busy_run(202076)._replace(duration_s=26), find_false_fields),
     "commands wait for a lock": (
         make_run(
             20,

@@ -111,11 +111,11 @@ class _CpgConnection:
         Corosync still processes the requests that precede a finalize, but not those of a dead client.
         """
         self.closed = True
+        job = ThreadTask(COROSYNC, partial(self._disconnect, self._processes.daemon, cause))
         if died:
             self._requests.clear()
-            self._processes.post(ThreadTask(COROSYNC, partial(self._disconnect, cause)))
+            self._processes.post(job)
         else:
-            job = ThreadTask(COROSYNC, partial(self._disconnect, cause))
             self._processes.scheduler.after(IPC_NS, self._processes.post, job)
 
     # Replies
@@ -144,9 +144,8 @@ class _CpgConnection:
         else:
             self._post_later(PMXCFS, partial(self._deliver_reply, error, cause))
 
-    def _disconnect(self, cause: EventId) -> None:
-        daemon = self._processes.daemon
-        if daemon is None:
+    def _disconnect(self, daemon: CorosyncDaemon | None, cause: EventId) -> None:
+        if daemon is None or daemon is not self._processes.daemon:  # A restarted corosync never had this connection.
             return
         while self._requests and not daemon.flow.blocks_senders:
             request, request_cause, _ = self._requests.popleft()
