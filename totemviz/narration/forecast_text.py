@@ -32,7 +32,8 @@ _CONDITIONS = {
         "their CRMs update or disarm the watchdogs {when}",
     ),
     Condition.UPDATE_IS_IN_TIME: ("the next update comes in time", "the next updates come in time"),
-    Condition.NETWORK_RECOVERS: ("the network recovers",),
+    # knet needs seconds to notice that a link works again, so the end of the fault isn't enough.
+    Condition.NETWORK_RECOVERS: ("it reconnects {when}", "they reconnect {when}"),
     Condition.NODE_RETURNS: ("the missing votes return",),
     Condition.MEMBERSHIP_CHANGES: ("the membership changes",),
 }

@@ -119,7 +119,7 @@ def test_oracle_notices_a_false_detail_and_a_new_sentence(monkeypatch: pytest.Mo
 def test_quorum_loss_has_no_countdown_with_a_qdevice() -> None:
     session = simulate(3.5, do.CutLinks(at=at(3), nodes=(2,)), **QDEVICE)
     while session.world.hosts[2].daemon.quorum.quorate:
-        assert "B will lose quorum unless the network recovers." in read_narration(session)
+        assert "B will lose quorum unless it reconnects in time." in read_narration(session)
         session.advance(3 * SECOND)
     assert "C will lose quorum within 8 s" in read_narration(simulate(3.5, ISOLATE_C))
 
