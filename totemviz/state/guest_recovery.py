@@ -236,9 +236,9 @@ def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int
 
 
 def was_master_reelected(state: ClusterState, since_ns: int, now_ns: int) -> bool:
-    """Return whether the HA master took over after the virtual time `since_ns`, and had been the master before."""
+    """Return whether the HA master has taken over since the virtual time `since_ns`, and had been the master before."""
     master = find_master(_find_quorate_partition(state, now_ns))
-    return master is not None and master.crm_since_ns > max(since_ns, master.first_master_ns)
+    return master is not None and master.crm_since_ns >= since_ns and master.crm_since_ns > master.first_master_ns
 
 
 def _find_lasting_obstacle(

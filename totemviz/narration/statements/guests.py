@@ -197,12 +197,19 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         )
         are_all = len(names) == len(waits)
         missing_ns = _list_fence_delays(state, nodeids, now_ns) if obstacle is RecoveryObstacle.FENCE_DELAY else ()
-        is_reelected = not missing_ns and was_master_reelected(state, state.guests[names[0]].down_since_ns, now_ns)
+        since_ns = _find_absence_start_ns(state, names[0], nodeids)
+        is_reelected = not missing_ns and was_master_reelected(state, since_ns, now_ns)
         waiting = GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all)
         if obstacle is RecoveryObstacle.NODE_LOCK:
             yield _add_lock_timeouts(state, waiting, now_ns)
         else:
             yield replace(waiting, are_locks_valid=are_valid, missing_ns=missing_ns, is_reelected=is_reelected)
+
+
+def _find_absence_start_ns(state: ClusterState, guest: str, nodeids: list[int]) -> int:
+    """Return when a guest went down, or when HA marked its node as missing if the guest kept running after that."""
+    marks_ns = [state.nodes[nodeid].ha_offline_since_ns for nodeid in nodeids if nodeid in state.nodes]
+    return min([state.guests[guest].down_since_ns, *(mark_ns for mark_ns in marks_ns if mark_ns >= 0)])
 
 
 def _list_fence_delays(state: ClusterState, nodeids: list[int], now_ns: int) -> tuple[int, ...]:
