@@ -22,6 +22,7 @@ from tests.replay.exported_runs import (
     NO_QUORUM,
     NOT_WRITABLE,
     OFF,
+    OUTSIDE_GROUP,
     PAUSED,
     SILENT,
     STOPPED,
@@ -76,6 +77,7 @@ FINDING_CLAIMS: dict[str, Claim] = {
     "majority_overwritten": ("overwrites", 0, 0),
     "pmxcfs_stopped": ("pmxcfs stopped", 0, 0),
     "pmxcfs_missing": ("pmxcfs killed, pmxcfs crashed, pmxcfs stopped", 0, 0),
+    "pmxcfs_missing.left_group": (OUTSIDE_GROUP, 0, 0),
 }
 """The claim of each kind of finding, or of one of its cases."""
 _LINK_KINDS = ("node_unreachable", "link_down", "link_flapping", "links_interrupted")

@@ -43,11 +43,11 @@ def detect_incomplete_sync(history: LogHistory, host: HostLog) -> Iterator[Findi
         ends = host.select(*catalog.COROSYNC_GONE, *catalog.UNLOADING, *catalog.COROSYNC_STARTS, *BOOT_TEMPLATES)
         if (end := ends.find_first_since(ring.time_ns + 1)) is not None:
             end_ns = min(end_ns, end.time_ns)
-        if lines := _find_late_completion(history, host, ring, end_ns):
+        if lines := _find_late_completion(history, host, ring, following, end_ns):
             yield make_finding([host.name], lines, "late", duration=(lines[-1].time_ns - ring.time_ns) / MS)
         if lines or ring.completed or between:  # The log might omit the rings that came in between.
             continue
-        if _has_exchanged_states(host, ring, following):
+        if _has_exchanged_states(host, ring, following) or _has_master_run(history, ring, end_ns):
             continue
         duration_s = (end_ns - ring.time_ns) / SECOND
         wait = host.select(*catalog.RETRY, *catalog.CPG_SEND_FAILED).find_first_since(ring.time_ns + 1)
@@ -66,6 +66,15 @@ def _has_exchanged_states(host: HostLog, ring: RingChange, following: RingChange
     return synced is not None and synced.time_ns < until_ns
 
 
+def _has_master_run(history: LogHistory, ring: RingChange, end_ns: int) -> bool:
+    """Return whether an HA master completed a round in a membership. It first renews its lock, which needs messages."""
+    margin_ns = SAME_MOMENT_S * SECOND
+    nearby = ((host, host.rings.find_within(ring.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)) for host in history.hosts)
+    members = (host for host, rings in nearby if any(other.ring_id == ring.ring_id for other in rings))
+    lines = (host.select(*catalog.HA_NODE_STATE).find_first_since(ring.time_ns + margin_ns) for host in members)
+    return any(line is not None and line.time_ns < end_ns - margin_ns for line in lines)
+
+
 def _is_excerpt_cut_at(history: LogHistory, ring: RingChange) -> bool:
     """Return whether a node's log breaks off at a membership change, between lines that corosync writes together."""
     others = (
@@ -74,10 +83,14 @@ def _is_excerpt_cut_at(history: LogHistory, ring: RingChange) -> bool:
     return any(other.entries[-1].template in (*catalog.SYNC_MEMBERS, *catalog.SYNC_JOINED) for other in others)
 
 
-def _find_late_completion(history: LogHistory, host: HostLog, ring: RingChange, end_ns: int) -> list[LogEntry]:
+def _find_late_completion(
+    history: LogHistory, host: HostLog, ring: RingChange, following: RingChange | None, end_ns: int
+) -> list[LogEntry]:
     """Return the evidence that retransmissions delayed a synchronization that completed by `end_ns`, or else []."""
     done = ring.entries[-1] if ring.completed else host.select(*catalog.SYNC_COMPLETED).find_first_since(ring.time_ns)
     if done is None or not ring.time_ns + SAME_MOMENT_S * SECOND < done.time_ns <= end_ns:
+        return []
+    if following is not None and done.follows(following.entries[0]):  # The line is about the next membership.
         return []
     resent = TimeIndexedList(history.iter_entries(*catalog.RETRANSMIT)).find_within(done.time_ns, SAME_MOMENT_S, 0)
     formed = [entry for entry in ring.entries if entry.template in catalog.NEW_RING]
