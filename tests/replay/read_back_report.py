@@ -101,6 +101,7 @@ CLUSTER_CLAIMS: dict[str, tuple[str, float, float]] = {
     "N couldn't form a stable membership": (_DISTURBED, DETECTION_S, DETECTION_S),
     "packet loss affected corosync traffic.*": (CUT, DETECTION_S, 0),
     "`/etc/pve` wasn't writable on N": (_DISTURBED, 2 * DETECTION_S, 0),
+    "N timed out while waiting for a lock in `/etc/pve`": (_DISTURBED, DETECTION_S, 0),
     "pmxcfs on N was waiting for the other nodes.*": (_DISTURBED, DETECTION_S, DETECTION_S),
     ".*(with the QDevice|reach the QNetd host|QDevice's vote( had been missing .*)?)": (
         "",
@@ -227,8 +228,9 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         (time_s,) = _parse_times_s(run, clause)
         starts_s = (start_s for node in run.nodes for start_s, _ in run.periods.get((node, "pmxcfs running"), ()))
         return any(abs(start_s - time_s) <= DETECTION_S for start_s in starts_s)
-    if (is_synced := _is_true_of_sync(run, clause, since_s - TOLERANCE_S, until_s + TOLERANCE_S)) is not None:
-        return is_synced
+    for check in (_is_true_of_sync, _is_true_of_group):
+        if (is_true := check(run, clause, since_s - TOLERANCE_S, until_s + TOLERANCE_S)) is not None:
+            return is_true
     if regained := re.fullmatch(rf"({_NODE_LIST}) (rejoined and )?regained quorum", clause):
         for node in _parse_nodes(regained[1]):
             if not any(
@@ -249,6 +251,18 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
                 period_s = since_s - before_s - TOLERANCE_S, until_s + after_s + TOLERANCE_S
                 holds = quantifier(run.holds(node, conditions, *period_s) for node in nodes)
                 return holds if conditions else bool(run.options.qdevice)
+    return None
+
+
+def _is_true_of_group(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:
+    """Return whether nodes left or rejoined the pmxcfs group, or None if the clause is about something else."""
+    if absent := re.fullmatch(rf"pmxcfs on \w+ stopped listing ({_NODE_LIST}) among its members", clause):
+        conditions = f"{_LOSES_PEERS}, leaves, {OUTSIDE_GROUP}"
+        return all(run.holds(node, conditions, since_s, until_s) for node in _parse_nodes(absent[1]))
+    if clause.startswith("The absence ended at"):
+        (time_s,) = _parse_times_s(run, clause)
+        conditions = f"joins, {OUTSIDE_GROUP}"  # If only pmxcfs was missing, that state has just ended.
+        return any(run.holds(node, conditions, time_s - DETECTION_S, time_s + TOLERANCE_S) for node in run.nodes)
     return None
 
 

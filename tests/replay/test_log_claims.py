@@ -597,6 +597,60 @@ def test_late_member_list_of_a_stalled_node_does_not_outdate_the_other_nodes() -
     assert list_statuses(FactKey(1, Component.QUORUM), *lines) == [(0, Status.QUORATE)]
 
 
+GROUP_WITH_3_AGAIN = (*GROUP_WITHOUT_3, *(list_group("00:40", node, 1, 2, 3) for node in (1, 2, 3)))
+
+
+@pytest.mark.parametrize(
+    ("component", "status"), [(Component.COROSYNC, Status.RUNNING), (Component.QUORUM, Status.QUORATE)]
+)
+def test_lanes_resume_when_a_node_logs_its_return_to_the_pmxcfs_group(component: Component, status: Status) -> None:
+    key = FactKey(3, component)
+    assert list_statuses(key, *GROUP_WITH_3_AGAIN)[-1] == (40, status)
+    assert list_statuses(key, *GROUP_WITHOUT_3, list_group("00:40", 3, 3))[-1][1] is Status.UNKNOWN
+    assert list_statuses(key, *GROUP_WITH_3_AGAIN, list_group("01:30", 1, 1, 2))[-1][1] is Status.UNKNOWN
+
+
+def test_node_that_returns_and_node_that_stays_unknown_have_their_own_lanes() -> None:
+    later = (list_group(time, node, 2, 3) for time in ("01:30", "01:40") for node in (2, 3))
+    lanes = draw_lanes(replay(*GROUP_WITH_3_AGAIN, *later))
+    assert "pve1, pve2" not in lanes and lanes.count("corosync") == 3, lanes
+
+
+def test_completion_of_the_next_membership_is_not_a_late_synchronization() -> None:
+    lines = (
+        "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.1d) was formed. Members left: 3",
+        "00:56 pve1 corosync[5]: [TOTEM ] A new membership (1.21) was formed. Members joined: 3",
+        "00:56 pve1 corosync[5]: [TOTEM ] Retransmit List: 3",
+        "00:56 pve1 corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service.",
+    )
+    assert ("sync_not_completed", "late") not in [(each.kind, each.case) for each in diagnose(*lines).events]
+
+
+@pytest.mark.parametrize("has_round", [False, True])
+def test_round_of_the_ha_master_shows_that_a_synchronization_completed(has_round: bool) -> None:
+    lines = (
+        "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.1d) was formed. Members left: 3",
+        *["00:10 pve1 pve-ha-crm[7]: node 'pve3': state changed from 'online' => 'unknown'"] * has_round,
+        "00:56 pve1 corosync[5]: [TOTEM ] A new membership (1.21) was formed. Members joined: 3",
+        "00:56 pve1 corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service.",
+    )
+    assert any(each.kind == "sync_not_completed" for each in diagnose(*lines).events) != has_round
+
+
+def test_return_to_a_pmxcfs_group_without_quorum_does_not_show_quorum() -> None:
+    lost = "00:35 pve1 pmxcfs[1002]: [status] notice: node lost quorum"
+    lines = (*GROUP_WITHOUT_3, lost, *(list_group("00:40", node, 1, 3) for node in (1, 3)))
+    assert list_statuses(FactKey(3, Component.QUORUM), *lines)[-1][1] is Status.UNKNOWN
+
+
+def test_summary_names_an_earlier_absence_from_the_pmxcfs_group_and_its_end() -> None:
+    summary = summarize_incident(diagnose(*GROUP_WITH_3_AGAIN, *(list_group("01:30", node, 2, 3) for node in (2, 3))))
+    assert (
+        "At 10:00:30, pmxcfs on pve1 stopped listing pve3 among its members. The absence ended at 10:00:40." in summary
+    )
+    assert "At 10:01:30, pmxcfs on pve2 stopped listing pve1 among its members. These lines" in summary
+
+
 def test_summary_names_a_node_that_leaves_the_pmxcfs_group() -> None:
     summary = summarize_incident(diagnose(*GROUP_WITHOUT_3))
     assert "At 10:00:30, pmxcfs on pve1 stopped listing pve3" in summary and "no failure" not in summary

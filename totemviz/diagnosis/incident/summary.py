@@ -42,12 +42,13 @@ from totemviz.diagnosis.incident.unexplained_lines import is_full_journal, might
 from totemviz.logcatalog.matcher import HARMLESS_TEMPLATES, catalog
 from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
-from totemviz.replay.logs.group_departures import find_group_departures
+from totemviz.replay.logs.group_departures import find_common_group, find_group_departures
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.units import MS, SECOND
 
+_MAX_GROUP_DEPARTURES = 3
 _MAX_CLAUSES = 3
 _MAX_MINOR_EVENTS = 5
 _LASTING_KINDS = ("link_flapping", "links_interrupted", "no_stable_ring", "power_lost")
@@ -447,24 +448,24 @@ def _split_by_onset(history: LogHistory, findings: Sequence[Finding]) -> Sequenc
     return steps if len(steps) == 2 else [findings]
 
 
-def _describe_group_departure(history: LogHistory) -> str:
-    """Describe the last time that nodes left the pmxcfs group without a logged stop, or return ""."""
+def _describe_group_departures(history: LogHistory) -> str:
+    """Describe the last times that nodes left the pmxcfs group without a logged stop, or return ""."""
     names = {node: name for name, node in assign_node_ids(history).items()}
-    stops = {host.name: host.select(*catalog.PMXCFS_STOPS) for host in history.hosts}
-    departures = [
-        (name, entry)
-        for node, entry in find_group_departures(history)
-        if (name := names.get(node, str(node))) not in stops
-        or not stops[name].has_any_within(entry.time_ns, RESTART_S, SAME_MOMENT_S)
+    hosts = {host.name: host for host in history.hosts}
+    steps: dict[tuple[str, str, str], list[str]] = {}
+    for node, entry in find_group_departures(history):
+        name = names.get(node, str(node))
+        stops = hosts[name].select(*catalog.PMXCFS_STOPS) if name in hosts else None
+        if stops is None or not stops.has_any_within(entry.time_ns, RESTART_S, SAME_MOMENT_S):
+            end = find_common_group(hosts[entry.node], node, entry)
+            steps.setdefault((format_time(entry), entry.node, format_time(end) if end else ""), []).append(name)
+    sentences = [
+        f"At {time}, pmxcfs on {format_nodes(history, [observer])} stopped listing {format_nodes(history, nodes)} "
+        f"among its members{f'. The absence ended at {end_time}' if end_time else ''}."
+        for (time, observer, end_time), nodes in [*steps.items()][-_MAX_GROUP_DEPARTURES:]
     ]
-    if not departures:
-        return ""
-    last = departures[-1][1]
-    nodes = format_nodes(history, [name for name, entry in departures if entry is last])
-    return (
-        f"At {format_time(last)}, pmxcfs on {format_nodes(history, [last.node])} stopped listing {nodes} among its "
-        f"members. These lines don't show why. To find out, add the output of `journalctl -u corosync`."
-    )
+    advice = "These lines don't show why. To find out, add the output of `journalctl -u corosync`."
+    return " ".join([*sentences, advice]) if sentences else ""
 
 
 def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool) -> str:
@@ -484,7 +485,7 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool)
             node = format_nodes(history, [host.name])
             gap_text = f"These lines don't show why corosync on {node} started again at {format_time(start)}."
             return f"{events} {gap_text}".strip()
-    if departure_text := _describe_group_departure(history):
+    if departure_text := _describe_group_departures(history):
         return f"{events} {departure_text}".strip()
     has_crash = any(
         finding.case in ("crashed", "error_cleared")

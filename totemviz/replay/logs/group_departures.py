@@ -48,6 +48,12 @@ def find_group_departures(history: LogHistory) -> list[GroupDeparture]:
     return departures
 
 
+def find_common_group(host: HostLog, node: int, since: LogEntry) -> LogEntry | None:
+    """Return the first line in which a host's pmxcfs lists a node after the line `since`, which can be in any log."""
+    lists = _iter_member_lists(host)
+    return next((entry for entry, members in lists if node in members and entry.follows(since)), None)
+
+
 def iter_wider_groups(history: LogHistory, node: int, membership: Collection[int]) -> Iterator[LogEntry]:
     """Yield the lines that list a node in one group with a node from outside its `membership`."""
     for host in history.hosts:

@@ -15,8 +15,14 @@ from itertools import pairwise
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, RESET_AFTER_EXPIRY_S
 from totemviz.logcatalog.matcher import COROSYNC
-from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
-from totemviz.replay.logs.group_departures import find_group_departures, iter_wider_groups, stays_in_status_group
+from totemviz.replay.logs.events_from_lines import UNLOGGED_RING, DraftEvent, LogEvents
+from totemviz.replay.logs.group_departures import (
+    GroupDeparture,
+    find_common_group,
+    find_group_departures,
+    iter_wider_groups,
+    stays_in_status_group,
+)
 from totemviz.replay.logs.timestamps import SAME_MOMENT_S
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
@@ -50,7 +56,8 @@ def find_unlogged_departures(events: LogEvents, timeouts_ms: dict[str, int]) -> 
     """Yield a `LogInterrupted` event for each node that still seems to be running when it leaves the pmxcfs group.
 
     The other nodes notice a failure only after the timeouts, so the gap begins that much earlier, but after the node's
-    last line. A node that leaves only the database group is still a member, so its log has no gap.
+    last line. A node that leaves only the database group is still a member, so its log has no gap. If the node's own
+    log shows its return, also yield the event that ends the gap.
     """
     delay_ns = (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS
     for node, entry in find_group_departures(events.history):
@@ -63,6 +70,31 @@ def find_unlogged_departures(events: LogEvents, timeouts_ms: dict[str, int]) -> 
         if changes and isinstance(max(changes, key=lambda draft: draft.order).body, _SIGNS_OF_LIFE):
             time_ns = min(left_ns, max(left_ns - delay_ns, max(draft.time_ns for draft in own) + SECOND))
             yield DraftEvent(time_ns, len(events.drafts), node, ev.LogInterrupted(), inferred=True)
+            yield from _iter_return_to_group(events, GroupDeparture(node, entry))
+
+
+def _iter_return_to_group(events: LogEvents, departure: GroupDeparture) -> Iterator[DraftEvent]:
+    """Repeat a node's quorum when its own pmxcfs lists the node that had dropped it, unless a line reports a change.
+
+    pmxcfs logs only changes of quorum, and a node that has stalled can return without any.
+    """
+    node, entry = departure
+    observer = events.node_ids[entry.node]
+    hosts = (host for host in events.history.hosts if events.node_ids.get(host.name) == node)
+    line = next(filter(None, (find_common_group(host, observer, entry) for host in hosts)), None)
+    if line is None:
+        return
+    time_ns, position = events.locate(line)
+    until_ns = time_ns + SAME_MOMENT_S * SECOND
+    changes = [draft for draft in events.drafts if isinstance(draft.body, (*_SIGNS_OF_LIFE, *_ENDS))]
+    latest = {
+        draft.node: draft for draft in sorted(changes, key=lambda draft: draft.order) if draft.time_ns <= until_ns
+    }
+    bodies = [latest[each].body for each in (node, observer) if each in latest]
+    is_quorate = all(isinstance(body, QuorumChanged) and body.quorate for body in bodies)
+    if is_quorate and latest[node].time_ns < entry.time_ns:
+        body = QuorumChanged(True, ev.UNKNOWN, ev.UNKNOWN, ev.UNKNOWN, UNLOGGED_RING, ())
+        yield DraftEvent(time_ns, position + 0.5, node, body, inferred=True)
 
 
 def find_unlogged_returns(events: LogEvents) -> Iterator[DraftEvent]:

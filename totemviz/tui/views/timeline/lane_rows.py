@@ -205,12 +205,12 @@ class LaneRows:
         guests = sorted(str(key.owner) for key in rows if key.component is Component.GUEST)
         logged = data.logged_nodes if data.source is TimelineSource.LOG else set()
         self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, data.added_ns, logged)
-        if logged and not any(group.shapes for group in self._node_groups):
+        if logged and (not any(group.shapes for group in self._node_groups) or _has_only_gaps(rows, logged)):
             # A shared row would hide either that one node has become unknown, or that the other nodes haven't.
             rows = {key: LaneRow([key], sample_lane(data.lanes[key], edges_ns), key.component) for key in rows}
-            ends = {node: _find_end_of_knowledge(rows.get(FactKey(node, Component.COROSYNC))) for node in logged}
-            cohorts = {node: (data.added_ns.get(node), ends.get(node)) for node in data.names}
-            self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, cohorts, logged)
+            gaps = {node: _list_gaps(rows.get(FactKey(node, Component.COROSYNC))) for node in logged}
+            cohorts = {node: (data.added_ns.get(node), gaps.get(node, ())) for node in data.names}
+            self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, cohorts)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows, {})
 
     def put_threatened_first(self) -> None:
@@ -370,10 +370,18 @@ def _is_noteworthy(row: LaneRow, has_log: bool) -> bool:
     return row.has_problem or (has_log and row.name == Component.HOST and LaneSeverity.UNKNOWN in severities[1:-1])
 
 
-def _find_end_of_knowledge(row: LaneRow | None) -> int | None:
-    """Return the first column in which a known state gives way to an unknown one, or None."""
+def _list_gaps(row: LaneRow | None) -> tuple[tuple[int, int], ...]:
+    """Return the ranges of columns in which a known state has given way to an unknown one."""
     later = () if row is None else row.spans[1:]
-    return next((span.start for span in later if span.state.severity is LaneSeverity.UNKNOWN), None)
+    return tuple((span.start, span.end) for span in later if span.state.severity is LaneSeverity.UNKNOWN)
+
+
+def _has_only_gaps(rows: dict[FactKey, LaneRow], logged_nodes: Container[object]) -> bool:
+    """Return whether no node has a problem, but a node with a log ends up unknown, so it can't count as healthy."""
+    own = [(key, row) for key, row in rows.items() if key.component in NODE_COMPONENTS]
+    ends = (row.spans[-1] for key, row in own if key.component is Component.COROSYNC and key.owner in logged_nodes)
+    is_lost = any(span.state.severity is LaneSeverity.UNKNOWN for span in ends)
+    return is_lost and not any(row.has_problem for _, row in own)
 
 
 def _group_owners(
