@@ -180,14 +180,14 @@ def _describe_restarts(restarted: Collection[str], outcome: Outcome) -> Iterator
 
 
 def _describe_departures(departed: Collection[str], outcome: Outcome) -> Iterator[str]:
-    """Yield a clause for those of the `departed` nodes that were removed, and one for those that left cleanly."""
+    """Yield clauses for the `departed` nodes, grouped by whether they left cleanly and whether they rejoined."""
     for names, singular, plural in (
         (outcome.removed, "was removed from", "were removed from"),
         (outcome.left, "left", "left"),
     ):
-        if nodes := [name for name in names if name in departed]:
-            rejoined = " and rejoined" if set(nodes) <= set(outcome.quorate) else ""
-            yield f"{name_nodes(nodes, outcome)} {pluralize(nodes, singular, plural)} the membership{rejoined}"
+        for is_back, ending in ((True, " and rejoined"), (False, "")):
+            if nodes := [name for name in names if name in departed and (name in outcome.quorate) == is_back]:
+                yield f"{name_nodes(nodes, outcome)} {pluralize(nodes, singular, plural)} the membership{ending}"
 
 
 def _describe_downtime(outcome: Outcome) -> str:
