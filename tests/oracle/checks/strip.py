@@ -98,10 +98,11 @@ def list_configured_ns(sample: Sample) -> list[int]:
 
 def is_timeout(sample: Sample, words: re.Match[str], column: range) -> bool:
     """Return whether a timeout is the only one at the end of a column, or the shortest of several, as the words say."""
-    timeouts_ns, is_shortest = list_token_timeouts_ns(sample, column.stop - 1), "shortest" in words[0]
+    timeouts_ns = list_token_timeouts_ns(sample, column.stop - 1)
+    is_one_of_several = "shortest" in words[0] or bool(words["nodes"])
     allowed_ns = timeouts_ns[:1] or list_configured_ns(sample)  # While no corosync runs, the line continues.
     is_allowed = any(abs(ns - read_duration_ns(words)) < MS for ns in allowed_ns)
-    return is_shortest == (len(timeouts_ns) > 1) and is_allowed and names_all_users(sample, words, column)
+    return is_one_of_several == (len(timeouts_ns) > 1) and is_allowed and names_all_users(sample, words, column)
 
 
 def is_longest_timeout(sample: Sample, words: re.Match[str], column: range) -> bool:
@@ -153,7 +154,7 @@ NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
         has_token(sample, period) and lacks_quorum(sample, period)
     ),
     f"longest (?:token timeout |timeout |){_DURATION}{_USERS}": is_longest_timeout,
-    f"(?:shortest(?: token timeout| timeout|)|token timeout|timeout|limit) {_DURATION}{_USERS}": is_timeout,
+    f"(?:shortest(?: token)? timeout|token timeout|timeout|limit) {_DURATION}{_USERS}": is_timeout,
     f", earlier {_DURATION}": lambda sample, words, period: any(
         abs(timeout_ns - read_duration_ns(words)) < MS
         for event in sample.list_events(ev.RunStarted, ev.TimeoutsChanged, MembershipInstalled)

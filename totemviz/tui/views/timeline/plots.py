@@ -307,7 +307,8 @@ class TokenPlot:
         own, longest = values.get(timeout_ns, limit), values.get(max(groups, default=0))
         if timeout_ns > self._timeouts_ns[column]:
             return f"longest token timeout {own}", f"longest timeout {own}", f"longest timeout {limit}"
-        labels = f"shortest token timeout {own}", f"shortest timeout {own}", f"shortest {own}", f"shortest {limit}"
+        short = [f"timeout {own}"] if timeout_ns in values else []  # Without its nodes, it would seem to apply to all.
+        labels = f"shortest token timeout {own}", f"shortest timeout {own}", *short, f"shortest timeout {limit}"
         has_line = self._to_y(self._longest_ns[column]) < self._to_label_y(timeout_ns)
         return labels if has_line or not longest else (*(f"{one}, longest {longest}" for one in labels[:3]), *labels)
 
