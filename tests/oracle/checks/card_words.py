@@ -158,6 +158,16 @@ def list_lock_losses(sample: Sample, _words: re.Match[str]) -> list[Report]:
     return reports
 
 
+def list_lock_delays(sample: Sample, _words: re.Match[str]) -> list[Report]:
+    """List each failed renewal after which the same LRM got its lock without a change of its state."""
+    reports, latest = [], {}
+    for event in sample.list_events(ev.HaLockChanged, ev.LrmStateChanged, ev.NodeBooted):
+        previous, latest[event.node] = latest.get(event.node), event
+        if previous and (previous.body, event.body) == (ev.HaLockChanged("lost"), ev.HaLockChanged("held")):
+            reports.append(Report(previous.time_ns, (event.node,)))
+    return reports
+
+
 def list_failed_syncs(sample: Sample, _words: re.Match[str]) -> list[Report]:
     """List each time that pmxcfs left its group instead of completing an update, on a node that has had a bad disk."""
     reports, modes = [], {}
@@ -473,6 +483,7 @@ REPORTS: dict[str, Reporter] = {
     ),
     "NODES HA lock regained too late": list_late_locks,
     "NODES HA lock lost": list_lock_losses,
+    "NODES HA lock renewal delayed": list_lock_delays,
     "NODES watchdog warns": reported(ev.WatchdogWarned),
     "NODES watchdog expires": reported(ev.WatchdogExpired),
     "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),

@@ -43,10 +43,11 @@ class HaSteps:
         }
 
     def _on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:
+        """Remember a failed renewal. If a retry succeeds, the LRM keeps its lock, so the step is only a delay."""
         if body.state == "lost":
             self._failed_renewals[event.node] = event
-        else:
-            self._failed_renewals.pop(event.node, None)
+        elif (failure := self._failed_renewals.pop(event.node, None)) is not None and body.state == "held":
+            self._chain.add("lock_delayed", failure, [event.node])
 
     def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
         """Add the loss or the return of a lock. A loss is added after the retries fail, with its original time."""

@@ -72,7 +72,8 @@ _FAULTS_BY_RECOVERY = {
 """The kinds that a recovery ends. It can't be part of a step before such a fault, which would then seem to last."""
 
 _EFFECTS_OF_OUTAGES = frozenset(
-    {"token_lost", "token_timeout", "removed", "split", "reformed", "vote_withheld", "quorum_lost", "lock_lost"}
+    {"token_lost", "token_timeout", "removed", "split", "reformed", "vote_withheld", "quorum_lost"}
+    | {"lock_lost", "lock_delayed"}
 )
 """The step kinds attributed to a flapping NIC or failed switch, even if they occur when the links come back up."""
 
@@ -351,8 +352,8 @@ class StepChain:
         return step
 
     def _would_backdate(self, step: IncidentStep, time_ns: int) -> bool:
-        """Return whether a lost lock precedes its step. Each LRM reports the loss only after its own retries."""
-        return step.kind == "lock_lost" and time_ns < step.time_ns and not self._is_recording
+        """Return whether a failed renewal precedes its step. Its result is known only after the LRM's retries."""
+        return step.kind in ("lock_lost", "lock_delayed") and time_ns < step.time_ns and not self._is_recording
 
     def _backdate(self, step: IncidentStep, time_ns: int) -> None:
         for node in step.nodes:
