@@ -44,7 +44,7 @@ def test_stepping_reaches_every_card_and_every_event_has_a_headline_without_repe
 def test_why_says_how_a_network_failure_leads_to_the_watchdog():
     history = read_files([CASES / "log-switch-outage-two-fenced" / "journal.txt"])
     fenced = next(step for step in history.steps if step.kind == "fenced")
-    assert "couldn't renew its HA lock without the other nodes" in " ".join(
+    assert "couldn't renew its HA lock without the missing nodes" in " ".join(
         explain_event(history.timeline, fenced.event_id)
     )
 

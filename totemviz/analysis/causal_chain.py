@@ -298,11 +298,11 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         return "watchdog-mux hasn't run in time, so "
     is_network_fault = isinstance(before.body, ev.NicChanged | ev.NodeSilent | ev.LinkChanged | ev.HostLinkChanged)
     if is_network_fault and isinstance(event.body, ev.WatchdogWarned | ev.WatchdogExpired):
-        return f"{format_node(state, event.node)} couldn't renew its HA lock without the other nodes, so "
+        return f"{format_node(state, event.node)} couldn't renew its HA lock without the missing nodes, so "
     if isinstance(before.body, ev.DiskFaulted) and getattr(event.body, "mode", "") == "LEAVE":
         return "a write to config.db has failed, so "
     if isinstance(event.body, DaemonExited) and event.body.old_conf:
-        return f"{format_node(state, event.node)} has an older corosync.conf than the other nodes, so "
+        return f"another node has a newer corosync.conf than {format_node(state, event.node)}, so "
     if isinstance(event.body, QuorumChanged) and not event.body.quorate and state.is_simulated:
         return _describe_missing_votes(before.body, event.node, event.body, state)
     is_ha_step = isinstance(event.body, ev.HaStateChanged | ev.GuestStarted | LockExpired)

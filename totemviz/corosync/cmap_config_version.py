@@ -1,6 +1,6 @@
 """The cmap service, which compares `totem.config_version` between nodes (`cmap.c`).
 
-A node that joins with an older corosync.conf than the other members exits.
+A node that joins with an older corosync.conf than any other member exits.
 """
 
 from __future__ import annotations

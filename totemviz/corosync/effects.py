@@ -176,7 +176,7 @@ class DaemonExited(Observation, frozen=True, tag="daemon_exited", omit_defaults=
 
     Attributes:
         reason: "signal" for a requested shutdown, or else the error that corosync logged.
-        old_conf: Whether corosync exited because other nodes have a newer corosync.conf.
+        old_conf: Whether corosync exited because another node has a newer corosync.conf.
         undated_ns: If a log shows only the restart, how much earlier than the event the exit might have happened.
     """
 

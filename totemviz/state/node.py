@@ -150,7 +150,7 @@ class NodeSnapshot(msgspec.Struct):
     state_text: str = ""
     state_since_ns: int = 0
     has_outdated_conf: bool = False
-    """Whether corosync exited because the other nodes have a newer corosync.conf."""
+    """Whether corosync exited because another node had a newer corosync.conf."""
     ring_id: totem.RingId | None = None
     members: tuple[int, ...] = ()
     is_inferred: bool = False

@@ -31,6 +31,7 @@ from totemviz.corosync.effects import DaemonExited
 from totemviz.corosync.vote_table import NodeFlag
 from totemviz.narration.formatting import format_node
 from totemviz.narration.statements import nodes, quorum, ring, writes
+from totemviz.pmxcfs.corosync_conf import parse_config_version
 from totemviz.sim.interventions import FailSwitch, FlapLink
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.totem.effects import StateEntered, TokenReceived, TotemTimer
@@ -87,7 +88,16 @@ def has_sent_leave(sample: Sample, named: Nodes) -> bool:
 
 
 def has_old_conf(sample: Sample, named: Nodes) -> bool:
-    return all(find_last_event(sample, node, DaemonExited).body.old_conf for node in named)
+    """Check the reason for each exit, and that another node has the version that corosync received."""
+    for node in named:
+        body = find_last_event(sample, node, DaemonExited).body
+        if not body.old_conf:
+            return False
+        received, own = map(int, re.findall(r"\((\d+)\)", body.reason))
+        files = (peer.host.host_conf.content or b"" for peer in sample.actual.values() if peer is not node)
+        if not own < received <= max(map(parse_config_version, files)):
+            return False
+    return True
 
 
 # Quorum
@@ -387,7 +397,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "corosync isn't running on @(?:, and the cluster continues .*)?": each(has_only_corosync_stopped),
     "@ (?:is|are) starting up": each(lambda node: has_only_corosync_stopped(node) or node.is_about_to_boot),
     "@ sent a leave message that the other nodes haven't processed yet": has_sent_leave,
-    "corosync on @ exited, because the other nodes have a newer corosync.conf": has_old_conf,
+    "corosync on @ exited, because another node had a newer corosync.conf": has_old_conf,
     "corosync on @ exited, because it couldn't write to the disk": lambda sample, named: all(
         node.ring is None and "ring ID" in find_last_event(sample, node, DaemonExited).body.reason for node in named
     ),

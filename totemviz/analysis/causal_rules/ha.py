@@ -217,7 +217,7 @@ class HaRules(MembershipRules, WriteRules):
         if blocked < 0 and started > synced:  # The blocked member might have been fenced in the meantime.
             blocked = self._find_blocked_member(event.node, halfway)
         if blocked >= 0:
-            return Cause(blocked, "the other nodes wait for it, and can't renew their HA locks")
+            return Cause(blocked, "the other members wait for it, and can't renew their HA locks")
         gathers = self._event_ids.get((totem.StateEntered, ("gather", event.node)), [])
         first = bisect_left(gathers, event.time_ns - window_ns, key=lambda index: self.timeline[index].time_ns)
         if first == len(gathers) or gathers[first] > event.id:

@@ -267,7 +267,7 @@ class MembershipRules(NetworkRules):
         """Attribute a change of quorum to the latest change of the membership, the votes, or the expected votes."""
         membership = self._why_sync_completed(event, body)
         if not body.quorate and membership.event_id >= 0 and (cut := self._find_cut_at_startup(event, body)) >= 0:
-            return Cause(cut, "the node still can't reach the others")
+            return Cause(cut, "the node still can't reach enough nodes")
         voted = self._find_vote(event, body)
         changes = [Cause(voted, "with its vote")] if body.quorate else []
         # Votes can also change within a membership. Only changes since the previous report can be the cause.

@@ -205,7 +205,7 @@ class WriteRules(NetworkRules, ProcessRules):
     def _why_change_applied(self, event: Event, body: pmxcfs.ChangeApplied) -> Cause | None:
         """Attribute a forced unlock to the lock's expiry, and a change that shared a packet to its own write."""
         if body.operation == "unlock":
-            return Cause(self._find_previous(pmxcfs.LockExpired, body.path, event), "so it notifies all nodes")
+            return Cause(self._find_previous(pmxcfs.LockExpired, body.path, event), "so it notifies all members")
         delivery = self.timeline[event.cause].body if event.cause >= 0 else None
         if not isinstance(delivery, corosync.CpgDelivered):
             return None
