@@ -539,6 +539,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         check_order_of_cards,
     ),
     "both daemons are killed during an fsync": (make_busy_run(202076)._replace(duration_s=26), find_false_fields),
+    "pmxcfs starts on a node without quorum": (make_busy_run(202171)._replace(duration_s=18), check_card_words),
     "commands wait for a lock": (
         make_run(
             20,

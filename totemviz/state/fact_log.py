@@ -326,8 +326,8 @@ class FactLog:
             pending_ns, pending = self._pending[key]
             if pending.fact == fact and self._find_end_of_routine_ns(pending):
                 return False
-            if pending.fact.status is fact.status is Status.NO_QUORUM and not self._find_end_of_routine_ns(pending):
-                # The node is now cut off, but it already lacked quorum before this event.
+            if pending.fact.status is fact.status is Status.NO_QUORUM:
+                # The details have changed, but the node already lacked quorum before this event.
                 self._pending[key] = pending_ns, msgspec.structs.replace(pending, fact=fact)
                 return False
             if pending.fact.status is fact.status:  # The interruption continues, although it affects other nodes now.
