@@ -20,6 +20,16 @@ def test_pmxcfs_that_left_its_group_is_disconnected_until_it_rejoins(line_count:
     assert (fact.status is Status.DISCONNECTED) == is_out
 
 
+def test_pmxcfs_is_disconnected_before_quorum_returns() -> None:
+    history = read_history(
+        "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.10) was formed. Members joined: 2 3",
+        "00:00 pve1 pmxcfs[9]: [dcdb] notice: starting data syncronisation",
+        "00:01 pve1 pmxcfs[9]: [status] notice: node lost quorum",
+        "00:02 pve1 pmxcfs[9]: [dcdb] crit: leaving CPG group",
+    )
+    assert history.data.facts.get_fact(1, Component.PMXCFS).status is Status.DISCONNECTED
+
+
 @pytest.mark.parametrize(("second", "blamed"), [(11, {3}), (24, {1, 2})])
 def test_network_of_a_node_is_blamed_only_if_it_loses_its_peers_together(second: int, blamed: set[int]) -> None:
     history = read_history(

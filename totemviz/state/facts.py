@@ -324,8 +324,7 @@ def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
         return Fact(Status.LEFT_GROUP)
     if (wait := node.waits.get("pmxcfs")) is not None:
         return _describe_wait(state, "pmxcfs", wait)
-    is_logged = node.is_pmxcfs_disconnected and node.quorate is not False  # A lack of quorum has its own lane.
-    if is_logged or (state.is_simulated and node.dcdb_mode in UNJOINED_MODES):
+    if node.is_pmxcfs_disconnected or (state.is_simulated and node.dcdb_mode in UNJOINED_MODES):
         return Fact(Status.DISCONNECTED if node.has_joined_group else Status.CONNECTING)
     if state.is_simulated and node.dcdb_mode in ("START_SYNC", "UPDATE"):  # A log can omit the end of a resync.
         return Fact(Status.RESYNCING)
