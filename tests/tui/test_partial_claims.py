@@ -57,6 +57,11 @@ def test_renewal_that_succeeds_on_a_retry_has_a_card() -> None:
     assert {"A B C D no quorum > A C D HA lock lost", "A B C D no quorum > B HA lock renewal delayed"} <= set(arrows)
 
 
+def test_renewal_that_fails_after_a_clock_jump_has_no_card() -> None:
+    history = index_world(simulate(15, "skew_clock node=1 offset=3h at=12s", seed=6006).world)
+    assert "lock_delayed" not in {step.kind for step in history.steps}
+
+
 def test_node_that_starts_in_a_partition_can_reach_some_nodes() -> None:
     session = simulate(30, "partition nodes=3,4 at=0s", nodes=4, ha=False)
     assert "the node still can't reach enough nodes" in list_relations(session, "quorum_lost")

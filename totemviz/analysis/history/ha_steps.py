@@ -43,11 +43,16 @@ class HaSteps:
         }
 
     def _on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:
-        """Remember a failed renewal. If a retry succeeds, the LRM keeps its lock, so the step is only a delay."""
+        """Remember a failed renewal. If a retry succeeds, the LRM keeps its lock.
+
+        Such a delay gets a step only after a loss of quorum, where it explains why this node's lock wasn't lost too.
+        """
         if body.state == "lost":
             self._failed_renewals[event.node] = event
         elif (failure := self._failed_renewals.pop(event.node, None)) is not None and body.state == "held":
-            self._chain.add("lock_delayed", failure, [event.node])
+            causes = self._chain.find_causes(failure, can_add=False)
+            if any(cause.kind == "quorum_lost" for cause in causes):
+                self._chain.add("lock_delayed", failure, [event.node], causes=causes)
 
     def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
         """Add the loss or the return of a lock. A loss is added after the retries fail, with its original time."""
