@@ -71,8 +71,8 @@ def test_new_guest_is_listed_once_on_the_node_that_owns_it(kind: str, name: str)
     assert name not in read_cluster(session)
 
 
-def test_headline_says_how_a_write_becomes_safe_on_a_disk_that_ignores_fsync() -> None:
-    assert "durable there only when Linux flushes" in read_headline(simulate(7, "disk_fault node=2 fault=lies at=5s"))
+def test_headline_does_not_blame_a_disk_that_ignores_fsync_for_the_page_cache() -> None:
+    assert "is at risk on any disk" in read_headline(simulate(7, "disk_fault node=2 fault=lies at=5s"))
     assert list_mismatches(50, "disk_fault node=2 fault=lies", "write node=1") == []
 
 

@@ -440,6 +440,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "Changes become durable there only when Linux flushes the page cache": lambda sample, *_: any(
         "lies" in node.disk_faults for node in sample.actual.values()
     ),
+    "pmxcfs rarely calls fsync, so a recent change is at risk on any disk": lambda sample, *_: all(
+        node.host.processes.model.synchronous == "NORMAL" for node in sample.actual.values()
+    ),
     "Without the QDevice, @ will lose quorum if a node fails": each(
         lambda node: (
             not (
