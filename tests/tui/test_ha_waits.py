@@ -42,7 +42,7 @@ def test_the_minute_of_a_new_master_fits_in_the_headline() -> None:
         ),
         (
             ("power_loss node=3 at=10s", "pause node=1 process=pve-ha-crm duration=45s at=120s"),
-            "(HA had to wait for the master)",
+            "(HA had to wait for the master to resume)",
         ),
     ],
 )
@@ -52,6 +52,13 @@ def test_a_lock_that_expired_long_ago_is_not_what_ha_waited_for(faults: tuple[st
     assert re.search(r"HA lock had already expired \d\d s earlier", explanation)
     assert wait in explanation
     assert any("HA lock found already expired" in arrow for arrow in list_arrows(index_world(session.world)))
+
+
+def test_a_node_that_regains_its_own_lock_does_not_wait_for_a_master() -> None:
+    faults = "pause node=3 process=host duration=160s at=19s", "kill node=1 process=pve-ha-crm at=44s"
+    explanation = explain_last(simulate(260, *faults, "restart node=1 at=61s", seed=6139), "guest_started")
+    assert "C boots (its own LRM then needs the lock)" in explanation
+    assert "wait for a master" not in explanation
 
 
 def test_a_timely_expiry_is_what_ha_waited_for() -> None:
@@ -67,7 +74,7 @@ def test_a_reset_that_is_still_far_away_is_not_due() -> None:
 
 def test_a_small_card_says_what_a_changed_clock_does_to_the_watchdog() -> None:
     session = simulate(12, "skew_clock node=3 offset=-3h at=7s", nodes=4, seed=5806)
-    assert re.search(r"watchdog +can be late", read_small_cluster(session, 110, 28))
+    assert re.search(r"watchdog +might lag", read_small_cluster(session, 110, 28))
 
 
 def test_a_node_that_has_rejoined_is_not_missing_while_its_votes_are_counted() -> None:

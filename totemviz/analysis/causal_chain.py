@@ -241,8 +241,10 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState) 
             role = "HA first had to give the node a minute to return"
         case ev.HaStateChanged():
             role = "HA had to wait for a master"
+        case ev.NodeBooted():
+            role = "its own LRM then needs the lock"
         case ev.ProcessResumed():
-            role = "HA had to wait for the master"
+            role = "HA had to wait for the master to resume"
         case _:
             role = "another cause"
     return f"{describe_event(event, state, cursor.timeline)} ({role})"

@@ -192,7 +192,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     **dict.fromkeys(
         (
             *(ev.TimeoutsChanged, ev.ClockSet, ev.DiskLoadStarted, ev.DiskRepaired),
-            *(ev.NodeFenced, ev.BootStalled, ev.WatchdogWarned, ev.WatchdogExpired),
+            *(ev.NodeFenced, ev.NodeBooted, ev.BootStalled, ev.WatchdogWarned, ev.WatchdogExpired),
             *(ev.QdeviceVoted, corosync.ConfigReloaded),
         ),
         lambda event, body, _: (event.node,),

@@ -234,7 +234,8 @@ def find_false_preconditions(sample: Sample, chain: CausalChain) -> Iterator[str
     start = chain.last
     if not getattr(start.body, "twice", False):
         return
-    reasons = [event for event in chain.preconditions if not isinstance(event.body, ev.HaStateChanged)]
+    ends_of_waits = ev.HaStateChanged, ev.ProcessResumed, ev.NodeBooted  # These explain a late request for a lock.
+    reasons = [event for event in chain.preconditions if not isinstance(event.body, ends_of_waits)]
     if not reasons:
         yield f"nothing explains why the first instance of {start.body.guest} is running at {start.time_ns} ns"
     changes = sorted(sample.list_events(ev.GuestStarted, ev.GuestStopped), key=lambda event: event.id)

@@ -373,8 +373,18 @@ class HaRules(MembershipRules, WriteRules):
         return self._resolve_to_reset(next(timely, next(kills, -1)))
 
     def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
-        """Find the election of the HA master, if a simulated agent lock had expired long before a master noticed."""
-        if self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS and self._get_lock_owner(body):
+        """Find what delayed the request for a simulated agent lock that had expired long before.
+
+        That is the boot of the lock's node if that node made the request, or else the election of the HA master.
+        """
+        owner = self._get_lock_owner(body)
+        if not (self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS and owner):
+            return
+        request = self.timeline[event.cause].body
+        is_own_request = isinstance(request, corosync.CpgDelivered) and request.nodeid == owner
+        if is_own_request and (boot := self._find_latest(ev.NodeBooted, [owner], event, body.age_s * SECOND)) >= 0:
+            yield boot
+        else:
             elected = self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
             installed = self._find_previous(totem.MembershipInstalled, event.node, event)
             if elected >= 0 and self.timeline[elected].node in self.timeline[installed].body.members:
