@@ -51,7 +51,7 @@ def test_reboot_of_one_node_does_not_explain_the_failure_of_another(tmp_path: Pa
     history = History(inputs.timeline)
     history.update()
     lane = history.data.lanes[FactKey(3, Component.NETWORK)]
-    assert not any("working" in lane.get_state(seconds(time_s)).labels for time_s in range(60, 190, 2))
+    assert not any("links up" in lane.get_state(seconds(time_s)).labels for time_s in range(60, 190, 2))
 
 
 @pytest.mark.slow
@@ -113,7 +113,7 @@ def test_links_to_a_stopped_node_are_not_up(tmp_path: Path) -> None:
     history.update()
     lane = history.data.lanes[FactKey(4, Component.NETWORK)]
     assert lane.get_state(seconds(19)).labels[0] == "links up, except to pve2"
-    assert lane.current.labels == ("working",)
+    assert lane.current.labels == ("links up",)
 
 
 @pytest.mark.slow
@@ -280,7 +280,7 @@ def test_only_survivor_has_no_links_that_are_up(tmp_path: Path) -> None:
         EXPIRY.format("10:01:00", 2),
         "10:02:00+00:00 pve1 pve-ha-lrm[9]: starting service vm:100",
     )
-    assert "working" not in draw_lanes(inputs.timeline)
+    assert "links up" not in draw_lanes(inputs.timeline)
 
 
 def test_shared_row_is_healthy_only_where_all_of_its_lanes_are() -> None:

@@ -71,3 +71,9 @@ def test_blocked_pmxcfs_holds_up_only_the_members_of_its_partition() -> None:
     faults = "pause node=2 process=pmxcfs duration=200s at=5s", "partition nodes=5 at=8s"
     relations = list_relations(simulate(56, *faults, nodes=5), "watchdog_warned")
     assert "the other members wait for it, and can't renew their HA locks" in relations
+
+
+def test_separate_losses_of_quorum_have_separate_cards() -> None:
+    history = index_world(simulate(45, "loss target=3 percent=65 at=21s", nodes=6, seed=6113).world)
+    first = next(step for step in history.steps if step.kind == "quorum_lost")
+    assert 3 not in first.nodes

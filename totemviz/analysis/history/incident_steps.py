@@ -531,7 +531,7 @@ class StepChain:
         return None
 
     def _is_overtaken(self, event: ev.Event) -> bool:
-        """Return whether a step for a past event would follow a shared step that its node joined clearly later."""
+        """Return whether an event's node joined an earlier, shared step more than a second after the event."""
         earlier = (step for step in self.steps if 0 <= event.time_ns - step.time_ns <= step.spread_ns)
         return any(step.reports_ns.get(event.node, [0])[0] > event.time_ns + SECOND for step in earlier)
 
@@ -584,9 +584,9 @@ def _find_source_of_loss(step: IncidentStep) -> IncidentStep:
 def _must_precede(step: IncidentStep, kind: str, nodes: set[int]) -> bool:
     """Return whether a step must stay ahead of a later event of a kind on some nodes.
 
-    A repair precedes a recovery. A rejoin precedes the next removal, or else the nodes would seem to be away together.
+    A repair precedes a recovery, and a recovery precedes the next fault, or else two episodes would look like one.
     """
-    if step.kind == "rejoined" and kind == "removed":
+    if (step.kind, kind) in (("rejoined", "removed"), ("quorum_regained", "quorum_lost")):
         return True
     is_repair = step.kind in _REPAIRS or step.kind == "links_restored"
     return not nodes.isdisjoint(step.nodes) or (is_repair and not step.nodes and kind in _FAULTS_BY_RECOVERY)
