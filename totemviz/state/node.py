@@ -243,7 +243,7 @@ class NodeSnapshot(msgspec.Struct):
     logged_ring_id: totem.RingId | None = None
     """The last ring that the node's own log shows it installing."""
     unconfirmed_membership: totem.MembershipInstalled | None = None
-    """A logged membership that interrupted a synchronization. Until its own completes, other members might lack it."""
+    """A logged membership that interrupted a sync. Only its own sync proves that the other members installed it."""
     synced_ring_id: totem.RingId | None = None
     """In a recording, the last ring for which the node logged that its services had synchronized."""
     quorate: bool | None = None

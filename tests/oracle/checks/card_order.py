@@ -49,7 +49,7 @@ def list_setbacks(sample: Sample, verb: str) -> list[Report]:
 
 @sometimes(0.1)
 def check_last_recovery(sample: Sample) -> Iterator[str]:
-    """Check that a node's last card about quorum, membership, or power is no recovery that has since been undone."""
+    """Check that a node's last card about quorum, membership, or power doesn't show a recovery that was undone."""
     cards = list_cards(sample, sample.now_ns)
     for (index, card), verb in product(enumerate(cards), ("quorate", "rejoined", "boots?")):
         if not match_words(f"NODES {verb}", text := split_count(card)[0]):

@@ -461,7 +461,7 @@ def _describe_group_departures(history: LogHistory) -> str:
             steps.setdefault((format_time(entry), entry.node, format_time(end) if end else ""), []).append(name)
     sentences = [
         f"At {time}, pmxcfs on {format_nodes(history, [observer])} stopped listing {format_nodes(history, nodes)} "
-        f"among its members{f'. The absence ended at {end_time}' if end_time else ''}."
+        f"among its members{f'. They were together again at {end_time}' if end_time else ''}."
         for (time, observer, end_time), nodes in [*steps.items()][-_MAX_GROUP_DEPARTURES:]
     ]
     advice = "These lines don't show why. To find out, add the output of `journalctl -u corosync`."

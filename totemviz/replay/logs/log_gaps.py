@@ -74,7 +74,7 @@ def find_unlogged_departures(events: LogEvents, timeouts_ms: dict[str, int]) -> 
 
 
 def _iter_return_to_group(events: LogEvents, departure: GroupDeparture) -> Iterator[DraftEvent]:
-    """Repeat a node's quorum when its own pmxcfs lists the node that had dropped it, unless a line reports a change.
+    """If a dropped node rejoins the pmxcfs group and logs no change of quorum, infer that it is still quorate.
 
     pmxcfs logs only changes of quorum, and a node that has stalled can return without any.
     """

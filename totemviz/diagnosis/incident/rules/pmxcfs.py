@@ -67,7 +67,7 @@ def _has_exchanged_states(host: HostLog, ring: RingChange, following: RingChange
 
 
 def _has_master_run(history: LogHistory, ring: RingChange, end_ns: int) -> bool:
-    """Return whether an HA master completed a round in a membership. It first renews its lock, which needs messages."""
+    """Return whether an HA master completed a round in a membership, which proves that messages were delivered."""
     margin_ns = SAME_MOMENT_S * SECOND
     nearby = ((host, host.rings.find_within(ring.time_ns, SAME_MOMENT_S, SAME_MOMENT_S)) for host in history.hosts)
     members = (host for host, rings in nearby if any(other.ring_id == ring.ring_id for other in rings))

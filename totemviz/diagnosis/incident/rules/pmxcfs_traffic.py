@@ -161,7 +161,7 @@ def _iter_syncs(history: LogHistory) -> Iterator[_Sync]:
 
 
 def _find_group(history: LogHistory, lines: list[LogEntry]) -> frozenset[str]:
-    """Return the nodes whose pmxcfs was in the group at any of some lines, or an empty set if no log lists them."""
+    """Return the nodes in the pmxcfs group at the time of any of `lines`, or an empty set if no log lists them."""
     hosts = ((history.find_host(line.node), line) for line in lines)
     groups = (find_group_members(host, line, SETTLING_S) for host, line in hosts if host is not None)
     return history.resolve_names(str(node) for group in groups for node in group)
