@@ -31,7 +31,7 @@ LANE_WORDS = {
         "pmxcfs_down": {"not running", "stopped", "crashed"},
         "pmxcfs_left": {"left its CPG group"},
         "pmxcfs_blocked": {"blocked"},
-        "pmxcfs_read_only": {"", "running"},  # The quorum lane shows this.
+        "pmxcfs_read_only": {"", "running", "disconnected"},  # Without quorum, pmxcfs can also leave its group.
         "pmxcfs_reported": {"", "running"},  # A card shows this.
     },
 }

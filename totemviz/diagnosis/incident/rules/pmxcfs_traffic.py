@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_host_rule, register_rule
@@ -160,7 +160,7 @@ def _iter_syncs(history: LogHistory) -> Iterator[_Sync]:
             yield _Sync([*received, *elections, *sent], leader, outdated, updates or None, names, absent)
 
 
-def _find_group(history: LogHistory, lines: list[LogEntry]) -> frozenset[str]:
+def _find_group(history: LogHistory, lines: Sequence[LogEntry]) -> frozenset[str]:
     """Return the nodes in the pmxcfs group at the time of any of `lines`, or an empty set if no log lists them."""
     hosts = ((history.find_host(line.node), line) for line in lines)
     groups = (find_group_members(host, line, SETTLING_S) for host, line in hosts if host is not None)
