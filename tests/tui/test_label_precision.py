@@ -48,7 +48,7 @@ def test_a_lossy_link_that_is_down_has_one_label_until_it_is_up() -> None:
     loss = do.SetPacketLoss(at=at(3), nodes=(4,), percent=80)
     history = histories.simulate(40, loss, do.CutPower(at=at(30), node=4), cluster=ClusterSpec(nodes=4))
     lanes = [list_labels(history, node, Component.NETWORK) for node in (1, 2, 3)]
-    assert {label for lane in lanes for label in lane} == {"links up", "links up, except to D"}
+    assert {label for lane in lanes for label in lane} == {"working", "links up, except to D"}
     assert {lane[-1] for lane in lanes} == {"links up, except to D"}
 
 

@@ -152,7 +152,7 @@ def test_a_nic_that_is_down_again_does_not_work_again():
 def test_a_healthy_stretch_has_only_its_own_label():
     text = get_text(draw_timeline(show(lower_the_token_timeout()), 200, 54).canvas)
     assert {*re.findall(r"(?:network|quorum|membership) .*─ ([^─▏\n]+) ─*│$", text, re.MULTILINE)} == {
-        "links up",
+        "working",
         "quorate",
         "3/3",
     }

@@ -102,7 +102,9 @@ class History(IncrementalIndex):
             change = changes[self._change_count]
             self._change_count += 1
             is_total_unknown = data.source is TimelineSource.LOG or not data.has_node_list
-            state = describe_change(change, data.format_nodes, is_total_unknown=is_total_unknown)
+            state = describe_change(
+                change, data.format_nodes, is_total_unknown=is_total_unknown, is_recording=not data.is_simulation
+            )
             if change.overdue_ns is not None:
                 data.lanes[change.key].append(change.overdue_ns, LANE_TEMPLATES[Status.UPDATE_OVERDUE])
             data.lanes[change.key].append(change.time_ns, state)

@@ -66,17 +66,24 @@ def _format_fields(
 
 
 def describe_change(
-    change: FactChange, format_nodes: Callable[[Collection[int]], str], *, is_total_unknown: bool = False
+    change: FactChange,
+    format_nodes: Callable[[Collection[int]], str],
+    *,
+    is_total_unknown: bool = False,
+    is_recording: bool = False,
 ) -> LaneState:
     """Return the state that a lane shows for a new fact. `format_nodes` turns node IDs into text.
 
-    With `is_total_unknown`, the labels don't claim to know how many nodes the cluster has.
+    With `is_total_unknown`, the labels don't claim to know how many nodes the cluster has. With `is_recording`, they
+    don't claim that the network works.
     """
     fact, template = change.fact, LANE_TEMPLATES[change.fact.status]
     labels, described = template.labels, template.fact
     # A label without the link number would suggest that the whole network is down.
     if fact.status is Status.KNET_LINK_DOWN and fact.name:
         labels = tuple(label for label in labels if "name" in _list_fields(label))
+    elif fact.status is Status.LINKS_UP and is_recording:  # Links that are up can still lose packets.
+        labels = ("links up",)
     elif fact.status is Status.KNET_LINK_DOWN and not fact.nodes:  # Peers also lose their links to a dead node.
         labels = ("unreachable: the node or its link is down", "unreachable", "no reply")
     elif fact.status is Status.KNET_LINK_DOWN and is_total_unknown:  # "link down" would blame this node's own link.
