@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from itertools import count
+from time import monotonic
+from types import SimpleNamespace
+
 import pytest
 from syrupy.assertion import SnapshotAssertion
 from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
+from textual import timer
 
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
@@ -12,6 +17,7 @@ from tests.tui.test_lessons import open_lesson
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.screens import start
 from totemviz.tui.settings import Settings
 
 ALL_SIZES = pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
@@ -34,6 +40,15 @@ async def test_start(size: tuple[int, int], snapshot: SnapshotAssertion) -> None
         await user.wait_until(lambda: "pve1" in user.text)
         await user.settle()
         assert matches(user, snapshot, "menu"), user.text
+
+
+async def test_start_picture_appears_although_the_process_is_held_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    lags_s = count(step=0.003)  # Each reading of the clock takes longer than the pause between two slices of work.
+    monkeypatch.setattr(timer, "_time", SimpleNamespace(get_time=lambda: monotonic() + min(next(lags_s), 1)))
+    start._get_write_recorder.cache_clear()
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.wait_until(lambda: "pve1" in user.text)
+        assert "pve1" in user.text
 
 
 @ALL_SIZES

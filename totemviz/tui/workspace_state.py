@@ -21,6 +21,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.controllers.playback_clock import FRAME_BUDGET_S, FRAMES_PER_SECOND, PlaybackClock
+from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing.host_model_labels import list_model_labels
 from totemviz.tui.drawing.node_glyphs import replace_node_ids
 from totemviz.tui.screens import dialogs
@@ -196,7 +197,7 @@ class Workspace:
             if time.process_time() >= until_s:
                 self.session.seek_to_simulated_end()
                 self.show_notice(BOOTING_NOTICE)
-                self._screen.set_timer(BOOT_PAUSE_S, lambda: self._continue_boot(job))
+                call_after_delay(self._screen, BOOT_PAUSE_S, lambda: self._continue_boot(job))
                 return
         self._boot_job = None
         self.show_notice(self.describe_pause() or self._describe_demo_start())

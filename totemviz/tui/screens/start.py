@@ -20,6 +20,7 @@ from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
 from totemviz.tui.commands.key_actions import format_action
 from totemviz.tui.commands.table import Command, Keymap
+from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Palette
 from totemviz.tui.screens.dialogs import JobRunner, MenuItem, build_menu_options
@@ -152,7 +153,7 @@ class StartScreen(Screen[None]):
             self._draw_picture()
             self.set_interval(FRAME_INTERVAL_S, self._show_next_frame)
         else:
-            self.set_timer(0.002, lambda: self._prepare_picture(runner))
+            call_after_delay(self, 0.002, lambda: self._prepare_picture(runner))
 
     def _show_next_frame(self) -> None:
         if self.is_active:

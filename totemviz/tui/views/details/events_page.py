@@ -15,6 +15,7 @@ from totemviz.session.session import Session
 from totemviz.trace.events import Event, get_event_kind
 from totemviz.trace.incremental_index import MAX_EVENTS_PER_SYNC, IncrementalIndex
 from totemviz.trace.timeline import Timeline
+from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import CURSOR_BACKGROUND, Tone
@@ -145,7 +146,7 @@ class EventListPage(ScrollingPage):
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         canvas, timeline, index = Canvas(width, height), context.timeline, self.index
         if not (is_indexed := index.sync(timeline)):
-            self.set_timer(INDEXING_DELAY_S, self.request_redraw)
+            call_after_delay(self, INDEXING_DELAY_S, self.request_redraw)
         if context.position != self._position:
             self._position = context.position
             self.browsed_row = self.choose_initial_row(context)

@@ -27,6 +27,7 @@ from totemviz.state.watchdog import read_watchdog
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
+from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing import node_glyphs
 from totemviz.tui.drawing.context import RenderContext, choose_displayed_node
 from totemviz.tui.drawing.palette import Tone
@@ -68,7 +69,7 @@ class NodePage(TextPage):
         if context.hides_cause:
             return draw_status_commands(context, nodeid)
         if not self._fsyncs.sync(context.timeline):
-            self.set_timer(INDEXING_DELAY_S, self.request_redraw)
+            call_after_delay(self, INDEXING_DELAY_S, self.request_redraw)
         head: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
         if not context.state.is_from_logs:  # For logs, the ID can be a guess, and the votes are a default.
             head += [(f"{node.info.name}, " * bool(node.info.letter) + f"node ID {nodeid}", Tone.TEXT)]

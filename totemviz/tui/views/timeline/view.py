@@ -11,6 +11,7 @@ from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import StepRole
 from totemviz.narration.event_text import describe_event
+from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.timeline.scene import DisplayedRun, EventExplanation, TimedTextLine, TimelineScene
@@ -108,7 +109,7 @@ class TimelineView(CanvasWidget, Navigable):
         history = session.history
         is_complete = history.update(max(session.now_ns, context.now_ns), EVENTS_PER_FRAME)
         if not is_complete:
-            self.set_timer(INDEXING_DELAY_S, self._continue_indexing)
+            call_after_delay(self, INDEXING_DELAY_S, self._continue_indexing)
         note, note_ns, note_event_id = self.note or ("", 0, -1)
         own_run = DisplayedRun(history, note=note, note_ns=note_ns, note_event_id=note_event_id)
         runs = (own_run, *filter(None, [self.comparison]))
