@@ -373,29 +373,29 @@ class HaRules(MembershipRules, WriteRules):
         return self._resolve_to_reset(next(timely, next(kills, -1)))
 
     def _also_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Iterator[int]:
-        """Find what delayed the request for a simulated agent lock that had expired long before.
-
-        That is the boot of the lock's node if that node made the request, or else the election of the HA master.
-        """
-        owner = self._get_lock_owner(body)
-        if not (self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS and owner):
-            return
-        request = self.timeline[event.cause].body
-        is_own_request = isinstance(request, corosync.CpgDelivered) and request.nodeid == owner
-        if is_own_request and (boot := self._find_latest(ev.NodeBooted, [owner], event, body.age_s * SECOND)) >= 0:
-            yield boot
-        else:
+        """Find the election of the HA master, if a simulated agent lock had expired long before a master noticed."""
+        is_late = self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS
+        if is_late and self._get_lock_owner(body) and not self._is_requested_by_owner(event, body):
             elected = self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, body.age_s * SECOND)
             installed = self._find_previous(totem.MembershipInstalled, event.node, event)
             if elected >= 0 and self.timeline[elected].node in self.timeline[installed].body.members:
                 yield elected  # The master of another partition has no effect on this copy of the lock.
 
+    def _is_requested_by_owner(self, event: Event, body: pmxcfs.LockExpired) -> bool:
+        request = self.timeline[event.cause].body
+        return isinstance(request, corosync.CpgDelivered) and request.nodeid == self._get_lock_owner(body)
+
     def _find_end_of_wait(self, event: Event, body: pmxcfs.LockExpired) -> list[int]:
-        """If the master asked for an agent lock long after its expiry, list the end of its fence delay or stall."""
+        """If an agent lock was requested long after its expiry, list the event that the request had to wait for.
+
+        That is the boot of the lock's own node, or else the end of the master's fence delay or stall.
+        """
         is_late = self._is_simulated and body.age_s * SECOND > MAX_LOCK_EXPIRY_NS
         name = next((name for name, nodeid in self._node_ids.items() if nodeid == self._get_lock_owner(body)), "")
         if not (is_late and name) or self._find_latest(ev.ClockSet, self._votes, event, body.age_s * SECOND) >= 0:
             return []
+        if self._is_requested_by_owner(event, body):
+            return [self._find_latest(ev.NodeBooted, [self._node_ids[name]], event, body.age_s * SECOND)]
         master = self.timeline[self._find_previous(ev.HaStateChanged, _MASTER_KEY, event)].node
         resumed = self._find_latest(ev.ProcessResumed, [("stall", master)], event, ROUND_S * SECOND)
         return [max(resumed, self._find_latest(ev.HaStateChanged, [(name, "fence")], event, ROUND_S * SECOND))]
