@@ -11,7 +11,7 @@ def call_after_delay(owner: MessagePump, delay_s: float, callback: Callable[[], 
     """Call a function once, after at least `delay_s` seconds, unless the widget or screen `owner` is closed by then.
 
     Textual's `set_timer` skips the call if the process is held up for longer than the delay while the timer starts
-    (`timer.py: Timer._run`). A repeating timer makes the call at its next tick instead.
+    (`Timer._run`). A repeating timer makes the call at its next tick instead.
     """
 
     def call_once() -> None:
