@@ -540,6 +540,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     ),
     "both daemons are killed during an fsync": (make_busy_run(202076)._replace(duration_s=26), find_false_fields),
     "pmxcfs starts on a node without quorum": (make_busy_run(202171)._replace(duration_s=18), check_card_words),
+    "an HA command shares a packet": (make_random_run(203045)._replace(duration_s=128), check_causes),
     "commands wait for a lock": (
         make_run(
             20,

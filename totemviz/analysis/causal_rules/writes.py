@@ -206,18 +206,30 @@ class WriteRules(NetworkRules, ProcessRules):
         """Attribute a forced unlock to the lock's expiry, and a change that shared a packet to its own write."""
         if body.operation == "unlock":
             return Cause(self._find_previous(pmxcfs.LockExpired, body.path, event), "so it notifies all members")
-        delivery = self.timeline[event.cause].body if event.cause >= 0 else None
-        if not isinstance(delivery, corosync.CpgDelivered):
+        if not self._follows_shared_packet(event):
             return None
-        ordered = self._find_previous(totem.MessageOrdered, (delivery.nodeid, delivery.seq), event)
-        if ordered < 0 or len(self.timeline[ordered].body.numbers) < 2:
-            return None
-        # The chain of a packet follows its last message, which can belong to another client.
         if (queued := self._find_previous(pmxcfs.ChangeQueued, (body.nodeid, body.count), event)) < 0:
             return None
         call = self._find_previous(ev.SystemCallMade, (body.nodeid, self.timeline[queued].body.call_id), event)
         write = self.timeline[call].body.write if call >= 0 else None
         return Cause(self._find_previous(ev.WriteStarted, (body.nodeid, write), event))
+
+    def _why_fuse_reply(self, event: Event, body: pmxcfs.FuseReply) -> Cause | None:
+        """Attribute the reply to a change that shared a packet to the system call that requested the change."""
+        if not self._follows_shared_packet(event):
+            return None
+        return Cause(self._find_previous(ev.SystemCallMade, (event.node, body.call_id), event))
+
+    def _follows_shared_packet(self, event: Event) -> bool:
+        """Return whether an event results from the delivery of a packet that has several messages.
+
+        The chain of a packet follows its last message, which can belong to another client.
+        """
+        delivery = self.timeline[event.cause].body if event.cause >= 0 else None
+        if not isinstance(delivery, corosync.CpgDelivered):
+            return False
+        ordered = self._find_previous(totem.MessageOrdered, (delivery.nodeid, delivery.seq), event)
+        return ordered >= 0 and len(self.timeline[ordered].body.numbers) > 1
 
     def _why_change_committed(self, event: Event, body: pmxcfs.ChangeCommitted) -> Cause | None:
         """Attribute the adoption of another node's tree to the start of the synchronization."""
