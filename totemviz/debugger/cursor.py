@@ -138,6 +138,8 @@ class Cursor:
 
         The cursor doesn't move.
         """
+        if self.at_end and not backward:  # Creating the predicate can mean copying the state.
+            return None
         return self.find_event(self.make_step_predicate(step, backward=backward), backward=backward)
 
     def find_event(self, matches: Callable[[Event], bool], *, backward: bool = False) -> int | None:

@@ -74,7 +74,7 @@ class Workspace:
         exit_message: The text to print in the terminal after the app exits.
     """
 
-    class Changed(Message):
+    class Changed(Message, bubble=False):
         """A message to the screen that the workspace has changed and must be redrawn."""
 
     class Opened(Message):

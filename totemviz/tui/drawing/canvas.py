@@ -121,9 +121,13 @@ class Canvas:
         x, top, width, height = region
         start, stop = max(0, x), min(self.width, x + width)
         count = stop - start
-        for y in range(max(0, top), min(self.height, top + height)) if count > 0 else ():
-            self._characters[y][start:stop], self._foregrounds[y][start:stop] = [" "] * count, [Tone.TEXT] * count
-            self._backgrounds[y][start:stop], self._bold[y][start:stop] = [background] * count, [False] * count
+        if count <= 0:
+            return
+        columns, rows = slice(start, stop), slice(max(0, top), max(0, top + height))
+        blanks, colors, backgrounds, bold = [" "] * count, [Tone.TEXT] * count, [background] * count, [False] * count
+        for y in range(self.height)[rows]:
+            self._characters[y][columns], self._foregrounds[y][columns] = blanks, colors
+            self._backgrounds[y][columns], self._bold[y][columns] = backgrounds, bold
 
     def paste(self, picture: Canvas, x: int, y: int) -> None:
         """Copy another canvas and its hotspots to this one, with its top left corner at (`x`, `y`)."""

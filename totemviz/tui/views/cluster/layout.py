@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from enum import Enum, auto
+from enum import IntEnum, auto
 from typing import NamedTuple, TypeAlias
 
 from totemviz.tui.views.cluster.contents import CARD_ROWS, PANELS
@@ -26,7 +26,7 @@ _PANEL_GAP_PRIORITY = 7
 _MAX_TOP_MARGIN = 2
 
 
-class LayoutRow(Enum):
+class LayoutRow(IntEnum):
     """A line of the Cluster view that isn't one of the `CARD_ROWS` or `PANELS`, in top-down order.
 
     The members from `TITLE` to `PADDING` are inside the cards. The card rows follow `TITLE`, and the panels come last.

@@ -20,8 +20,8 @@ from totemviz.tui.views.cluster.scene import ClusterScene, Label, NodeScene, Rin
 RING_COLOR = Blend(Tone.PAGE, Tone.TOKEN, 0.6)
 MAX_TRAIL_LENGTH = 20
 
-_DASHED = {"─": "┄", "│": "┆"}
-_HEAVY = {"─": "━", "│": "┃"}
+_DASHED = str.maketrans("─│", "┄┆")
+_HEAVY = str.maketrans("─│", "━┃")
 _TERMS = {
     "token_fields": "seq",
     "token_requests": "rtr",
@@ -72,16 +72,21 @@ def draw_ring_line(canvas: Canvas, ring: RingScene, path: Sequence[PathCell], to
     """
     is_dashed = ring.status is RingStatus.FORMING or ring.is_stalled
     is_moving = ring.token is not None and ring.token.motion not in (TokenMotion.LOST, TokenMotion.UNREAD)
-    trail: set[int] = set()
+    trail: tuple[PathCell, ...] = ()
     if token_index is not None and is_moving and not is_dashed:
-        trail = {(token_index - distance) % len(path) for distance in range(min(MAX_TRAIL_LENGTH, len(path) // 5))}
+        trail = tuple(path[token_index - distance] for distance in range(min(MAX_TRAIL_LENGTH, len(path) // 5)))
     color = choose_ring_color(ring)
-    for (y, is_trail, _), run in groupby(
-        enumerate(path), key=lambda item: (item[1].y, item[0] in trail, item[1].character)
-    ):
-        cells = [cell for _, cell in run]
-        character = (_DASHED if is_dashed else _HEAVY if is_trail else {}).get(cells[0].character, cells[0].character)
-        canvas.put(min(cells[0].x, cells[-1].x), y, character * len(cells), Tone.TOKEN if is_trail else color)
+    for x, y, text in _join_cells(tuple(path)):
+        canvas.put(x, y, text.translate(_DASHED) if is_dashed else text, color)
+    for x, y, text in _join_cells(trail):
+        canvas.put(x, y, text.translate(_HEAVY), Tone.TOKEN)
+
+
+@lru_cache(maxsize=256)
+def _join_cells(cells: tuple[PathCell, ...]) -> list[tuple[int, int, str]]:
+    """Return the (column, row, text) of each horizontal stretch of a path, which is faster to draw than its cells."""
+    stretches = (sorted(stretch) for _, stretch in groupby(cells, key=lambda cell: cell.y))
+    return [(stretch[0].x, stretch[0].y, "".join(cell.character for cell in stretch)) for stretch in stretches]
 
 
 def draw_stage_markers(
