@@ -46,7 +46,7 @@ from totemviz.state.watchdog import FenceCause
 from totemviz.tui.views import cluster
 from totemviz.tui.views.cluster import scene_renderer
 from totemviz.tui.views.cluster.host_labels import HostLabels
-from totemviz.tui.views.timeline import plots
+from totemviz.tui.views.timeline import card_layout, plots
 from totemviz.tui.views.timeline.lane_painter import LanePainter
 from totemviz.units import SECOND
 
@@ -195,6 +195,12 @@ MUTATIONS = {
         make_run(28, (5, "Run any", 3, "action=flap_link interval=15s downtime=9s")),
         card_order.check_last_recovery,
         "the last card of node 3 is “node C quorate”",
+    ),
+    "an arrow leaves a fold that joins two chains": (
+        lambda patch: patch.setattr(card_layout, "_has_other_chain", lambda *_: False),
+        make_run(85, (9, "Run any", 2, "action=kill process=pmxcfs"), (21, "Cut the power to {node}", 5), nodes=6),
+        card_order.check_arrows_of_folds,
+        "suggests a false cause",
     ),
     "the token plot exaggerates a wait": (
         lambda patch: change_result(patch, LongestWaitSeries, "get_peak", lambda wait_ns: 2 * wait_ns),

@@ -1,4 +1,4 @@
-"""Checks that the cards of the Timeline are in the order in which each node experienced them."""
+"""Checks that the cards of the Timeline are in the order in which each node experienced them, folded or not."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from tests.oracle.checks.card_words import (
     split_count,
 )
 from tests.oracle.sample import Sample, sometimes
+from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.units import SECOND
 
 
@@ -60,3 +61,15 @@ def check_last_recovery(sample: Sample) -> Iterator[str]:
             for fault in list_setbacks(sample, verb):
                 if nodeid in fault.owners and recovered_ns < fault.time_ns:
                     yield f"the last card of node {nodeid} is “{text}”, which was undone at {fault.time_ns} ns"
+
+
+@sometimes(0.03)
+def check_arrows_of_folds(sample: Sample) -> Iterator[str]:
+    """Check that each drawn arrow starts at a cause, and that a fold at its start has no step of a separate chain."""
+    for width in (80, 120):
+        for card in list_cards(sample, sample.now_ns, width):
+            ancestors = set(trace_ancestors(card.step))
+            for cause in (*card.causes, *card.named_causes):
+                steps = [part.step for part in cause.folded or [cause]]
+                if ancestors.isdisjoint(steps) or any(ancestors.isdisjoint(trace_ancestors(step)) for step in steps):
+                    yield f"at {width} columns, the arrow from {cause.badge} to {card.badge} suggests a false cause"

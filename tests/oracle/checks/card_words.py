@@ -610,11 +610,11 @@ def has_fields(body: ev.Intervened, expected: dict[str, Any]) -> bool:
     return all(str(fields.get(name)).removesuffix(".0") == str(value) for name, value in expected.items())
 
 
-def list_cards(sample: Sample, cursor_ns: int) -> list[StepCard]:
-    """Return the cards of the Timeline view with the cursor at `cursor_ns`, on a screen that has room for all."""
+def list_cards(sample: Sample, cursor_ns: int, width: int = 4000) -> list[StepCard]:
+    """Return the cards of the Timeline view with the cursor at `cursor_ns`. The default width has room for all."""
     scene = TimelineScene((DisplayedRun(sample.history),), cursor_ns)
     (panel,) = divide_into_panels(scene)
-    surface = RunCanvas(Canvas(4000, 0), scene, panel.run, fit_axis_to_incident(scene, 80), 0)
+    surface = RunCanvas(Canvas(width, 0), scene, panel.run, fit_axis_to_incident(scene, 80), 0)
     return arrange_cards(surface, panel, 3, has_arrow_row=True) if panel.card_steps else []
 
 

@@ -130,8 +130,17 @@ def test_arrows_lead_through_a_fold_only_from_a_cause_to_its_effect():
     wide = get_text(draw_timeline(show(history), 120, 34).canvas)
     assert re.search(r"works again .* expires +fenced", wide)  # With room for it, a card says why the repair failed.
     text = get_text(draw_timeline(show(history), 100, 34).canvas)
-    assert re.search(r"works again +▸ fenced", text)  # The repair came too late, but it didn't cause the reset.
+    assert re.search(r"works again +fenced", text)  # The repair came too late, but it didn't cause the reset.
     assert re.search(r"fenced +▸ +▸ +fenced", text)  # The last node is fenced because the others were.
+
+
+@pytest.mark.slow
+def test_no_arrow_leaves_a_fold_that_joins_two_chains():
+    faults = do.KillProcess(at=seconds(9), node=2, process="pmxcfs"), do.CutPower(at=seconds(21), node=5)
+    history = simulate(95, *faults, cluster=ClusterSpec(nodes=6), ha=HA, seed=91)
+    text = get_text(draw_timeline(show(history), 80, 19).canvas)
+    assert re.search(r"loses power +fenced", text)
+    assert re.search(r"╭─{20,}▼", text)  # The arrow comes from the killed pmxcfs instead.
 
 
 @pytest.mark.slow

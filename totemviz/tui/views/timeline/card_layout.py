@@ -415,43 +415,63 @@ def _link_cards(
     arrows: list[tuple[int, int]] = []
     for index, card in enumerate(row):
         card.causes, card.named_causes, causes = [], [], panel.causes.get(card.step, [])
+        is_detached = index > 0 and _has_other_chain(row[index - 1], card, panel)
+        if is_detached:
+            causes = _bypass_fold(row, index, panel)
         for cause in causes:
             start = positions.get(cause, -1)
             is_alone = start >= 0 and len(row[start].folded) <= 1
             has_room = has_arrow_row and all(other == start or end <= start for other, end in arrows)
-            if start >= 0 and start == index - 1:
-                if _explains_all(cause, card, panel) and not _hides_break(row[index : index + 2], cause, panel):
+            if start >= 0 and start == index - 1 and not is_detached:
+                if _explains_all({cause}, card, panel):
                     card.causes.append(row[start])
             elif is_alone and has_room and len(card.folded) <= 1:
                 arrows.append((start, index))
                 card.causes.append(row[start])
             elif not card.folded:
                 card.named_causes.append(originals[cause])
-        if card.named_causes:  # The names take the place of the short arrow.
+        if card.named_causes and not is_detached:  # The names take the place of the short arrow.
             card.named_causes += [originals[cause] for cause in causes if positions.get(cause, -2) == index - 1]
 
 
-def _explains_all(cause: IncidentStep, card: StepCard, panel: Panel) -> bool:
-    """Return whether each step that a folded card stands for follows from `cause`, directly or through the others."""
-    explained = {cause}
+def _explains_all(causes: set[IncidentStep], card: StepCard, panel: Panel) -> bool:
+    """Return whether each step of a folded card is in `causes`, or follows from one directly or through the others."""
+    explained = set(causes)
     for part in card.folded:
-        if explained.isdisjoint(panel.causes.get(part.step, ())):
+        if explained.isdisjoint((part.step, *panel.causes.get(part.step, ()))):
             return False
         explained.add(part.step)
     return True
 
 
-def _hides_break(cards: list[StepCard], cause: IncidentStep, panel: Panel) -> bool:
-    """Return whether arrows through a fold, `cards[0]`, would wrongly connect `cause` with the card after the fold."""
-    if len(cards) < 2 or len(cards[0].folded) <= 1:
-        return False
-    ancestors = {part.step for part in cards[0].folded}.intersection(panel.causes.get(cards[1].step, ()))
-    if not ancestors:
-        return False  # No arrow leaves the fold.
-    for part in reversed(cards[0].folded):
-        if part.step in ancestors:
-            ancestors.update(panel.causes.get(part.step, ()))
-    return cause not in ancestors
+def _collect_ancestors(step: IncidentStep, panel: Panel) -> set[IncidentStep]:
+    """Return the direct and indirect causes of a step in a panel."""
+    ancestors: set[IncidentStep] = set()
+    pending = {step}
+    while pending := {cause for each in pending for cause in panel.causes.get(each, ())} - ancestors:
+        ancestors |= pending
+    return ancestors
+
+
+def _has_other_chain(fold: StepCard, effect: StepCard, panel: Panel) -> bool:
+    """Return whether a fold also has steps of a chain that doesn't lead to `effect`, so no arrow may connect them."""
+    return len(fold.folded) > 1 and not _explains_all(_collect_ancestors(effect.step, panel), fold, panel)
+
+
+def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
+    """Return the causes of a card, with each one in the fold before it replaced by its latest open cause, if any.
+
+    Unless the card is a problem, the causes in the fold are left out, because naming them can cost an open card.
+    """
+    folded, opened = {part.step for part in row[index - 1].folded}, [card.step for card in row if not card.folded]
+    effect, causes = row[index].step, []
+    for cause in panel.causes.get(effect, ()):
+        if cause not in folded:
+            causes.append(cause)
+        elif effect.is_problem:
+            ancestors = _collect_ancestors(cause, panel)
+            causes.append(next((step for step in reversed(opened) if step in ancestors), cause))
+    return list(dict.fromkeys(causes))
 
 
 def _place_cards(surface: RunCanvas, cards: list[StepCard], gaps: list[int]) -> None:
