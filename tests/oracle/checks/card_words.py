@@ -443,6 +443,9 @@ REPORTS: dict[str, Reporter] = {
         ev.HostLinkChanged, lambda body, words: body.change == "up" and body.link == int(words["link"])
     ),
     "knet on NODES marks a link down": reported(ev.HostLinkChanged, lambda body, _: body.change == "down"),
+    r"(?P<setting>\S+) too low for knet": reported(
+        ev.HostLinkChanged, lambda body, words: body.low_setting == words["setting"]
+    ),
     "packets lost": reported(ev.DatagramDropped, lambda body, _: body.reason == ev.RANDOM_LOSS_REASON),
     "token lost": list_lost_tokens,
     "token lost for OTHERS": require_whole_ring(list_lost_tokens),

@@ -155,6 +155,13 @@ def is_frozen(line: Line) -> bool:
     return any(event.time_ns + event.body.arguments["duration"] >= line.event.time_ns for event in freezes)
 
 
+def times_out_between_pings(line: Line, setting: str) -> bool:
+    """Return whether the token timeout at the time gives a ping timeout below knet's 200 ms timer."""
+    changes = line.sample.list_events(ev.RunStarted, ev.TimeoutsChanged)
+    own = (event for event in changes if event.id < line.event.id and event.node in (ev.WORLD, line.event.node))
+    return setting == "totem.token" and max(own, key=lambda event: event.id).body.timeouts_ms["token"] // 2 < 200
+
+
 def is_corosync_blocked(line: Line) -> bool:
     events = line.list_own(ev.ProcessBlocked, ev.ProcessResumed)
     return isinstance([event.body for event in events if "corosync" in event.body.processes][-1], ev.ProcessBlocked)
@@ -183,6 +190,7 @@ REASONS: dict[str, Callable[..., bool]] = {
     "because pmxcfs isn't running": is_pmxcfs_gone,
     r"because (?:the host|\w+) went down": has_host_gone_down,
     "because the whole node is frozen": is_frozen,
+    r"because (\S+) is so low that knet times out between two pings": times_out_between_pings,
     "because corosync is blocked": is_corosync_blocked,
     "because its system disk doesn't respond": lambda line: bool(line.list_own(ev.DiskFaulted, ev.DiskChanged)),
     "so two copies now use the same disk": lambda line: any(
@@ -211,6 +219,8 @@ def can_lead_to(sample: Sample, cause: Event, effect: Event) -> bool:
     match cause.body, effect.body:
         case ev.Intervened(), ev.LinkChanged(cut=True):
             return action in _CUTS or (action == "loss" and effect.body.loss_percent > 0)
+        case ev.Intervened(), ev.HostLinkChanged(low_setting=setting) if setting:
+            return action in ("set_timeout", "edit_conf", "reload_conf")
         case ev.Intervened(), ev.HostLinkChanged(change="down"):
             return action in (*_CUTS, "delay", "pause") or bool(action == "loss" and cause.body.arguments["percent"])
         case ev.LinkChanged(), ev.DatagramDropped():

@@ -14,6 +14,7 @@ from tests.sim.runs import find_events, seconds
 from tests.tui.cluster.test_pictures import TextSnapshot
 from tests.tui.timeline.situations import HA, SITUATIONS, get_scene, read_files, show
 from tests.tui.timeline.test_pictures import get_text, get_tints
+from totemviz.analysis.causal_chain import explain_event
 from totemviz.analysis.history import History
 from totemviz.session.disk_comparison import DiskTrial
 from totemviz.sim import interventions as do
@@ -122,6 +123,16 @@ def test_a_cycle_of_removals_and_rejoins_has_one_card_for_each_kind():
     assert len(kinds) == len(set(kinds))
     assert "totem.token set to 100 > token lost" in list_arrows(history)
     assert "rejoined (repeated)" in get_text(draw_timeline(show(history), 120, 34).canvas)
+
+
+def test_a_token_timeout_that_is_too_low_from_the_start_has_a_card_and_its_cycles_are_merged():
+    history = simulate(48, cluster=ClusterSpec(totem={"token": 100}), seed=1)
+    cards = [history.describe(step) for step in history.steps]
+    assert len(cards) == len(set(cards))
+    assert {step.root for step in history.steps if step.is_problem} == {history.steps[0]}
+    assert "too low for knet" in get_text(draw_timeline(show(history), 80, 19).canvas)
+    lines = explain_event(history.timeline, history.steps[1].event_id)
+    assert "is down because totem.token is so low that knet times out between two pings" in lines[-2]
 
 
 @pytest.mark.slow

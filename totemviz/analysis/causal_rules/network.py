@@ -89,7 +89,7 @@ class NetworkRules(CausalIndex):
 
     def _why_host_link_changed(self, event: Event, body: ev.HostLinkChanged) -> Cause | None:
         """Attribute a simulated knet link that goes down to lost pings, and one that comes up to a fault's end."""
-        if body.change not in ("up", "down") or event.cause < 0 or event.inferred:
+        if body.change not in ("up", "down") or event.cause < 0 or event.inferred or body.low_setting:
             return None
         if body.change == "down":
             # The recorded cause is the latest change on either host, even if it was harmless or came after the fault.
@@ -106,6 +106,8 @@ class NetworkRules(CausalIndex):
             return Cause(fault, "pings are lost") if is_harmless or was_dead else None
         down = self._find_previous(ev.HostLinkChanged, (event.node, body.host, "down"), event)
         ended = self._find_end_of_fault(event, event.node, body.host)
+        if down > max(ended, event.cause) and self.timeline[down].body.low_setting:
+            return Cause(down)
         return Cause(ended, "knet's pings get through again") if ended > max(down, event.cause) else None
 
     def _find_last_repair(self, pair: tuple[int, int], before: Event) -> int:

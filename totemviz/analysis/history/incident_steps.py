@@ -524,11 +524,21 @@ class StepChain:
                 causes = self.find_causes(event)
                 is_restated = any(cause.kind == "drop_token" for cause in causes)
                 return causes[0] if is_restated else self.add("token_lost", event, causes=causes)
+            case ev.HostLinkChanged(low_setting=setting) if setting:
+                return self._find_low_setting(event, setting)
             case ev.HostLinkChanged(change="down") if not event.inferred:
                 causes = [(one.kind == "resumed" and one.ends) or one for one in self.find_causes(event)]
                 if any(cause.kind in _INDIRECT_LINK_FAULTS for cause in causes) and not self._is_overtaken(event):
                     return self.add("link_down", event, [event.node], causes=causes)
         return None
+
+    def _find_low_setting(self, event: ev.Event, setting: str) -> IncidentStep:
+        """Return the step that made a working link time out. A value that is set from the start gets its own step."""
+        if causes := self.find_causes(event):
+            return causes[0]
+        step = self.by_event[event.id] = self._latest.get("low_setting") or self.add("low_setting", event, causes=[])
+        step.process = setting
+        return step
 
     def _is_overtaken(self, event: ev.Event) -> bool:
         """Return whether an event's node joined an earlier, shared step more than a second after the event."""

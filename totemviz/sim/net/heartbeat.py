@@ -38,11 +38,13 @@ class PingTimers(NamedTuple):
         interval_ns: The time between two pings, rounded up to a multiple of `TIMER_RESOLUTION_NS`.
         timeout_ns: The time without a pong after which the link goes down.
         pong_count: The number of pongs that must precede the pong that brings the link up.
+        low_setting: The key that makes the timeout shorter than the interval, or "" if the timeout is long enough.
     """
 
     interval_ns: int
     timeout_ns: int
     pong_count: int
+    low_setting: str = ""
 
 
 def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
@@ -55,7 +57,9 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
     timeout_ms = section.get_int("knet_ping_timeout") or conf.totem.token_ms // pong_count
     interval_ms = section.get_int("knet_ping_interval") or conf.totem.token_ms // (2 * pong_count)
     ticks = max(1, -(-interval_ms * MS // TIMER_RESOLUTION_NS))
-    return PingTimers(ticks * TIMER_RESOLUTION_NS, timeout_ms * MS, pong_count)
+    interval_ns, timeout_ns = ticks * TIMER_RESOLUTION_NS, timeout_ms * MS
+    setting = "knet_ping_timeout" if section.get_int("knet_ping_timeout") else "totem.token"
+    return PingTimers(interval_ns, timeout_ns, pong_count, setting if timeout_ns < interval_ns else "")
 
 
 class CorosyncStatus(Enum):
@@ -133,6 +137,7 @@ class LinkHeartbeat:
 
     Attributes:
         is_up: Whether knet considers the link to be connected.
+        low_setting: The `PingTimers.low_setting` if the link last went down although it was working, or else "".
     """
 
     def __init__(
@@ -146,7 +151,7 @@ class LinkHeartbeat:
         is_up: bool,
     ) -> None:
         self._scheduler, self.route, self._timers, self._on_change = scheduler, route, timers, on_change
-        self.is_up = is_up
+        self.is_up, self.low_setting = is_up, ""
         self._next_ping_ns = first_ping_ns
         self._last_pong_ns: int | None = None
         self._pongs = 0
@@ -228,12 +233,20 @@ class LinkHeartbeat:
         backoff = max(1, MAX_BACKOFF - (now_ns - self._backoff_since_ns) // SECOND)
         timeout_ns = backoff * self._timers.timeout_ns + self._latency_allowance_ns
         if self._was_rejected or (self._last_pong_ns is not None and now_ns - self._last_pong_ns >= timeout_ns):
+            self.low_setting = self._timers.low_setting if self._is_working() else ""
             self._last_pong_ns, self._pongs, self._was_rejected, self._backoff_since_ns = None, 0, False, now_ns
             self._set_up(is_up=False)
         if not self.is_up and self._is_steady():
             self._next_check_ns = None
         else:
             self._schedule_check(now_ns + TIMER_RESOLUTION_NS)
+
+    def _is_working(self) -> bool:
+        """Return whether the peer is reachable, and its last pong is at most one ping interval old."""
+        if self._was_rejected or self._last_pong_ns is None or self.route.is_cut:
+            return False
+        is_recent = self._scheduler.now_ns - self._last_pong_ns <= self._timers.interval_ns
+        return is_recent and self.route.get_peer_status() is CorosyncStatus.RUNNING
 
     def _transmit(self, link: Link, on_arrival: Callable[[int], None], sent_ns: int) -> None:
         """Send a ping or pong over one direction of the route. `sent_ns` is the time stamp in the packet."""

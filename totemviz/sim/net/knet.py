@@ -30,6 +30,9 @@ from totemviz.sim.scheduler import Scheduler
 from totemviz.totem.effects import Log, LogLevel
 from totemviz.trace.events import UNKNOWN, Body, EventId, HostLinkChanged
 
+_RUN_STARTED: EventId = 0
+"""The first event of a run, which stands for the initial configuration."""
+
 
 class KnetEnvironment(Protocol):
     """The parts of the simulated world that knet's link monitoring uses. `World` implements this protocol.
@@ -72,6 +75,8 @@ class KnetLinkMonitor:
         """The heartbeats of each running corosync, by node ID, host ID, and link number."""
         self._failed_switches: dict[int, tuple[int, int]] = {}
         """The link number and the node ID (0 for all ports) of each failed switch, by the ID of the failure event."""
+        self._low_setting_causes: dict[int, EventId] = {}
+        """The event since which a node's ping timeout has been shorter than its ping interval, by node ID."""
 
     def start_node(self, node: int, cause: EventId, *, links_up: bool) -> None:
         """Create the knet links of the corosync that has just started on the node with the ID `node`.
@@ -79,6 +84,7 @@ class KnetLinkMonitor:
         With `links_up`, the links are up immediately. Otherwise, they come up after the first pongs.
         """
         timers = self._compute_timers(node)
+        self._note_low_setting(node, timers, _RUN_STARTED if links_up else cause)
         delay_ns = TIMER_RESOLUTION_NS
         if links_up:
             delay_ns = self._world.make_rng(f"knet/{node}").randrange(timers[self._links[0]].interval_ns)
@@ -105,6 +111,7 @@ class KnetLinkMonitor:
                         heartbeat.stop()
                 continue
             timers = self._compute_timers(node)
+            self._note_low_setting(node, timers, cause)
             for heartbeats in hosts.values():
                 for link, heartbeat in heartbeats.items():
                     heartbeat.update(timers[link], cause)
@@ -166,6 +173,13 @@ class KnetLinkMonitor:
         conf = self._world.conf if daemon is None else daemon.conf
         return {link: compute_ping_timers(conf, link) for link in self._links}
 
+    def _note_low_setting(self, node: int, timers: dict[int, PingTimers], cause: EventId) -> None:
+        """Remember the event that made a node's ping timeout too short. A node that gets it later shares that event."""
+        if any(each.low_setting for each in timers.values()):
+            self._low_setting_causes.setdefault(node, min(self._low_setting_causes.values(), default=cause))
+        else:
+            self._low_setting_causes.pop(node, None)
+
     def _get_status(self, node: int) -> CorosyncStatus:
         processes = self._world.clients.hosts[node]
         if processes.daemon is None:
@@ -182,7 +196,8 @@ class KnetLinkMonitor:
                 f"link: Resetting MTU for link {link} because host {host} joined",
             ]
         else:
-            event = record(node, cause, HostLinkChanged(host, link, "down", UNKNOWN))
+            cause = self._low_setting_causes.get(node, cause) if heartbeat.low_setting else cause
+            event = record(node, cause, HostLinkChanged(host, link, "down", UNKNOWN, heartbeat.low_setting))
             lines = [f"link: host: {host} link: {link} is down"]
         for line in lines:
             record(node, event, Log(LogLevel.INFO, "KNET", line))
