@@ -14,7 +14,7 @@ from tests.oracle.checks.cards import (
 )
 from tests.oracle.checks.cluster_screen import check_drawn_cluster
 from tests.oracle.checks.commands import check_writes_are_system_calls
-from tests.oracle.checks.data import check_guarantees_are_true
+from tests.oracle.checks.data import check_guarantees_are_true, check_order_log
 from tests.oracle.checks.details import find_false_fields
 from tests.oracle.checks.explanations import check_lines
 from tests.oracle.checks.forecasts import check_forecasts_come_true
@@ -541,6 +541,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "both daemons are killed during an fsync": (make_busy_run(202076)._replace(duration_s=26), find_false_fields),
     "pmxcfs starts on a node without quorum": (make_busy_run(202171)._replace(duration_s=18), check_card_words),
     "an HA command shares a packet": (make_random_run(203045)._replace(duration_s=128), check_causes),
+    "a message is dropped from a socket": (make_random_run(204042)._replace(duration_s=14), check_order_log),
     "commands wait for a lock": (
         make_run(
             20,

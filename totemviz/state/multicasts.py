@@ -383,10 +383,10 @@ class MulticastTracker:
         """Record that a message was lost on its way to the node with the ID `target`.
 
         `send_event_id` is the ID of the event that sent the message. Nothing changes unless the message was in flight
-        to that node.
+        to that node, or was waiting in its socket.
         """
         message = self._by_event.get(send_event_id)
-        if message is not None and target in message.in_flight:
+        if message is not None and self.simulated and target in message.recipients - message.received:
             message.in_flight -= {target}
             message.lost |= {target}
             message.missed_by |= {target}
