@@ -80,7 +80,7 @@ def test_event_that_follows_seconds_later_has_its_own_time() -> None:
 
 def test_short_membership_change_has_a_short_label() -> None:
     inputs = capture(3, 2, "power_loss node=2 at=4s", "restart node=2 at=11s", "shutdown node=3 at=40s", after_s=2)
-    assert "◂ earlier: forming ─" in draw_lanes(inputs.timeline)
+    assert "◂ forming, then " in draw_lanes(inputs.timeline)
 
 
 def test_minority_with_unknown_quorum_is_pointed_out() -> None:

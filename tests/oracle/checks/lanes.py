@@ -294,13 +294,18 @@ def find_misleading_labels(picture: scene_renderer.RenderedTimeline, y: int) -> 
         alternatives = [labels for labels in list_label_patterns() if any(one.fullmatch(longest) for one in labels)]
         return text == longest or any(one.fullmatch(text) for labels in alternatives for one in labels)
 
-    for match in re.finditer(r"◂ (?:(earlier|was): )?(?:≈ )?([^\s│]+(?: [^\s│]+)*)", row):
+    for match in re.finditer(r"◂ (?:(was): )?(?:≈ )?([^\s│]+(?: [^\s│]+)*)", row):
         bars = [spot for spot in stretches if 0 <= match.start() - spot.region.right <= 3]
         is_after_end = stretches[-1] in bars
-        text, is_open, _ = match[2].partition(", then ")
-        if is_open and any(spot.region.x == bar.region.right for bar in bars[-1:] for spot in stretches):
-            yield f"“{match[0]}” is followed by a known state in “{row}”"
-        if not ((match[1] or is_after_end or is_open) and any(describes(text, bar) for bar in bars)):
+        text, _, ending = match[2].partition(", then ")
+        bars = [bar for bar in bars if describes(text, bar)]
+        following = [spot for bar in bars[-1:] for spot in stretches if spot.region.x == bar.region.right]
+        if ending in ("unknown", "?"):
+            if following:
+                yield f"“{match[0]}” is followed by a known state in “{row}”"
+        elif ending and not any(describes(ending.removeprefix("≈ "), spot) for spot in following):
+            yield f"“{match[0]}” doesn't describe the next stretch in “{row}”"
+        if not ((match[1] or is_after_end or ending) and bars):
             yield f"“{match[0]}” doesn't describe the previous stretch as over in “{row}”"
     for match in re.finditer(r"\b(?:now|latest): (?:≈ )?([^\s│▸]+(?: [^\s│▸]+)*)", row):
         if not describes(match[1], stretches[-1]):

@@ -363,7 +363,7 @@ def test_a_narrow_picture_shows_the_fencing_and_puts_no_other_label_on_its_gray_
 def test_a_label_does_not_cover_a_state_that_has_its_own_label():
     text = get_text(draw_timeline(show(run_demo(6, 60), can_grow=True), 80, 19).canvas)
     assert "connecting" in text
-    assert not re.search(r"◂ \w+: stopped", text)
+    assert not re.search(r"◂ (was: )?stopped", text)
 
 
 def test_a_shared_row_shows_a_countdown_only_while_every_node_counts_down():

@@ -216,14 +216,14 @@ def test_a_problem_that_began_and_ended_in_the_last_column_is_not_labeled_as_the
     for width in (80, 100, 120):
         rows = get_text(draw_timeline(show(history, can_grow=True), width, 35).canvas).splitlines()
         (row,) = (row for row in rows if " network " in row)
-        labels = re.findall("[a-z]+(?: [a-z]+)*", re.sub(r"◂ (earlier|was): \w+", "", row))
+        labels = re.findall("[a-z]+(?: [a-z]+)*", re.sub(r"◂ (was: \w+|[\w ]+, then)", "", row))
         assert labels[-1] in ("network", *state.labels), row
 
 
 @pytest.mark.slow
 def test_a_bar_that_is_too_short_for_its_label_is_labeled_from_the_right():
     history = simulate(90, do.PauseProcess(at=START, node=2, duration=seconds(3)), do.CutPower(at=seconds(80), node=3))
-    assert re.search(r"membership .*◂ (earlier|was): forming.* ─+ all 3 nodes", draw(history))
+    assert re.search(r"membership .*◂ forming.*, then all 3 nodes", draw(history))
     assert Status.KNET_LINK_DOWN not in [change.fact.status for change in history.data.facts.changes], "B was paused"
 
 
@@ -252,7 +252,7 @@ def test_the_lane_of_a_component_says_that_it_is_the_node_that_is_off():
 def test_the_label_of_a_short_bar_leaves_room_for_that_of_an_earlier_healthy_period():
     history = simulate(40, do.PauseProcess(at=START, node=2, duration=seconds(3)), do.CutPower(at=seconds(22), node=3))
     for width in range(100, 160, 6):
-        assert re.search(r"membership .*◂ (earlier|was): forming[^▏]* (all 3 nodes|3/3)", draw(history, width)), width
+        assert re.search(r"membership .*◂ forming[^▏]*, then (all 3 nodes|3/3)", draw(history, width)), width
 
 
 def test_the_shortest_token_timeout_is_labeled_as_such_while_its_node_runs():

@@ -1,8 +1,8 @@
 """The drawing of state lanes.
 
 A plain label lies only over the period that it describes. A label that doesn't fit there goes next to that period, and
-starts with a word that says when it applies, such as `earlier:` or `now:`. If a recording stops showing a state during
-a problem, the label says so, because a blank period would suggest that the problem had ended.
+says when it applies, as in `◂ stopped, then running` or `now: stopped`. If a recording stops showing a state during a
+problem, the label says so, because a blank period would suggest that the problem had ended.
 """
 
 from __future__ import annotations
@@ -25,8 +25,6 @@ _FLAT_FILLS = {LaneSeverity.FAULT: "█", LaneSeverity.WARNING: "▒"}
 """The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
 
 _MAX_LEFT_LABEL_WIDTH = 30
-_LABEL_MARGINS = 7
-"""The columns that a label on a line needs besides its text, for spaces and a piece of the line on each side."""
 _MAX_ARROW_GAP = 3
 """The number of columns between a bar and a label that points to it, which leaves room for a step's number."""
 
@@ -171,12 +169,11 @@ class LanePainter:
         """
         unlabeled: _Label | None = None
         for previous, label in zip([None, *self._labels], self._labels, strict=False):
-            span = label.span
+            span, is_drawn = label.span, False
             if unlabeled and (unlabeled.y, unlabeled.span.end) == (label.y, span.start) and _is_plain(span.state):
-                span = self._label_from_right(unlabeled, span)
+                span, is_drawn = self._label_from_right(unlabeled, label)
             rest = label._replace(span=span)
-            # The label of the bar already says that the state is unknown.
-            is_drawn = (span != label.span and self._is_unrecorded(span)) or self._label_inside(rest)
+            is_drawn = is_drawn or self._label_inside(rest)
             if not is_drawn and self._is_latest(span) and not self._label_after_end(rest):
                 self._label_from_left(label, previous)
             is_drawn |= previous is not None and unlabeled is None and _continues(previous, label)
@@ -240,26 +237,30 @@ class LanePainter:
         if text and room.stop >= bar.span.start - _MAX_ARROW_GAP:
             self._surface.put(room.stop - cell_len(text), bar.y, text, bar.color)
 
-    def _label_from_right(self, bar: _Label, following: LaneSegment) -> LaneSegment:
-        """Draw the label of a short bar at the start of the following span, and return the rest of that span.
+    def _label_from_right(self, bar: _Label, label: _Label) -> tuple[LaneSegment, bool]:
+        """Draw the label of a short bar at the start of the following span, whose own label is `label`.
 
-        The label points to the bar and says that its state is over, or that the next state is unknown. If only one
-        label fits, the label of a fault replaces that of the following span. The label of a warning is omitted instead.
+        The text points to the bar and names both states in order. If only one label fits, the label of a fault replaces
+        that of the following span. The label of a warning is omitted instead.
+
+        Returns:
+            The rest of the following span, and whether the text has named its state.
         """
-        surface = self._surface
+        surface, following = self._surface, label.span
         end = surface.axis.width if self._is_latest(following) else following.end
         room = surface.find_room(bar.y, following.start, end)
-        own_width = min(map(cell_len, following.state.labels), default=0) + _LABEL_MARGINS
-        spare = min(room.stop, following.end) - room.start - own_width
-        is_warning = bar.span.state.severity is LaneSeverity.WARNING
+        is_warning, is_unrecorded = bar.span.state.severity is LaneSeverity.WARNING, self._is_unrecorded(following)
         # The shortest label of a warning, such as `pending`, is too vague to stand apart from its bar.
         choices = (bar.choices[1:2] or bar.choices) if is_warning else bar.choices[-2:]
-        texts = [f"◂ {word}: {choice} " for word in ("earlier", "was") for choice in choices]
-        text = choose_label(texts, spare) or ("" if is_warning else choose_label(texts[-1:], len(room)))
-        if self._is_unrecorded(following):
-            texts = [f"◂ {choice}, then {word} " for word in _UNKNOWN_LABELS[1:] for choice in choices]
-            text = choose_label(texts, len(room))
+        next_choices = _UNKNOWN_LABELS[1:] if is_unrecorded else label.choices
+        endings = {f"◂ {choice}, then {ending} ": f"{ending} " for ending in next_choices for choice in choices}
+        text = choose_label(endings, len(room))
+        if not (text or is_unrecorded or (is_warning and next_choices)):
+            text = choose_label((f"◂ was: {choice} " for choice in choices), len(room))
         if not text or room.start > following.start + _MAX_ARROW_GAP:
-            return following
+            return following, False
         surface.put(room.start, bar.y, text, Tone.FAINT if bar.color is Tone.FAINT else Tone.DIM)
-        return following._replace(start=room.start + cell_len(text) + 1)
+        text_end = room.start + cell_len(text)
+        if text in endings and not is_unrecorded:
+            surface.put(text_end - cell_len(endings[text]), bar.y, endings[text], label.color)
+        return following._replace(start=text_end + 1), text in endings
