@@ -259,7 +259,7 @@ def _is_true_of_group(run: ExportedRun, clause: str, since_s: float, until_s: fl
     if absent := re.fullmatch(rf"pmxcfs on \w+ stopped listing ({_NODE_LIST}) among its members", clause):
         conditions = f"{_LOSES_PEERS}, leaves, {OUTSIDE_GROUP}"
         return all(run.holds(node, conditions, since_s, until_s) for node in _parse_nodes(absent[1]))
-    if clause.startswith("They were together again at"):
+    if re.match(r"\w+ listed \w+ again at", clause):
         (time_s,) = _parse_times_s(run, clause)
         conditions = f"joins, {OUTSIDE_GROUP}"  # If only pmxcfs was missing, that state has just ended.
         return any(run.holds(node, conditions, time_s - DETECTION_S, time_s + TOLERANCE_S) for node in run.nodes)

@@ -646,7 +646,7 @@ def test_return_to_a_pmxcfs_group_without_quorum_does_not_show_quorum() -> None:
 def test_summary_names_an_earlier_absence_from_the_pmxcfs_group_and_its_end() -> None:
     summary = summarize_incident(diagnose(*GROUP_WITH_3_AGAIN, *(list_group("01:30", node, 2, 3) for node in (2, 3))))
     assert (
-        "At 10:00:30, pmxcfs on pve1 stopped listing pve3 among its members. They were together again at 10:00:40."
+        "At 10:00:30, pmxcfs on pve1 stopped listing pve3 among its members. pve1 listed pve3 again at 10:00:40."
         in summary
     )
     assert "At 10:01:30, pmxcfs on pve2 stopped listing pve1 among its members. These lines" in summary

@@ -51,7 +51,7 @@ def test_a_lock_that_expired_long_ago_is_not_what_ha_waited_for(faults: tuple[st
     explanation = explain_last(session, "guest_started")
     assert re.search(r"HA lock had already expired \d\d s earlier", explanation)
     assert wait in explanation
-    assert any("HA lock found already expired" in arrow for arrow in list_arrows(index_world(session.world)))
+    assert any("HA lock had already expired" in arrow for arrow in list_arrows(index_world(session.world)))
 
 
 def test_a_node_that_regains_its_own_lock_does_not_wait_for_a_master() -> None:
@@ -74,7 +74,7 @@ def test_a_reset_that_is_still_far_away_is_not_due() -> None:
 
 def test_a_small_card_says_what_a_changed_clock_does_to_the_watchdog() -> None:
     session = simulate(12, "skew_clock node=3 offset=-3h at=7s", nodes=4, seed=5806)
-    assert re.search(r"watchdog +might lag", read_small_cluster(session, 110, 28))
+    assert re.search(r"watchdog +might be late", read_small_cluster(session, 110, 28))
 
 
 def test_a_node_that_has_rejoined_is_not_missing_while_its_votes_are_counted() -> None:

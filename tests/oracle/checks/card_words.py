@@ -492,7 +492,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),
     "NODES watchdog updates stop": reported(ev.WatchdogExpired, lambda body, _: not body.silent_s),
     "NODES fenced": reported(ev.NodeFenced),
-    "NODES HA lock (?:expires|found already expired)": list_lock_expiries,
+    "NODES HA lock (?:expires|had already expired)": list_lock_expiries,
     "NODES HA lock expired on other side": list_lock_expiries,
     "GUESTS config (?:moved|deleted|move requested|deletion requested)": list_config_removals,
     "HA disarmed": reported(ev.HaStateChanged, lambda body, _: body.new == "disarmed"),

@@ -96,7 +96,7 @@ class HaSteps:
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
             step = self._chain.add("lock_expired", event, nodes)
             if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
-                step.detail = "found already expired"  # Nobody asked for the lock when it expired.
+                step.detail = "had already expired"  # Nobody asked for the lock when it expired.
             if any(state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):
                 step.detail = "expired on other side"  # In a split brain, each partition has its own copy of the lock.
             waiting = (

@@ -459,11 +459,12 @@ def _describe_group_departures(history: LogHistory) -> str:
         if stops is None or not stops.has_any_within(entry.time_ns, RESTART_S, SAME_MOMENT_S):
             end = find_common_group(hosts[entry.node], node, entry)
             steps.setdefault((format_time(entry), entry.node, format_time(end) if end else ""), []).append(name)
-    sentences = [
-        f"At {time}, pmxcfs on {format_nodes(history, [observer])} stopped listing {format_nodes(history, nodes)} "
-        f"among its members{f'. They were together again at {end_time}' if end_time else ''}."
-        for (time, observer, end_time), nodes in [*steps.items()][-_MAX_GROUP_DEPARTURES:]
-    ]
+    sentences = []
+    for (time, observer, end_time), nodes in [*steps.items()][-_MAX_GROUP_DEPARTURES:]:
+        lister, absent = format_nodes(history, [observer]), format_nodes(history, nodes)
+        sentences.append(f"At {time}, pmxcfs on {lister} stopped listing {absent} among its members.")
+        if end_time:
+            sentences.append(f"{lister} listed {'them' if nodes[1:] else absent} again at {end_time}.")
     advice = "These lines don't show why. To find out, add the output of `journalctl -u corosync`."
     return " ".join([*sentences, advice]) if sentences else ""
 

@@ -314,7 +314,7 @@ class HostLabels:
             return create_label("watchdog_at_risk", Tone.PROBLEM, "gets no updates", "no updates", "at risk"), share
         status = read_watchdog_fact(self._state, self._node, self._now_ns).status
         if status is Status.CLOCK_SET_BACK:
-            wordings = ["armed, clock set back", "clock set back", "might lag", "armed"]
+            wordings = ["armed, clock set back", "clock set back", "might be late", "can be late", "delayed?", "armed"]
             return create_label("watchdog_clock", Tone.PROBLEM, *wordings), share
         if status is Status.UPDATE_OVERDUE:
             return create_label("watchdog_overdue", Tone.PROBLEM, "update is overdue", "overdue"), share
