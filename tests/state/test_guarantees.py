@@ -54,7 +54,7 @@ class Run:
         for event in self.world.timeline:
             self.state.apply(event)
             self.verdicts = check_guarantees(self.state)
-            for guarantee, (status, _) in self.verdicts.items():
+            for guarantee, (status, *_) in self.verdicts.items():
                 if self.history[guarantee][-1:] != [status]:
                     self.history[guarantee].append(status)
 

@@ -10,6 +10,7 @@ from tests.analysis.histories import index_world, list_arrows
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, simulate
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.session.simulation import Simulation
+from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.narration_bar import fit_sentences, narrate
 from totemviz.tui.views.cluster.scene_builder import build_scene
@@ -88,6 +89,7 @@ def test_a_node_that_has_rejoined_is_not_missing_while_its_votes_are_counted() -
 
 def test_the_guarantee_counts_the_guests_that_were_started_twice() -> None:
     session = simulate(175, "break_watchdog", "partition nodes=4,5 at=10s", nodes=5)
+    assert check_guarantees(session.cursor.state)[Guarantee.ONE_OWNER].guests == ("vm:140", "vm:150")
     assert "2 VMs were started twice" in read_cluster(session)
 
 

@@ -56,10 +56,12 @@ class Verdict(NamedTuple):
     Attributes:
         nodes: Unless the guarantee holds, the IDs of the nodes that stand out: those that disagree, whose files differ
             from the majority's, whose clients made the writes, or that ran the guest.
+        guests: If `ONE_OWNER` is broken, the service IDs of the guests that were started twice.
     """
 
     status: Status
     nodes: tuple[int, ...] = ()
+    guests: tuple[str, ...] = ()
 
 
 _HOLDING, _UNKNOWN = Verdict(Status.HOLDING), Verdict(Status.UNKNOWN)
@@ -136,7 +138,8 @@ def _check_writes(state: ClusterData) -> Verdict:
 def _check_guests(state: ClusterData) -> Verdict:
     guests = state.guests.values()
     if owners := {nodeid for guest in guests for nodeid in guest.ran_twice_on}:
-        return Verdict(Status.BROKEN, tuple(sorted(owners)))
+        started_twice = (service_id for service_id, guest in state.guests.items() if guest.ran_twice_on)
+        return Verdict(Status.BROKEN, tuple(sorted(owners)), tuple(sorted(started_twice)))
     if not state.is_simulated:
         return _UNKNOWN
     failed = {guest.home for guest in guests if guest.state in ("fence", "recovery")}

@@ -75,6 +75,21 @@ def has_skipped_recovery(sample: Sample) -> bool:
     return any(len(variants) > 1 for variants in by_transition.values())
 
 
+def find_guests_started_twice(sample: Sample) -> set[str]:
+    """Return the guests that a node has started, other than by a live migration, while another instance was running."""
+    instances: dict[str, set[int]] = defaultdict(set)
+    guests = set()
+    for event in sample.list_events(ev.GuestStarted, ev.GuestStopped):
+        nodeids = instances[event.body.guest]
+        if isinstance(event.body, ev.GuestStopped):
+            nodeids.discard(event.node)
+            continue
+        if nodeids and not event.body.source:
+            guests.add(event.body.guest)
+        nodeids.add(event.node)
+    return guests
+
+
 @sometimes(0.3)
 def check_guarantees_are_true(sample: Sample) -> Iterator[str]:
     statuses = {guarantee: verdict.status for guarantee, verdict in sample.scene.guarantees.items()}
@@ -90,6 +105,9 @@ def check_guarantees_are_true(sample: Sample) -> Iterator[str]:
     runs_twice = any(len(sample.find_guest_nodes(guest)) > 1 for guest in sample.state.guests)
     if runs_twice and statuses[Guarantee.ONE_OWNER] is not Status.BROKEN:
         yield f"a guest runs twice, but “one owner” is {statuses[Guarantee.ONE_OWNER]}"
+    named, started_twice = sample.scene.guarantees[Guarantee.ONE_OWNER].guests, find_guests_started_twice(sample)
+    if sorted(named) != sorted(started_twice):
+        yield f"“one owner” counts {named} as started twice instead of {sorted(started_twice)}"
 
 
 @sometimes(0.3)

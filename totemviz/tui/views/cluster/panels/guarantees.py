@@ -59,7 +59,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     pending = [guarantee for guarantee, status in statuses.items() if status is Status.PENDING]
     intact = [guarantee for guarantee in statuses if guarantee not in broken]
     wordings = {Status.BROKEN: _BROKEN_WORDINGS, Status.PENDING: _PENDING_WORDINGS}
-    if (count := sum(bool(guest.ran_twice_on) for guest in scene.state.guests.values())) > 1:
+    if (count := len(scene.guarantees[Guarantee.ONE_OWNER].guests)) > 1:
         several = f"{count} VMs were started twice", "started twice"
         wordings[Status.BROKEN] = _BROKEN_WORDINGS | {Guarantee.ONE_OWNER: several}
     if any(write.failed for write in scene.state.writes.values()):
