@@ -17,6 +17,8 @@ from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import OFFLINE_STATUSES, Component, Fact, Status
 from totemviz.trace.events import WORLD
 
+_ROWS = tomllib.loads(Path(__file__).with_name("lanes.toml").read_text(encoding="utf-8"))
+
 LANE_TEMPLATES = {
     Status(name): LaneState(
         LaneSeverity[row["severity"].upper()],
@@ -24,9 +26,13 @@ LANE_TEMPLATES = {
         SpecialLaneState[row.get("mark", "none").upper()],
         fact=Fact(Status(name)),
     )
-    for name, row in tomllib.loads(Path(__file__).with_name("lanes.toml").read_text(encoding="utf-8")).items()
+    for name, row in _ROWS.items()
 }
 """The state of a lane for each status. The labels still have their fields."""
+
+_RECORDING_LABELS = {
+    Status(name): tuple(row["recording_labels"]) for name, row in _ROWS.items() if "recording_labels" in row
+}
 
 
 @cache
@@ -82,8 +88,8 @@ def describe_change(
     # A label without the link number would suggest that the whole network is down.
     if fact.status is Status.KNET_LINK_DOWN and fact.name:
         labels = tuple(label for label in labels if "name" in _list_fields(label))
-    elif fact.status is Status.LINKS_UP and is_recording:  # Links that are up can still lose packets.
-        labels = ("links up",)
+    elif is_recording and fact.status in _RECORDING_LABELS:
+        labels = _RECORDING_LABELS[fact.status]
     elif fact.status is Status.KNET_LINK_DOWN and not fact.nodes:  # Peers also lose their links to a dead node.
         labels = ("unreachable: the node or its link is down", "unreachable", "no reply")
     elif fact.status is Status.KNET_LINK_DOWN and is_total_unknown:  # "link down" would blame this node's own link.
