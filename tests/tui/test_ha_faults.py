@@ -10,6 +10,8 @@ from tests.oracle.runs import make_run
 from tests.tui.test_combined_faults import read_cluster, read_headline, read_timeline, simulate
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
+from totemviz.api.run import create_simulation
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Status
 from totemviz.state.forecasts import forecast_quorum_loss
@@ -74,6 +76,16 @@ def test_new_guest_is_listed_once_on_the_node_that_owns_it(kind: str, name: str)
 def test_headline_does_not_blame_a_disk_that_ignores_fsync_for_the_page_cache() -> None:
     assert "is at risk on any disk" in read_headline(simulate(7, "disk_fault node=2 fault=lies at=5s"))
     assert list_mismatches(50, "disk_fault node=2 fault=lies", "write node=1") == []
+
+
+def test_headline_blames_a_disk_that_ignores_fsync_in_the_article_model() -> None:
+    options = ClusterOptions(host_model="article", fault=("disk_fault node=2 fault=lies at=5s",))
+    session = create_simulation(*build_scenario(options))
+    session.advance(7 * SECOND)
+    headline = read_headline(session)
+    assert "on B confirms each fsync without storing the data." in headline
+    assert "Changes become durable there only when Linux flushes the page cache." in headline
+    assert "on any disk" not in headline
 
 
 @pytest.mark.parametrize(("directory", "words"), [("pve", "in corosync.conf"), ("corosync", "in local corosync.conf")])

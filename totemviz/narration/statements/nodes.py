@@ -380,7 +380,7 @@ def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Lat
             by_problem.setdefault((node.loaded_by, node.loaded_until_ns - now_ns), []).append(nodeid)
     if by_problem:
         (problem, left_ns), nodeids = next(iter(by_problem.items()))
-        blocks_token = problem == "hangs" and state.run is not None and state.run.host_model == "article"
+        blocks_token = state.run is not None and state.run.host_model == "article"
         yield LatentDiskProblem(tuple(nodeids), problem, left_ns, blocks_token)
 
 
