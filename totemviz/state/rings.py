@@ -170,6 +170,13 @@ def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     return any(not peer.is_booting and not peer.is_starting(now_ns) for peer in running)
 
 
+def is_leave_pending(state: ClusterState, nodeid: int, peer: int) -> bool:
+    """Return whether a simulated node's leave message is in flight to a peer, or waits in that peer's socket."""
+    joins = [state.joins.get(sent) for sent, target in state.packets_in_flight if target == peer]
+    joins += [join for (_, target), join in state.queued_joins.items() if target == peer]
+    return any(join is not None and join.is_leave and join.system_from == nodeid for join in joins)
+
+
 def is_network_restored(state: ClusterState, nodeids: set[int]) -> bool:
     """Return whether all links between the simulated nodes work again, and no node has changed state since then."""
     is_cut = any(link.cut for pair, link in state.links.items() if nodeids.issuperset(pair))

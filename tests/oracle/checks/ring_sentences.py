@@ -83,8 +83,23 @@ def were_fenced(sample: Sample, named: Nodes) -> bool:
     return all(resets.get(node.nodeid, -1) > starts[node.nodeid] for node in named)
 
 
+def can_still_process_leave(sample: Sample, node: Actual, peer: Actual) -> bool:
+    """Return whether a node's last join is on its way to a peer, or waits for the peer's blocked corosync."""
+    if peer.is_blocked("corosync"):
+        joins = (event for event in reversed(sample.list_events(ev.DatagramSent)) if event.body.kind == "memb_join")
+        sent = next((event.id for event in joins if event.node == node.nodeid), -1)
+        if any((one.node, one.body.sent) == (peer.nodeid, sent) for one in sample.list_events(ev.DatagramQueued)):
+            return True
+    return node.nodeid not in peer.ring.announced_leave and sample.is_in_flight("memb_join", node.nodeid, peer.nodeid)
+
+
 def has_sent_leave(sample: Sample, named: Nodes) -> bool:
-    return all(find_last_event(sample, node, DaemonExited).body.reason == "signal" for node in named)
+    peers = [peer for peer in sample.actual.values() if peer.ring is not None]
+    return all(
+        find_last_event(sample, node, DaemonExited).body.reason == "signal"
+        and all(can_still_process_leave(sample, node, peer) for peer in peers if node.nodeid in peer.ring.members)
+        for node in named
+    )
 
 
 def has_old_conf(sample: Sample, named: Nodes) -> bool:

@@ -204,8 +204,8 @@ class NetworkRules(CausalIndex):
                 return None
         elif body.timer != _TOKEN_RETRANSMIT_TIMER:
             return None
-        if (lost := self._find_lost_token(event)) >= 0:
-            return Cause(lost, "no node has the message")
+        if (lost := self._find_lost_token(event)) >= 0 and not self._is_spare_copy(lost, event):
+            return Cause(lost, "the token didn't arrive")
         return self._find_block_at_deadline(event, body) if body.timer == _TOKEN_LOSS_TIMER else None
 
     def _find_lost_token(self, expiry: Event) -> int:
@@ -226,6 +226,29 @@ class NetworkRules(CausalIndex):
             return latest if latest > expiry.cause else -1
         newest = max(token_seqs, key=token_seqs.__getitem__)
         return newest if token_seqs[newest] >= getattr(self.timeline[expiry.cause].body, "token_seq", 0) else -1
+
+    def _is_spare_copy(self, drop_id: int, before: Event) -> bool:
+        """Return whether a dropped token was resent, and an earlier copy of it wasn't dropped before `before`."""
+        sent = self.timeline[drop_id].body.sent
+        if not self._is_simulated or not 0 <= sent < drop_id:
+            return False
+        send = self.timeline[sent]
+        release = self.timeline[send.cause] if send.cause >= 0 else send
+        while isinstance(release.body, totem.TokenReleased) and release.body.reason == RETRANSMIT_TIMEOUT:
+            # The previous copy was sent while the retransmit timer ran.
+            expiry = self.timeline[release.cause]
+            if not 0 <= expiry.cause < expiry.id < release.id:
+                return False
+            lost = self._find_previous(ev.DatagramDropped, "token", before)
+            while lost > expiry.cause and not (
+                self.timeline[lost].body.source == send.node
+                and expiry.cause < self.timeline[lost].body.sent < expiry.id
+            ):
+                lost = self._find_previous(ev.DatagramDropped, "token", self.timeline[lost])
+            if lost <= expiry.cause:
+                return True
+            release = self.timeline[expiry.cause]
+        return False
 
     def _find_block_at_deadline(self, event: Event, body: ev.TimerExpired) -> Cause:
         """Find the block that kept corosync from reading the token until its timer was overdue."""

@@ -11,7 +11,7 @@ from totemviz.narration.statements.ring import find_peers_with_node_as_member, i
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import was_removed
+from totemviz.state.rings import is_leave_pending, was_removed
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
@@ -195,10 +195,11 @@ class NodesOffline(Statement, frozen=True):
 
     Attributes:
         nodes: The IDs of the nodes.
-        cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
-            `reset` or `reset_on_hung_disk` (fenced), `rebooting` (as planned), `booting`, `boot_stalled`, `old_conf`
-            (outdated corosync.conf), `bad_disk` (corosync can't write to the disk), `removed` (down, and no longer a
-            member), `out` (removed for an unknown reason), or `vanished` (last captured without quorum).
+        cause: `dead` (no other node has noticed yet), `leaving` (its leave message can still reach every peer),
+            `left_cleanly`, `reset` or `reset_on_hung_disk` (fenced), `rebooting` (as planned), `booting`,
+            `boot_stalled`, `old_conf` (outdated corosync.conf), `bad_disk` (corosync can't write to the disk),
+            `removed` (down, and no longer a member), `out` (removed for an unknown reason), or `vanished` (last
+            captured without quorum).
         ago_ns: How long ago the nodes went offline, or -1 if that happened at different or unknown times.
         is_powered_off: Whether the whole hosts are off, and not only corosync.
         has_token: Whether the token is in flight to the only node.
@@ -239,10 +240,10 @@ class AllNodesDown(Statement, frozen=True):
     """A statement that all nodes are down."""
 
 
-def _classify_unnoticed_exit(node: NodeSnapshot) -> str:
+def _classify_unnoticed_exit(state: ClusterState, nodeid: int) -> str:
     """Return the `NodesOffline` cause for a node whose exit the other nodes haven't noticed yet."""
-    # `state_text` holds the reason why corosync exited.
-    return "leaving" if node.state_text == "signal" else "dead"
+    peers = find_peers_with_node_as_member(state, nodeid)
+    return "leaving" if peers and all(is_leave_pending(state, nodeid, peer) for peer in peers) else "dead"
 
 
 def _classify_offline_node(state: ClusterState, node: NodeSnapshot, now_ns: int) -> str:
@@ -263,7 +264,7 @@ def _classify_offline_node(state: ClusterState, node: NodeSnapshot, now_ns: int)
         return "bad_disk"
     running_count = sum(map(is_corosync_running, state.nodes.values()))
     if peers := find_peers_with_node_as_member(state, node.info.nodeid):
-        return _classify_unnoticed_exit(node) if len(peers) == running_count else ""
+        return _classify_unnoticed_exit(state, node.info.nodeid) if len(peers) == running_count else ""
     is_any_unknown = not state.is_simulated and not all(peer.state for peer in state.nodes.values())
     return "removed" if running_count or state.is_from_logs or is_any_unknown else ""
 
@@ -298,7 +299,7 @@ def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator
         if node.state == "DOWN" and is_still_member and (state.token.status, state.token.target) == ("flying", nodeid):
             yield NodesOffline(
                 (nodeid,),
-                _classify_unnoticed_exit(node),
+                _classify_unnoticed_exit(state, nodeid),
                 now_ns - node.state_since_ns,
                 node.is_powered_off,
                 has_token=True,
