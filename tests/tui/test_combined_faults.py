@@ -207,10 +207,10 @@ def test_a_card_does_not_predict_fencing_if_the_repair_comes_early() -> None:
     assert re.search(r"expires in \d+ s", read_cluster(session))
 
 
-def test_the_time_left_on_a_card_counts_to_the_reset_even_if_the_repair_comes_early() -> None:
+def test_all_wordings_of_a_countdown_have_the_same_number() -> None:
     session = simulate(35, "pause node=2 duration=40s at=10s")
     label = build_scene(RenderContext(session, session.now_ns)).nodes[2].watchdog
-    assert label.wordings == ("expires in 31 s", "43 s left", "43 s")
+    assert label.wordings == ("expires in 31 s", "expiry 31 s", "31 s")
 
 
 def test_headline_warns_that_quorum_can_return_too_late() -> None:

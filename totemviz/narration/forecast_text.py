@@ -50,7 +50,10 @@ _COMMON_CONDITIONS = {
     Outcome.QUORUM_LOST: Condition.NODE_RETURNS,
     Outcome.GUEST_STARTED: Condition.MEMBERSHIP_CHANGES,
 }
-"""For each outcome, the condition whose clause also covers all its other conditions."""
+"""For each outcome, the condition whose clause also covers its other conditions, except `_UNRELATED_TO_LOCKS`."""
+
+_UNRELATED_TO_LOCKS = {Condition.PAUSE_ENDS, Condition.UPDATE_IS_IN_TIME, Condition.CRM_UPDATES}
+"""The conditions of resets that can happen although the node's HA lock has been renewed in time."""
 
 
 def format_condition(state: ClusterState, condition: Condition, nodeids: Sequence[int] = (), when: str = "") -> str:
@@ -81,6 +84,8 @@ def format_unless(
     recovery = f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
     if any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts) and not conditions[1:]:
+        return recovery
+    if conditions[1:] and _UNRELATED_TO_LOCKS.intersection(conditions):
         return recovery
     if when == _IN_TIME and all(forecast.is_repair_late for forecast in forecasts):
         when = "early"

@@ -332,18 +332,19 @@ class HostLabels:
     def _label_countdown(self, left_ns: int) -> Label:
         """Return the time until the reset or, if the fault ends early, the time in which an update still counts.
 
-        Only "expires in" shows the time left for an update. Like the bar, "left" always counts down to the reset.
+        All wordings have the same number, because a table and a card can show two of them at once.
         If the CRM might still disarm its watchdog, the time is a range, like the one in the headline.
         """
         left = format_seconds_range(left_ns, left_ns + self._slack_ns, "–")
         name = format_node(self._state, self._nodeid)
         if self._early_repair is None:
-            wordings = [f"fences {name} in {left}", f"fence in {left}"]
+            wordings = [f"fences {name} in {left}", f"fence in {left}", f"{left} left"]
         elif self._early_repair.lead_ns:
-            wordings = [f"expires in {format_seconds(self._early_repair.get_time_to_update_ns(self._now_ns))}"]
+            left = format_seconds(self._early_repair.get_time_to_update_ns(self._now_ns))
+            wordings = [f"expires in {left}", f"expiry {left}"]
         else:
-            wordings = [f"{name} has {left} left"]
-        return create_label("watchdog_fences", Tone.PROBLEM, *wordings, f"{left} left", left, value=left_ns)
+            wordings = [f"{name} has {left} left", f"{left} left"]
+        return create_label("watchdog_fences", Tone.PROBLEM, *wordings, left, value=left_ns)
 
     def label_feed(self) -> Label:
         """Return the label for the line from the watchdog to the HA lock, or `NO_LABEL` if the line isn't in use."""
