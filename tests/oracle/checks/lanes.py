@@ -291,7 +291,9 @@ def find_misleading_labels(picture: scene_renderer.RenderedTimeline, y: int) -> 
 
     def describes(text: str, stretch: Hotspot) -> bool:
         longest = stretch.tooltip.splitlines()[0].partition(": ")[2]
-        alternatives = [labels for labels in list_label_patterns() if any(one.fullmatch(longest) for one in labels)]
+        # A label that is only a field matches any text, so it counts only if no other label matches.
+        matches = [(one, labels) for labels in list_label_patterns() for one in labels if one.fullmatch(longest)]
+        alternatives = [labels for one, labels in matches if not one.fullmatch("?")] or [each for _, each in matches]
         return text == longest or any(one.fullmatch(text) for labels in alternatives for one in labels)
 
     for match in re.finditer(r"◂ (?:(was): )?(?:≈ )?([^\s│]+(?: [^\s│]+)*)", row):
