@@ -542,6 +542,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "pmxcfs starts on a node without quorum": (make_busy_run(202171)._replace(duration_s=18), check_card_words),
     "an HA command shares a packet": (make_random_run(203045)._replace(duration_s=128), check_causes),
     "a message is dropped from a socket": (make_random_run(204042)._replace(duration_s=14), check_order_log),
+    "an earlier link failure joins a card": (make_random_run(204135)._replace(duration_s=58), check_card_words),
     "commands wait for a lock": (
         make_run(
             20,

@@ -352,8 +352,12 @@ class StepChain:
         return step
 
     def _would_backdate(self, step: IncidentStep, time_ns: int) -> bool:
-        """Return whether a failed renewal precedes its step. Its result is known only after the LRM's retries."""
-        return step.kind in ("lock_lost", "lock_delayed") and time_ns < step.time_ns and not self._is_recording
+        """Return whether an event that is found late precedes its step.
+
+        A failed renewal is known only after the LRM's retries, and a failed link gets a step only once it has an effect.
+        """
+        is_found_late = step.kind in ("lock_lost", "lock_delayed", "link_down")
+        return is_found_late and time_ns < step.time_ns and not self._is_recording
 
     def _backdate(self, step: IncidentStep, time_ns: int) -> None:
         for node in step.nodes:
