@@ -135,3 +135,11 @@ def test_summary_of_a_paused_nodes_log_names_its_removal(nodes: int, duration_s:
     run = export_run(options, 30)
     assert ("pve1 temporarily dropped out" in summarize_incident(run.open_logs([1]).diagnosis)) == is_removed
     assert find_false_claims(run, [1]) == []
+
+
+def test_a_brief_count_of_votes_is_not_shown_as_a_problem_of_the_majority() -> None:
+    run = export_run(ClusterOptions(nodes=6, ha=False, seed=6386, fault=("partition nodes=4 at=21s",)), 35)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    lanes = {node: history.data.lanes[FactKey(node, Component.QUORUM)] for node in run.nodes}
+    assert [node for node, lane in lanes.items() if any(state.is_problem for state in lane.states)] == [4]

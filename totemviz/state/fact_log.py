@@ -352,8 +352,8 @@ class FactLog:
             return 0 if is_lasting else node.startup_end_ns
         if status is Status.KNET_LINK_DOWN and self.state.is_from_logs and self._is_reconnecting(change):
             return change.time_ns + RECONNECT_NS
-        is_open = status in (Status.UNKNOWN, Status.QUORUM_PENDING)
-        if is_open and old_status is Status.QUORATE and node is not None and node.ring_members:
+        was_quorate = old_status is Status.QUORATE and node is not None and node.ring_members
+        if status is Status.QUORUM_PENDING or (status is Status.UNKNOWN and was_quorate):
             return change.time_ns + BRIEF_NS  # The votes of a smaller membership are being counted.
         is_interruption = self.state.is_simulated and status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE
         if self.state.is_from_logs or not (is_interruption or status in _MEMBERSHIP_CHANGES):
