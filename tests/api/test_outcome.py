@@ -293,3 +293,10 @@ def test_outcome_names_the_side_that_had_the_qdevice_vote_before_a_repair(fault:
     text = run_totemviz("run", "--headless", "--no-ha", "--nodes", "2", "--qdevice", *faults, "--for", "45s").stdout
     assert f"QDevice:    Earlier, it chose {winner} at " in text
     assert " s. At the end, it votes for both nodes." in text
+
+
+def test_median_of_two_writes_lies_between_them() -> None:
+    writes = "write node=1 path=a at=11s", "write node=1 path=b at=15s"
+    outcome = totemviz.simulate(faults=["pause node=1 process=pmxcfs duration=10s at=10s", *writes]).finish()
+    assert outcome.writes is not None
+    assert outcome.writes.median_s == pytest.approx(7, abs=0.1)

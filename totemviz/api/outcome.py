@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from itertools import groupby, pairwise, takewhile
 from operator import attrgetter
-from statistics import median_low
+from statistics import median
 
 import msgspec
 
@@ -404,9 +404,9 @@ def _measure_writes(events: list[ev.Event], start_ns: int, now_ns: int, *, has_h
         succeeded=len(durations_s),
         failed=len(ended) - len(durations_s) if requested else 0,  # HA's attempts to take a lock fail routinely.
         hanging=sum(number not in finished and now_ns - started[number] > SECOND for number in numbers),
-        median_s=median_low(durations_s) if durations_s else None,
+        median_s=median(durations_s) if durations_s else None,
         longest_s=max(durations_s, default=None),
-        usual_s=median_low(earlier_s) if earlier_s and not requested else None,
+        usual_s=median(earlier_s) if earlier_s and not requested else None,
     )
 
 
