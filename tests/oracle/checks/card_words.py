@@ -481,7 +481,7 @@ REPORTS: dict[str, Reporter] = {
     "write on NODES fails: name in use": reported(ev.WriteFinished, lambda body, _: body.result == -Errno.EEXIST),
     "NODES (?:replaces its|replace their) files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
     "write on NODES lost on every node": list_lost_writes,
-    "NODES (?:HA lock regained|had its HA lock)": reported(
+    "NODES (?:HA lock regained|HA lock was regained)": reported(
         ev.LrmStateChanged, lambda body, _: (body.old, body.new) == ("lost_agent_lock", "active")
     ),
     "NODES HA lock regained too late": list_late_locks,

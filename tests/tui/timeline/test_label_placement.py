@@ -7,9 +7,10 @@ from dataclasses import replace
 from types import SimpleNamespace
 from typing import cast
 
-from tests.analysis.histories import simulate
+from tests.analysis.histories import index_world, simulate
 from tests.oracle.checks.lanes import find_misleading_labels
 from tests.sim.runs import seconds
+from tests.tui.test_combined_faults import simulate as simulate_faults
 from tests.tui.timeline.situations import HA, show
 from tests.tui.timeline.test_lanes_and_plots import get_lane
 from tests.tui.timeline.test_pictures import get_text
@@ -77,3 +78,9 @@ def test_a_bar_continues_only_if_the_fact_is_the_same() -> None:
     first = create_label(0, paused)
     assert lane_painter._continues(first, create_label(1, replace(paused, labels=("reworded",), inferred=True)))
     assert not lane_painter._continues(first, create_label(1, replace(blocked, labels=paused.labels)))
+
+
+def test_the_last_moment_of_a_split_does_not_label_the_whole_split() -> None:
+    faults = "kill node=3 process=pmxcfs at=16s", "fail_switch duration=14s at=31s", "restart node=3 at=55s"
+    scene = show(index_world(simulate_faults(130, *faults, nodes=4, seed=6331).world), can_grow=True)
+    assert "B C / A / D" not in draw_lane(scene, "membership", 120)

@@ -354,7 +354,7 @@ class StepChain:
     def _would_backdate(self, step: IncidentStep, time_ns: int) -> bool:
         """Return whether an event that is found late precedes its step.
 
-        A failed renewal is known only after the LRM's retries, and a failed link gets a step only once it has an effect.
+        A failed renewal is known only after the LRM's retries. A failed link gets a step only once it has an effect.
         """
         is_found_late = step.kind in ("lock_lost", "lock_delayed", "link_down")
         return is_found_late and time_ns < step.time_ns and not self._is_recording

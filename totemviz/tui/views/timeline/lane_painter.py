@@ -58,9 +58,10 @@ def _is_plain(state: LaneState) -> bool:
 
 
 def _continues(previous: _Label, label: _Label) -> bool:
-    """Return whether two adjacent spans show the same fact, although only one of them might be inferred."""
+    """Return whether two adjacent spans have the same status, so that a label beside them would describe both."""
     is_adjacent = (previous.y, previous.span.end) == (label.y, label.span.start)
-    return is_adjacent and label.span.state.fact is not None and previous.span.state.fact == label.span.state.fact
+    earlier, later = previous.span.state.fact, label.span.state.fact
+    return is_adjacent and earlier is not None and later is not None and earlier.status is later.status
 
 
 class LanePainter:
