@@ -14,7 +14,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, WatchSpec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.deliveries import Message
-from totemviz.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.state.guarantees import Guarantee, Status, Verdict, check_guarantees
 from totemviz.state.order_table import Absence, OrderTable, list_order_blocks
 from totemviz.state.watched_line import Presence, WatchedValue, choose_line, read_watched_value
 from totemviz.totem.effects import PacketDelivered, RingId
@@ -164,7 +164,7 @@ def test_logs_that_name_an_older_ring_do_not_reorder_the_deliveries_of_a_capture
 def test_files_with_the_same_content_in_an_older_version_are_not_the_same():
     pause = do.PauseProcess(at=at(3), node=3, process="pmxcfs", duration=at(9))
     state = Run(5, write(2.5, 1, 2048), pause, write(4, 1, 2048)).state
-    assert check_guarantees(state)[Guarantee.SAME_FILES] == (Status.PENDING, (3,))
+    assert check_guarantees(state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
 
 
 @pytest.mark.parametrize(
@@ -184,6 +184,6 @@ def test_watched_line_shows_the_change_in_any_format(old, new, lines):
 
 def test_same_files_is_pending_while_an_online_node_has_no_pmxcfs():
     kill = do.KillProcess(at=at(3), node=3, process="pmxcfs")
-    assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES] == (Status.PENDING, (3,))
+    assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
     state = Run(4, kill, do.CutPower(at=at(3.5), node=3)).state
     assert check_guarantees(state)[Guarantee.SAME_FILES].status is Status.HOLDING

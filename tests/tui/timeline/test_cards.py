@@ -169,12 +169,12 @@ def test_a_nic_that_is_down_again_does_not_work_again():
         assert words in get_text(draw_timeline(show(simulate(time_s, flap)), 200, 34).canvas)
 
 
-def test_a_healthy_stretch_has_only_its_own_label():
+def test_a_lane_ends_with_the_label_of_its_healthy_state():
     text = get_text(draw_timeline(show(lower_the_token_timeout()), 200, 54).canvas)
-    assert {*re.findall(r"(?:network|quorum|membership) .*─ ([^─▏\n]+) ─*│$", text, re.MULTILINE)} == {
+    assert {*re.findall(r"(?:network|quorum|membership) .*, then ([^─▏\n]+?)(?: ─*│)? *$", text, re.MULTILINE)} == {
         "working",
         "quorate",
-        "3/3",
+        "all 3 nodes",
     }
 
 
