@@ -543,6 +543,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "an HA command shares a packet": (make_random_run(203045)._replace(duration_s=128), check_causes),
     "a message is dropped from a socket": (make_random_run(204042)._replace(duration_s=14), check_order_log),
     "an earlier link failure joins a card": (make_random_run(204135)._replace(duration_s=58), check_card_words),
+    "pmxcfs restarts after a writeback": (make_random_run(204166)._replace(duration_s=74), check_labels_are_true),
     "commands wait for a lock": (
         make_run(
             20,

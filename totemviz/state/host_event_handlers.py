@@ -217,7 +217,7 @@ def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWritt
     node = state.get_or_add_node(event)
     if node.version > node.committed_version and node.dcdb_mode != "ERROR":
         # pmxcfs is still writing the latest change, so only the earlier ones are durable.
-        node.durable_version, node.cached_changes = node.committed_version, 0
+        node.durable_version, node.cached_changes, node.has_unsynced_wal = node.committed_version, 0, False
     else:
         _mark_durable(state, event, node)
 
