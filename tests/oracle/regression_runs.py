@@ -16,7 +16,7 @@ from tests.oracle.checks.cluster_screen import check_drawn_cluster
 from tests.oracle.checks.commands import check_writes_are_system_calls
 from tests.oracle.checks.data import check_guarantees_are_true, check_order_log
 from tests.oracle.checks.details import find_false_fields
-from tests.oracle.checks.explanations import check_lines
+from tests.oracle.checks.explanations import check_lines, check_lost_tokens
 from tests.oracle.checks.forecasts import check_forecasts_come_true
 from tests.oracle.checks.ha_sentences import check_ha_sentences_are_true
 from tests.oracle.checks.headline import check_visible_headline
@@ -542,8 +542,9 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "pmxcfs starts on a node without quorum": (make_busy_run(202171)._replace(duration_s=18), check_card_words),
     "an HA command shares a packet": (make_random_run(203045)._replace(duration_s=128), check_causes),
     "a message is dropped from a socket": (make_random_run(204042)._replace(duration_s=14), check_order_log),
-    "an earlier link failure joins a card": (make_random_run(204135)._replace(duration_s=58), check_card_words),
+    "a card includes an earlier link failure": (make_random_run(204135)._replace(duration_s=58), check_card_words),
     "pmxcfs restarts after a writeback": (make_random_run(204166)._replace(duration_s=74), check_labels_are_true),
+    "a canceled hold repeats a token": (make_busy_run(204191)._replace(duration_s=7), check_lost_tokens),
     "commands wait for a lock": (
         make_run(
             20,

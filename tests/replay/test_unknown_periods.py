@@ -137,7 +137,7 @@ def test_summary_of_a_paused_nodes_log_names_its_removal(nodes: int, duration_s:
     assert find_false_claims(run, [1]) == []
 
 
-def test_a_brief_count_of_votes_is_not_shown_as_a_problem_of_the_majority() -> None:
+def test_a_briefly_pending_quorum_is_not_shown_as_a_problem_of_the_majority() -> None:
     run = export_run(ClusterOptions(nodes=6, ha=False, seed=6386, fault=("partition nodes=4 at=21s",)), 35)
     history = History(run.open_logs(run.nodes).timeline)
     history.update()

@@ -53,7 +53,7 @@ _COMMON_CONDITIONS = {
 """For each outcome, the condition whose clause also covers its other conditions, except `_UNRELATED_TO_LOCKS`."""
 
 _UNRELATED_TO_LOCKS = {Condition.PAUSE_ENDS, Condition.UPDATE_IS_IN_TIME, Condition.CRM_UPDATES}
-"""The conditions of resets that can happen although the node's HA lock has been renewed in time."""
+"""The conditions for fencing that can occur even if the node's HA lock has been renewed in time."""
 
 
 def format_condition(state: ClusterState, condition: Condition, nodeids: Sequence[int] = (), when: str = "") -> str:

@@ -227,27 +227,20 @@ class NetworkRules(CausalIndex):
         newest = max(token_seqs, key=token_seqs.__getitem__)
         return newest if token_seqs[newest] >= getattr(self.timeline[expiry.cause].body, "token_seq", 0) else -1
 
-    def _is_spare_copy(self, drop_id: int, before: Event) -> bool:
-        """Return whether a dropped token was resent, and an earlier copy of it wasn't dropped before `before`."""
-        sent = self.timeline[drop_id].body.sent
-        if not self._is_simulated or not 0 <= sent < drop_id:
+    def _is_spare_copy(self, drop_id: int, expiry: Event) -> bool:
+        """Return whether a dropped token was a repetition, and an earlier copy was still intact at a timer's expiry."""
+        drop = self.timeline[drop_id].body
+        if not self._is_simulated or drop.kind != "orf_token" or not 0 <= drop.sent < drop_id:
             return False
-        send = self.timeline[sent]
-        release = self.timeline[send.cause] if send.cause >= 0 else send
-        while isinstance(release.body, totem.TokenReleased) and release.body.reason == RETRANSMIT_TIMEOUT:
-            # The previous copy was sent while the retransmit timer ran.
-            expiry = self.timeline[release.cause]
-            if not 0 <= expiry.cause < expiry.id < release.id:
-                return False
-            lost = self._find_previous(ev.DatagramDropped, "token", before)
-            while lost > expiry.cause and not (
-                self.timeline[lost].body.source == send.node
-                and expiry.cause < self.timeline[lost].body.sent < expiry.id
-            ):
-                lost = self._find_previous(ev.DatagramDropped, "token", self.timeline[lost])
-            if lost <= expiry.cause:
-                return True
-            release = self.timeline[expiry.cause]
+        send, dropped_sends = self.timeline[drop.sent], set()
+        for event in map(self.timeline.__getitem__, reversed(range(expiry.id))):
+            if isinstance(event.body, ev.DatagramDropped):
+                dropped_sends.add(event.body.sent)
+            elif event.id < send.id and event.node == send.node:
+                if event.body == send.body and event.id not in dropped_sends:
+                    return True
+                if isinstance(event.body, totem.TokenPassed):  # All copies follow this event.
+                    break
         return False
 
     def _find_block_at_deadline(self, event: Event, body: ev.TimerExpired) -> Cause:

@@ -352,7 +352,7 @@ class StepChain:
         return step
 
     def _would_backdate(self, step: IncidentStep, time_ns: int) -> bool:
-        """Return whether an event that is found late precedes its step.
+        """Return whether an event that was detected late is older than its step.
 
         A failed renewal is known only after the LRM's retries. A failed link gets a step only once it has an effect.
         """

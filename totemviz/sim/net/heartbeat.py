@@ -38,7 +38,7 @@ class PingTimers(NamedTuple):
         interval_ns: The time between two pings, rounded up to a multiple of `TIMER_RESOLUTION_NS`.
         timeout_ns: The time without a pong after which the link goes down.
         pong_count: The number of pongs that must precede the pong that brings the link up.
-        low_setting: The key that makes the timeout shorter than the interval, or "" if the timeout is long enough.
+        low_setting: The key that makes the timeout shorter than the default interval, or "".
     """
 
     interval_ns: int
@@ -59,7 +59,8 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
     ticks = max(1, -(-interval_ms * MS // TIMER_RESOLUTION_NS))
     interval_ns, timeout_ns = ticks * TIMER_RESOLUTION_NS, timeout_ms * MS
     setting = "knet_ping_timeout" if section.get_int("knet_ping_timeout") else "totem.token"
-    return PingTimers(interval_ns, timeout_ns, pong_count, setting if timeout_ns < interval_ns else "")
+    is_too_low = timeout_ns < interval_ns and not section.get_int("knet_ping_interval")
+    return PingTimers(interval_ns, timeout_ns, pong_count, setting if is_too_low else "")
 
 
 class CorosyncStatus(Enum):

@@ -76,7 +76,7 @@ class KnetLinkMonitor:
         self._failed_switches: dict[int, tuple[int, int]] = {}
         """The link number and the node ID (0 for all ports) of each failed switch, by the ID of the failure event."""
         self._low_setting_causes: dict[int, EventId] = {}
-        """The event since which a node's ping timeout has been shorter than its ping interval, by node ID."""
+        """The event that made a node's ping timeout shorter than its ping interval, by node ID."""
 
     def start_node(self, node: int, cause: EventId, *, links_up: bool) -> None:
         """Create the knet links of the corosync that has just started on the node with the ID `node`.
@@ -174,7 +174,7 @@ class KnetLinkMonitor:
         return {link: compute_ping_timers(conf, link) for link in self._links}
 
     def _note_low_setting(self, node: int, timers: dict[int, PingTimers], cause: EventId) -> None:
-        """Remember the event that made a node's ping timeout too short. A node that gets it later shares that event."""
+        """Remember the event that made a node's ping timeout too short. Nodes that follow later share that event."""
         if any(each.low_setting for each in timers.values()):
             self._low_setting_causes.setdefault(node, min(self._low_setting_causes.values(), default=cause))
         else:

@@ -459,7 +459,7 @@ def _has_other_chain(fold: StepCard, effect: StepCard, panel: Panel) -> bool:
 
 
 def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
-    """Return the causes of a card, with each one in the fold before it replaced by its latest open cause, if any.
+    """Return the causes of a card, replacing each one in the preceding fold with its latest visible ancestor.
 
     Unless the card is a problem, the causes in the fold are left out, because naming them can cost an open card.
     """
