@@ -75,6 +75,8 @@ class MembershipChanges:
             removed = failed
         elif rival_votes > own_votes:
             removed = members - self.departed
+        elif members <= self.departed and rivals.isdisjoint(running):
+            removed = failed - rivals  # Nodes that were removed themselves don't outvote a peer that is only blocked.
         elif state.is_simulated or _has_other_side(state, body, running):
             removed = (failed | members) - self.departed
         else:  # The recording doesn't show that the other half is still running.
