@@ -287,7 +287,12 @@ def check_qdevice_lane(sample: Sample) -> Iterator[str]:
 def find_misleading_labels(picture: scene_renderer.RenderedTimeline, y: int) -> Iterator[str]:
     """Check that each label outside of its period says when it applies, and describes the stretch next to it."""
     row = re.sub(r"[─╌┄┊▏█▒░]", " ", picture.canvas.get_text(y))
-    stretches = [spot for spot in picture.canvas.hotspots if spot.region.y == y and "\nsince " in spot.tooltip]
+    spots = [spot for spot in picture.canvas.hotspots if spot.region.y == y]
+    stretches = [spot for spot in spots if "\nsince " in spot.tooltip]
+    row = re.sub(r"(?<!then) \?", "  ", row)  # The badges of forecasts and steps can follow a label closely.
+    for start, end in (spot.region.column_span for spot in spots if spot not in stretches):
+        if row[start:end].isdigit():
+            row = row[:start] + " " * (end - start) + row[end:]
 
     def describes(text: str, stretch: Hotspot) -> bool:
         longest = stretch.tooltip.splitlines()[0].partition(": ")[2]
