@@ -306,7 +306,9 @@ def find_misleading_labels(picture: scene_renderer.RenderedTimeline, y: int) -> 
         is_after_end = stretches[-1] in bars
         text, _, ending = match[2].partition(", then ")
         bars = [bar for bar in bars if describes(text, bar)]
-        following = [spot for bar in bars[-1:] for spot in stretches if spot.region.x == bar.region.right]
+        # A list of members matches any text, so the stretch after the bar can seem to be described too.
+        bar_count = 1 if ending in ("unknown", "?") else 2
+        following = [spot for bar in bars[-bar_count:] for spot in stretches if spot.region.x == bar.region.right]
         if ending in ("unknown", "?"):
             if following:
                 yield f"“{match[0]}” is followed by a known state in “{row}”"
