@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 
 from tests.oracle.actual import Actual
 from tests.oracle.sample import Sample, sometimes
+from totemviz.corosync.effects import SyncCompleted
 from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.state.deliveries import Message
 from totemviz.state.guarantees import Guarantee, Status
@@ -75,6 +76,23 @@ def has_skipped_recovery(sample: Sample) -> bool:
     return any(len(variants) > 1 for variants in by_transition.values())
 
 
+def has_unreported_merge(sample: Sample) -> bool:
+    """Return whether nodes left and rejoined in one membership, which was replaced before its synchronization ended.
+
+    CPG compares only the latest transitional membership with the last synchronized one (`cpg.c: cpg_sync_init`), so
+    pmxcfs never learns that the nodes were apart, and they keep different files.
+    """
+    synchronized = {(event.node, event.body.ring_id) for event in sample.list_events(SyncCompleted)}
+    merged: set[int] = set()
+    for event in sample.list_events(MembershipInstalled):
+        body = event.body
+        if event.node in merged and not body.left:
+            return True
+        is_unreported = {*body.left} & {*body.joined} and (event.node, body.ring_id) not in synchronized
+        (merged.add if is_unreported else merged.discard)(event.node)
+    return False
+
+
 def find_guests_started_twice(sample: Sample) -> set[str]:
     """Return the guests that a node has started, other than by a live migration, while another instance was running."""
     instances: dict[str, set[int]] = defaultdict(set)
@@ -98,7 +116,8 @@ def check_guarantees_are_true(sample: Sample) -> Iterator[str]:
     if not is_blocked and (statuses[Guarantee.SAME_FILES] is Status.HOLDING) != is_holding:
         yield f"“same files” is {statuses[Guarantee.SAME_FILES]}"
     quorate = {node.ring.ring_id for node in sample.actual.values() if node.ring and True in node.quorum_verdicts}
-    if statuses[Guarantee.SAME_FILES] is Status.BROKEN and len(quorate) < 2 and not has_skipped_recovery(sample):
+    is_broken = statuses[Guarantee.SAME_FILES] is Status.BROKEN
+    if is_broken and len(quorate) < 2 and not (has_skipped_recovery(sample) or has_unreported_merge(sample)):
         yield "the files are said to differ permanently, although every rule is on and only one partition has quorum"
     if statuses[Guarantee.SAME_ORDER] is not Status.HOLDING:
         yield "the order is said to differ, although every rule is on"
