@@ -332,7 +332,11 @@ def _find_failover_wait(
         if guest.state == "fence" and free_ns > now_ns:
             obstacle = RecoveryObstacle.NODE_LOCK
         # In recovery, the master already has the lock. A jump of its clock can cut each of its waits short.
-        elif guest.state == "recovery" or master.has_clock_jumped(now_ns):
+        elif (
+            guest.state == "recovery"
+            or master.has_clock_jumped(now_ns)
+            or _is_fence_overdue(guest, home, master, now_ns)
+        ):
             obstacle = RecoveryObstacle.UNKNOWN
         elif guest.state == "fence":
             obstacle = RecoveryObstacle.MASTER_ROUND
@@ -348,6 +352,13 @@ def _find_failover_wait(
         return GuestWait(obstacle, guest.home)
     # The master's next round removes the lock, another one moves the guest, and the LRM's next round starts it.
     return GuestWait(obstacle, guest.home, timeout_ns + 3 * ROUND_NS + START_NS)
+
+
+def _is_fence_overdue(guest: GuestSnapshot, home: NodeSnapshot, master: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether the fence delay ended well over a round ago, but the HA master hasn't begun to fence the node."""
+    if guest.state == "fence" or home.ha_last_seen_ns < 0 or master.clock_set_back_ns >= 0:
+        return False
+    return now_ns - max(home.ha_last_seen_ns, master.crm_since_ns) > FENCE_DELAY_S * SECOND + ROUND_NS * 3 // 2
 
 
 def _find_impairment(node: NodeSnapshot, daemon: str, now_ns: int) -> GuestWait | None:
