@@ -64,23 +64,19 @@ class MembershipChanges:
         gone = set(body.left) - members - self.departed
         failed = gone.intersection(body.unannounced)
         running = {nodeid for nodeid, node in state.nodes.items() if _might_be_running(state, node, event.time_ns)}
-        rivals = failed & running
-        if state.is_simulated:  # While this node was blocked, its former peers might have joined other nodes.
-            rivals |= {nodeid for nodeid in failed if _has_joined_others(state, nodeid, event.node)}
-            memberships = [state.nodes[rival].members for rival in rivals]
-            rivals |= running & {peer for peers in memberships if members.isdisjoint(peers) for peer in peers}
+        rivals = _find_rivals(state, event.node, members, failed, running)
         own_votes, rival_votes = count_votes(state, members), count_votes(state, rivals)
         is_majority = 2 * own_votes > count_votes(state, state.nodes)
         if is_majority or rival_votes < own_votes:
             removed = failed
         elif rival_votes > own_votes:
             removed = members - self.departed
-        elif members <= self.departed and rivals.isdisjoint(running):
-            removed = failed - rivals  # Nodes that were removed themselves don't outvote a peer that is only blocked.
         elif state.is_simulated or _has_other_side(state, body, running):
             removed = (failed | members) - self.departed
         else:  # The recording doesn't show that the other half is still running.
             removed = failed
+        if members <= self.departed and not is_majority:  # These nodes don't outvote a peer that is only blocked.
+            removed = removed - {each for each in failed - running if _is_in_rival_membership(state, each, members)}
         is_already_split = (
             not is_majority and bool(removed) and removed == failed and bool((running & self.departed) - members)
         )
@@ -128,6 +124,18 @@ class MembershipChanges:
         return newcomers if is_settled else ()
 
 
+def _find_rivals(
+    state: ClusterState, observer: int, members: set[int], failed: set[int], running: set[int]
+) -> set[int]:
+    """Return the nodes on the other side when `observer` installs a membership that lacks the `failed` nodes."""
+    rivals = failed & running
+    if state.is_simulated:  # While the observer was blocked, its former peers might have joined other nodes.
+        rivals |= {nodeid for nodeid in failed if _has_joined_others(state, nodeid, observer)}
+        memberships = [state.nodes[rival].members for rival in rivals]
+        rivals |= running & {peer for peers in memberships if members.isdisjoint(peers) for peer in peers}
+    return rivals
+
+
 def _gains_only(state: ClusterState, members: set[int], newcomers: tuple[int, ...]) -> bool:
     """Return whether a simulated membership has newcomers, and all of its other members were together already."""
     others = members.difference(newcomers)
@@ -138,6 +146,14 @@ def _has_joined_others(state: ClusterState, nodeid: int, observer: int) -> bool:
     """Return whether a simulated node is already in a membership with others when `observer` reports it gone."""
     node = state.nodes[nodeid] if state.is_simulated else None
     return node is not None and node.corosync_alive and len(node.members) > 1 and observer not in node.members
+
+
+def _is_in_rival_membership(state: ClusterState, nodeid: int, members: set[int]) -> bool:
+    """Return whether a simulated node is in a membership without `members` that has at least as many votes."""
+    node = state.nodes[nodeid] if state.is_simulated else None
+    if node is None or not node.corosync_alive or not members.isdisjoint(node.members):
+        return False
+    return count_votes(state, node.members) >= count_votes(state, members)
 
 
 def _has_other_side(state: ClusterState, body: MembershipInstalled, running: set[int]) -> bool:

@@ -40,11 +40,10 @@ class NetworkRules(CausalIndex):
         if queued < 0 or not isinstance(self.timeline[self.timeline[queued].cause].body, ev.ProcessBlocked):
             return None  # The wait was too short to be worth reporting.
         # While corosync works through its backlog, it can be blocked again. The longest block explains the wait.
-        resumes = [event]
-        while (resumed := self._find_previous(ev.ProcessResumed, event.node, resumes[-1])) > queued:
-            resumes.append(self.timeline[resumed])
-        longest = max(resumes[1:], key=lambda resume: resume.body.blocked_ns, default=self.timeline[queued])
-        return Cause(longest.id, "the packet was queued there")
+        blocks_ns, resumed = {queued: -1}, event.id
+        while (resumed := self._find_previous(ev.ProcessResumed, event.node, self.timeline[resumed])) > queued:
+            blocks_ns[resumed] = self.timeline[resumed].body.blocked_ns
+        return Cause(max(blocks_ns, key=blocks_ns.__getitem__), "the packet was queued there")
 
     def _why_datagram_sent(self, event: Event, body: ev.DatagramSent) -> Cause | None:
         """Attribute a retransmitted message to the loss of the original."""
