@@ -429,7 +429,8 @@ def test_a_cause_is_named_by_number_only_if_the_screen_explains_that_number():
     scene = show(simulate(90, *cuts, ha=HA, cluster=ClusterSpec(nodes=5)))
     with_key, without_key = (get_text(draw_timeline(scene, 100, height).canvas) for height in (19, 12))
     assert f"{re.search(r'([0-9]+) ▶    fenced', with_key)[1]} C watchdog expires" in with_key
-    assert "due to" not in without_key
+    assert re.findall(r"due to (\S+)", without_key) == ["1"]
+    assert " 1 A B split off " in without_key
 
 
 @pytest.mark.parametrize("downtime_s", [0.2, 9])
