@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 from itertools import groupby
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from rich.cells import cell_len
 from rich.segment import Segment
@@ -14,6 +14,7 @@ from totemviz.sanitize import escape_controls
 from totemviz.tui.drawing.palette import Blend, Paint, Palette, Tone
 from totemviz.tui.drawing.text import Line, truncate
 
+_Cell = TypeVar("_Cell")
 _BOLD_TONES = frozenset({Tone.HEAD, Tone.TOKEN, Tone.PROBLEM})
 
 
@@ -54,10 +55,10 @@ class Canvas:
     def __init__(self, width: int, height: int, *, flat: bool = False) -> None:
         self.width, self.height, self.flat = width, height, flat
         self.hotspots: list[Hotspot] = []
-        self._characters = [[" "] * width for _ in range(height)]
-        self._foregrounds: list[list[Paint]] = [[Tone.TEXT] * width for _ in range(height)]
-        self._backgrounds: list[list[Paint]] = [[Tone.PAGE] * width for _ in range(height)]
-        self._bold = [[False] * width for _ in range(height)]
+        self._characters = _create_grid(" ", width, height)
+        self._foregrounds: list[list[Paint]] = _create_grid(Tone.TEXT, width, height)
+        self._backgrounds: list[list[Paint]] = _create_grid(Tone.PAGE, width, height)
+        self._bold = _create_grid(False, width, height)
 
     def put(
         self, x: int, y: int, text: str, color: Paint = Tone.TEXT, background: Paint | None = None, bold: bool = False
@@ -175,14 +176,16 @@ class Canvas:
 
     def render_row(self, y: int, palette: Palette) -> list[Segment]:
         """Return row `y` as Rich segments, with the colors of `palette`."""
-        segments, start = [], 0
-        for (color, background, bold), run in groupby(
-            zip(self._foregrounds[y], self._backgrounds[y], self._bold[y], strict=True)
-        ):
+        segments, start, characters = [], 0, self._characters[y]
+        for paints, run in groupby(zip(self._foregrounds[y], self._backgrounds[y], self._bold[y], strict=True)):
             end = start + len(list(run))
-            segments.append(Segment("".join(self._characters[y][start:end]), palette.style(color, background, bold)))
+            segments.append(Segment("".join(characters[start:end]), palette.style(*paints)))
             start = end
         return segments
+
+
+def _create_grid(value: _Cell, width: int, height: int) -> list[list[_Cell]]:
+    return list(map(list.copy, [[value] * width] * height))
 
 
 @lru_cache(maxsize=4096)

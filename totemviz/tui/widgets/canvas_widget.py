@@ -126,7 +126,8 @@ class CanvasWidget(Widget):
             if not isinstance(line_filter, skipped):
                 background = self.background_colors[1]
                 strips = [strip.apply_filter(line_filter, background) for strip in strips]
-        return [strip.crop(*crop.column_span) for strip in strips]
+        start, end = crop.column_span
+        return strips if (start, end) == (0, canvas.width) else [strip.crop(start, end) for strip in strips]
 
     def render_line(self, y: int) -> Strip:
         return self._render_row(self.canvas, y)
