@@ -16,7 +16,10 @@ from textual.app import App
 from textual.command import CommandPalette
 from textual.message_pump import MessagePump
 
-from totemviz.tui.terminal.textual_internals import get_task
+from totemviz.tui.terminal.textual_internals import get_task, is_at_rest
+
+MAX_REST_CHECKS = 10
+"""The number of turns of the event loop in which a simple key, such as a step, has taken effect."""
 
 MAX_SETTLE_ROUNDS = 10
 """The limit for waiting on messages, because playback never stops sending them."""
@@ -76,6 +79,11 @@ class InputQueue:
 
     async def _settle(self) -> None:
         """Wait until a message has traveled from the focused widget to the app without causing further messages."""
+        # Following a key with messages of our own would add a tenth to the time of a step, so first only watch.
+        for _ in range(MAX_REST_CHECKS):
+            await asyncio.sleep(0)
+            if is_at_rest(self._app):
+                return
         for _ in range(MAX_SETTLE_ROUNDS):
             await flush_messages(self._app)
             path = self._list_message_path()

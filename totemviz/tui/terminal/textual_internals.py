@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import AbstractContextManager
+from itertools import chain
 from typing import Any
 
 from rich.console import RenderableType
@@ -49,6 +50,14 @@ def has_pending_work(pump: MessagePump) -> bool:
     if pump.message_queue_size or pump._next_callbacks:
         return True
     return isinstance(pump, Widget) and (pump._layout_required or not pump.is_mounted)
+
+
+def is_at_rest(app: App[Any]) -> bool:
+    """Return whether an app and all of its widgets are waiting for their next message, and have nothing else to do."""
+    return all(
+        pump._message_queue.ready_event._waiters and not has_pending_work(pump)  # type: ignore[attr-defined]
+        for pump in chain([app], app.screen_stack, app._registry)
+    )
 
 
 def is_waiting_for_refresh(screen: Screen[Any]) -> bool:
