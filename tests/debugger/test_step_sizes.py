@@ -108,3 +108,13 @@ def test_stages_stop_at_a_scheduled_fault():
     session.advance(3 * SECOND - 1)
     assert session.step(StepSize.STAGE, follow_writes=True)
     assert session.cursor.event.body.action == "power_loss"
+
+
+@pytest.mark.parametrize("size", [StepSize.STAGE, StepSize.HOP])
+def test_a_simulation_stops_where_a_search_of_its_finished_timeline_does(size: StepSize):
+    session = start_write()
+    start = session.cursor.position
+    stops = walk(session, size, 60)
+    replay = Session(session.timeline)
+    replay.cursor.move_to(start)
+    assert walk(replay, size, 60) == stops

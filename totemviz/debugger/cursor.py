@@ -173,20 +173,25 @@ class Cursor:
         """Move to the last event at or before the virtual time `time_ns`, or to position -1 if there is none."""
         self.move_to(self.timeline.position_at(time_ns))
 
-    def make_step_predicate(self, step: StepUnit, *, backward: bool = False) -> Callable[[Event], bool]:
+    def make_step_predicate(
+        self, step: StepUnit, *, backward: bool = False, follows_cursor: bool = False
+    ) -> Callable[[Event], bool]:
         """Return a function that tells whether an event is the end of one step from the cursor's position.
 
         The function is stateful. Call it with every event after the cursor in order, or, if `backward` is true, with
         every event before the cursor in reverse order. A rotation ends at the node where it began, or when a new
         membership is installed. Logs don't show the token, so a stage ends at each change that they report,
         except for the changes of individual links.
+
+        With `follows_cursor`, move the cursor to each event before the call. The function then needs no copy of the
+        state, which makes a short step faster.
         """
         if self.state.is_from_logs and step in (StepUnit.STAGE, StepUnit.WRITE_STAGE, StepUnit.EVENTFUL):
             return lambda event: not isinstance(event.body, totem.Log | ev.HostLinkChanged | ev.LinkChanged)
         if step is StepUnit.DELIVERED:
             return self._is_delivered
         if step in (StepUnit.WRITE_STAGE, StepUnit.EVENTFUL):
-            return self._make_write_predicate(step, backward=backward)
+            return self._make_write_predicate(step, backward=backward, looks_ahead=not (backward or follows_cursor))
         if step not in _MEMBERSHIP_STEP_ENDS:
             return _STEP_ENDS[step]
         visit = self.state.visit
@@ -209,15 +214,16 @@ class Cursor:
             ends_step(self.event)
         return ends_step
 
-    def _make_write_predicate(self, step: StepUnit, *, backward: bool) -> Callable[[Event], bool]:
+    def _make_write_predicate(self, step: StepUnit, *, backward: bool, looks_ahead: bool) -> Callable[[Event], bool]:
         """Return the stateful predicate of a unit that stops at the stages of writes."""
         ends_stage = self.make_step_predicate(StepUnit.STAGE, backward=backward)
-        state = self.state if backward else self.state.copy()
+        ahead = self.state.copy() if looks_ahead else None
 
         def ends_step(event: Event) -> bool:
             is_stage_end = ends_stage(event)  # This predicate must see every event.
-            if not backward:
-                state.apply(event)
+            if ahead is not None:
+                ahead.apply(event)
+            state = ahead or self.state
             write_step = state.write_tracker.last_step
             if write_step is not None and event.id in (write_step.event_id, write_step.previous_id):
                 return True

@@ -155,10 +155,11 @@ class Simulation(Session):
     # Navigation
 
     def step_forward_job(self, step: StepUnit) -> Job[bool]:
-        if self.should_pause is None and (yield from super().step_forward_job(step)):
+        # Only a long step gains from finding its end in the existing events before the cursor moves.
+        if step in LONG_STEPS and self.should_pause is None and (yield from super().step_forward_job(step)):
             return True
         self.pause_reason = None
-        ends_step, position = self.cursor.make_step_predicate(step), self.cursor.position
+        ends_step, position = self.cursor.make_step_predicate(step, follows_cursor=True), self.cursor.position
         chunks, begin_ns = ProgressReportThrottle(self.world), self.world.now_ns
         while not self._check_paused() and (event := self._next_event(begin_ns + STEP_SEARCH_LIMIT_NS)) is not None:
             if self._move_forward(event.id, check_breakpoints=step in LONG_STEPS) or ends_step(event):
