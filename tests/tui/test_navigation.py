@@ -318,3 +318,18 @@ async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
         await user.wait_until(lambda: page.scroll_y < page.max_scroll_y)
         await user.settle()
         assert user.lines[y][:60] != before[y][:60]
+
+
+async def test_the_clock_and_the_time_axes_are_up_to_date_after_every_step() -> None:
+    session = partition()
+    session.intervene(CutPower(node=1))
+    async with drive(TotemvizApp(session), (200, 60)) as user:
+        screen, skipped = user.simulator, 0
+        for key in ["right"] * 14 + ["left"] * 6:
+            await user.press(key)
+            context = screen.render_context
+            skipped += context.only_stage_changed
+            for widget in (screen.header, screen.scrubber, screen.views.current.strip):
+                shown, expected = widget.canvas, widget.draw(context, *widget.size)
+                assert all(shown.has_same_row(expected, y) for y in range(shown.height)), (widget, context.position)
+        assert skipped

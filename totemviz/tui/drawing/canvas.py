@@ -141,11 +141,12 @@ class Canvas:
             self._bold[row][own] = picture._bold[row - y][other]
         self.hotspots += (spot._replace(region=spot.region.translate((x, y))) for spot in picture.hotspots)
 
-    def shade(self, x: int, y: int, width: int, background: Paint) -> None:
-        """Give the `width` cells that start at column `x` of row `y` a background color, and keep their text."""
+    def shade(self, x: int, y: int, width: int, height: int, background: Paint) -> None:
+        """Give the `width` × `height` cells that start at (`x`, `y`) a background color, and keep their text."""
         start, stop = max(0, x), min(self.width, x + width)
-        if 0 <= y < self.height and start < stop:
-            self._backgrounds[y][start:stop] = [background] * (stop - start)
+        backgrounds = [background] * (stop - start)
+        for row in self._backgrounds[max(0, y) : max(0, y + height)] if backgrounds else ():
+            row[start:stop] = backgrounds
 
     def explain(self, x: int, y: int, width: int, term: str) -> None:
         """Make the glossary entry `term` the tooltip of the `width` cells that start at column `x` of row `y`."""
@@ -185,7 +186,8 @@ class Canvas:
 
 
 def _create_grid(value: _Cell, width: int, height: int) -> list[list[_Cell]]:
-    return list(map(list.copy, [[value] * width] * height))
+    row = [value] * width
+    return [row.copy() for _ in range(height)]
 
 
 @lru_cache(maxsize=4096)

@@ -29,6 +29,8 @@ class RenderContext(msgspec.Struct, frozen=True):
         in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
         event_filter: The predicate for the user's event filter, or None.
         picked_event_id: The event that the user explicitly jumped to, or -1.
+        only_stage_changed: Whether the previous frame showed another stage of the same token visit. A visit takes no
+            time, so the clock and the time axes are still up to date.
     """
 
     session: Session
@@ -41,6 +43,7 @@ class RenderContext(msgspec.Struct, frozen=True):
     in_lesson: bool = False
     event_filter: Callable[[Event], bool] | None = None
     picked_event_id: int = -1
+    only_stage_changed: bool = False
 
     @property
     def state(self) -> ClusterState:

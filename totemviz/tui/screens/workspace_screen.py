@@ -7,6 +7,7 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
 from textual import events, on
 from textual.app import ComposeResult
 from textual.content import Content
@@ -14,6 +15,7 @@ from textual.reactive import var
 from textual.screen import Screen
 from textual.widgets import Input, Static
 
+from totemviz.debugger.cursor import STAGE_END_TYPES
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.session import Session
 from totemviz.trace.events import Event
@@ -48,6 +50,14 @@ FRAME_HEIGHT = 9
 """The rows of a tall screen that aren't for nodes. If the nodes need more rows, the narration loses its margins."""
 
 HIDDEN_CAUSE_TEXT = "You see only what an admin would see: the log and the status of each node."
+
+
+def _identify_visit(context: RenderContext) -> object:
+    """Return a value that is the same for all stages of a token visit while nothing else changes, or None elsewhere."""
+    event = context.state.last_event
+    if event is None or not isinstance(event.body, STAGE_END_TYPES):
+        return None
+    return event.node, context, context.timeline, len(context.timeline)
 
 
 class WorkspaceScreen(Screen[None]):
@@ -89,6 +99,8 @@ class WorkspaceScreen(Screen[None]):
         self._throttle = throttle
         self._details_page = Page.EVENTS
         self._page_before_why = self._page_before_comparison = Page.TIMELINE
+        self._drawn_visit: object = None
+        self._drawn_position = -1
         self._lesson_step: object = None
         self._lesson_step_size: StepSize | None = None
 
@@ -203,7 +215,7 @@ class WorkspaceScreen(Screen[None]):
     def redraw_now(self) -> None:
         """Update all visible widgets from the workspace immediately, without waiting for the terminal."""
         workspace, clock = self.workspace, self.workspace.clock
-        self.render_context = RenderContext(
+        context = RenderContext(
             workspace.session,
             workspace.session.cursor_time_ns,
             self.selected_node if self.selected_node in workspace.state.nodes else 0,
@@ -215,14 +227,20 @@ class WorkspaceScreen(Screen[None]):
             event_filter=self.event_filter,
             picked_event_id=workspace.picked_event_id,
         )
+        visit = _identify_visit(context)
+        has_stepped = visit is not None and visit == self._drawn_visit and context.position != self._drawn_position
+        self._drawn_visit, self._drawn_position = visit, context.position
+        self.render_context = replace(context, only_stage_changed=has_stepped)
 
     def watch_render_context(self, context: RenderContext) -> None:
         workspace, revealed = self.workspace, self.revealed
         notice = workspace.notice or workspace.session.warning
         run = workspace.guiding_lesson
         self.header.lesson_title = run.lesson.title if run is not None else ""
-        for widget in (self.header, self.scrubber, self._tabs):
-            widget.palette, widget.render_context = self.palette, context
+        self.header.palette = self.scrubber.palette = self._tabs.palette = self.palette
+        self._tabs.render_context = context
+        if not context.only_stage_changed:
+            self.header.render_context = self.scrubber.render_context = context
         if self._banner.display != context.hides_cause:
             self.narration.display, self._banner.display = not context.hides_cause, context.hides_cause
         if context.hides_cause:

@@ -96,7 +96,7 @@ class Header(CanvasWidget):
     """The top line of the screen, with the four views or the lesson's title, the name of the run, and the clock.
 
     The constructor takes the user's keymap, which supplies the keys of the views. Set `page` to the visible page and
-    `lesson_title` to the lesson's title or "", and then assign to `render_context` to draw the header.
+    `lesson_title` to the lesson's title or "".
     """
 
     page = var(Page.CLUSTER, init=False)
@@ -106,9 +106,14 @@ class Header(CanvasWidget):
         super().__init__()
         self._keymap = keymap
 
+    def watch_page(self) -> None:
+        self.request_redraw()
+
+    watch_lesson_title = watch_page
+
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         canvas = Canvas(width, height)
-        canvas.shade(0, 0, width, Tone.BLOCK)
+        canvas.shade(0, 0, width, 1, Tone.BLOCK)
         missing = _draw_missing_rules(context.state.missing_rules, width - MIN_WIDTH_BESIDE_RULES)
         is_wide = width - measure_line(missing) >= MIN_WIDTH_FOR_ALL_VIEW_NAMES
         title, kind = _describe_run(context)

@@ -9,7 +9,6 @@ from textual.containers import Container, Vertical
 from textual.reactive import var
 from textual.widget import Widget
 
-from totemviz.debugger.cursor import STAGE_END_TYPES
 from totemviz.session.session import Session
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import Palette
@@ -40,7 +39,6 @@ class ClusterViewContainer(Vertical):
         self.strip: TimelineView | None = None
         self._strip_height = 0
         self._layout_key: object = None
-        self._strip_content: object = None
         self._applied_layout: tuple[bool, int] | None = None
 
     def compose(self) -> ComposeResult:
@@ -91,10 +89,7 @@ class ClusterViewContainer(Vertical):
                 self.strip.display, self.strip.styles.height = is_shown, max(0, self._strip_height - above - below)
                 self.strip.styles.margin = (above, 0, below, 0)
             self.strip.palette = self.cluster.palette
-            # The later stages of a token visit take no time and change nothing in the strip, so don't draw it again.
-            event = context.state.last_event if context is not None else None
-            drawn, self._strip_content = self._strip_content, context and (context, context.timeline)
-            if drawn != self._strip_content or event is None or not isinstance(event.body, STAGE_END_TYPES[1:]):
+            if context is None or self.strip.render_context is None or not context.only_stage_changed:
                 self.strip.render_context = context
 
 

@@ -26,7 +26,7 @@ _PANEL_GAP_PRIORITY = 7
 _MAX_TOP_MARGIN = 2
 
 
-class LayoutRow(IntEnum):
+class LayoutRow(IntEnum):  # The members of a plain `Enum` are slow to hash.
     """A line of the Cluster view that isn't one of the `CARD_ROWS` or `PANELS`, in top-down order.
 
     The members from `TITLE` to `PADDING` are inside the cards. The card rows follow `TITLE`, and the panels come last.

@@ -29,7 +29,7 @@ def draw_card(
     card = Card(canvas, scene, node, frame, plan.card_rows, has_neighbors=not plan.is_alone)
     canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
     simple_background = Blend(Tone.PAGE, Tone.TOKEN, TINT) if node.has_turn else Tone.BLOCK
-    canvas.fill(frame, Tone.CARD if scene.layers else simple_background)
+    canvas.shade(*frame, Tone.CARD if scene.layers else simple_background)
     if canvas.flat:
         for y in frame.line_range:
             left, middle, right = "┌─┐" if y == frame.y else "└─┘" if y == frame.bottom - 1 else "│ │"

@@ -130,7 +130,7 @@ class Card:
 
     def fill(self, state: Label) -> None:
         """Give all lines of the row the background of a layer whose status is `state`."""
-        self.canvas.fill(Region(self.x, self.y, self.width, self.height), self.choose_background(state))
+        self.canvas.shade(self.x, self.y, self.width, self.height, self.choose_background(state))
 
     def put_header(self, name: str, state: Label, indent: int = 0) -> range:
         """Draw the row's first line, with a glossary term `name` on the left and `state` on the right.

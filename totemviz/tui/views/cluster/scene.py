@@ -10,6 +10,7 @@ from typing import NamedTuple
 from totemviz.narration.formatting import format_duration
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guarantees import Guarantee, Verdict
+from totemviz.state.order_table import OrderBlock
 from totemviz.state.rings import RingStatus
 from totemviz.state.watched_line import WatchedLine
 from totemviz.state.write_checklist import WriteChecklist
@@ -282,6 +283,7 @@ class ClusterScene:
         write: The name of the write whose progress is shown, or `NO_LABEL` if there is none.
         verdict: Whether that write would survive a power failure.
         watched: The line that the cards show, or None.
+        order_blocks: The groups of nodes in the order log, or none if it is hidden.
         guarantees: The verdict on each guarantee.
         sender_tones: The shade of blue for the data that each node has written, by node ID.
         expands_ha: Whether the watchdog and the HA lock are of interest.
@@ -303,6 +305,7 @@ class ClusterScene:
     write: Label = NO_LABEL
     verdict: Label = NO_LABEL
     watched: WatchedLine | None = None
+    order_blocks: tuple[OrderBlock, ...] = ()
     guarantees: dict[Guarantee, Verdict] = field(default_factory=dict)
     sender_tones: dict[int, Tone] = field(default_factory=dict)
     expands_ha: bool = False

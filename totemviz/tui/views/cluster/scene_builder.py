@@ -13,6 +13,7 @@ from totemviz.state.facts import Component, FactKey, Status, read_power_off
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.order_table import list_order_blocks
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
 from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
 from totemviz.state.watched_line import WatchedLine, choose_lost_line, find_watched_line
@@ -115,6 +116,7 @@ class _SceneBuilder:
             write=_label_write(state, write) if write else NO_LABEL,
             verdict=_label_verdict(state, write) if write else NO_LABEL,
             watched=self._watched,
+            order_blocks=tuple(list_order_blocks(state)) if Layer.ORDER in self._layers else (),
             guarantees=self._guarantees,
             sender_tones=choose_sender_tones(state),
             expands_ha=self._wants_details or not state.guests or any(map(self._is_ha_eventful, nodes.values())),

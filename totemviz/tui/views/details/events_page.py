@@ -171,7 +171,7 @@ class EventListPage(ScrollingPage):
         marker = "▸" if event.id == context.position else "›" if is_browsed else " "
         style = get_event_style(event)
         if marker != " ":
-            canvas.shade(0, y, canvas.width, CURSOR_BACKGROUND if marker == "▸" else Tone.BLOCK)
+            canvas.shade(0, y, canvas.width, 1, CURSOR_BACKGROUND if marker == "▸" else Tone.BLOCK)
             tones = [Tone.HEAD if marker == "▸" else Tone.TEXT] * 3
         elif event.id > context.position:
             tones = [Tone.DIM] * 3

@@ -90,7 +90,7 @@ class FilesPage(ScrollingPage):
             canvas.put_line(0, y, name, tree_width - len(details))
             canvas.put_right(tree_width, y, details, Tone.DIM)
             if row == selected_index:
-                canvas.shade(0, y, tree_width, CURSOR_BACKGROUND)
+                canvas.shade(0, y, tree_width, 1, CURSOR_BACKGROUND)
         for y, line in zip_longest(range(1, height), self._draw_content(tree, peer_tree, rows)[:rows]):
             canvas.put_line(tree_width, y, [("│ ", Tone.FAINT), *(line or [])], width - SCROLLBAR_WIDTH)
         return canvas

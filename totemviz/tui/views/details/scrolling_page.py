@@ -80,5 +80,5 @@ class TextPage(ScrollingPage):
         for y, row in enumerate(self.place_window(len(lines), height, context.position, preferred_top)):
             canvas.put_line(0, y, lines[row], end)
             if row in marked:
-                canvas.shade(0, y, width, CURSOR_BACKGROUND)
+                canvas.shade(0, y, width, 1, CURSOR_BACKGROUND)
         return canvas

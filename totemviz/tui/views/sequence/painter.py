@@ -53,7 +53,7 @@ class SequencePainter:
         for y, (row, last_event_id) in enumerate(zip(rows, last_event_ids, strict=True), start=1):
             is_current = y - 1 == current
             if is_current:
-                self._canvas.shade(0, y, self._canvas.width, CURSOR_BACKGROUND)
+                self._canvas.shade(0, y, self._canvas.width, 1, CURSOR_BACKGROUND)
             self._canvas.hotspots.append(Hotspot(Region(0, y, self._canvas.width, 1), event_id=last_event_id))
             self._draw_lifelines(row, y)
             if row.kind is RowKind.FOLD:
@@ -110,7 +110,7 @@ class SequencePainter:
             self._canvas.put(x, y, glyph, self._fade(row.event.id, tone))
             if row.event.id <= self._context.position:
                 margin = int(self._spacing > 3)
-                self._canvas.shade(x - margin, y, 1 + 2 * margin, Blend(Tone.PAGE, tone, TINT))
+                self._canvas.shade(x - margin, y, 1 + 2 * margin, 1, Blend(Tone.PAGE, tone, TINT))
 
     def _draw_fold(self, row: Row, y: int) -> None:
         left, right = min(self._columns.values()), max(self._columns.values())

@@ -69,7 +69,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     for index, describe in enumerate((_describe_versions, _describe_leader, _describe_updates)):
         y = region.y + index
         if index == current:
-            canvas.shade(region.x, y, region.width, Blend(Tone.PAGE, Tone.DATA, TINT))
+            canvas.shade(region.x, y, region.width, 1, Blend(Tone.PAGE, Tone.DATA, TINT))
             line = [("▸ ", Tone.DATA), (_STEPS[index], Tone.HEAD)]
         elif index < current:
             line = [("✓ ", Tone.SUCCESS), (_STEPS[index], Tone.TEXT)]

@@ -100,7 +100,7 @@ class _BlockPainter:
 
     def draw(self) -> None:
         canvas, region, nodeids = self._canvas, self._region, self._block.nodeids
-        canvas.fill(region, Tone.CARD)
+        canvas.shade(*region, Tone.CARD)
         canvas.put(region.x + 1, region.y, _TITLE, Tone.HEAD, bold=True)
         canvas.explain(region.x, region.y, region.width, "total order")
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from textual.geometry import Region
 
 from totemviz.state.host_status import count_unapplied_changes
-from totemviz.state.order_table import list_order_blocks
 from totemviz.state.write_checklist import Mark, Obstacle, WriteChecklist
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import Tone
@@ -36,7 +35,7 @@ _MIN_ORDER_WIDTH = 40
 def _list_block_sizes(scene: ClusterScene) -> list[int]:
     if Layer.ORDER not in scene.layers:
         return [len(scene.nodes)]
-    return [len(block.nodeids) for block in list_order_blocks(scene.state)]
+    return [len(block.nodeids) for block in scene.order_blocks]
 
 
 def _measure(scene: ClusterScene, _width: int) -> list[Space]:
@@ -81,7 +80,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
         region = region.shrink((0, 2, 0, 0))
         _draw_checklist(canvas, scene, checklist, name_width, has_footer)
     y = region.y
-    for block, line_count in zip(list_order_blocks(scene.state), sizes if has_all_nodes else fewest, strict=True):
+    for block, line_count in zip(scene.order_blocks, sizes if has_all_nodes else fewest, strict=True):
         height = 1 + line_count + has_footer
         draw_order_block(canvas, scene, block, Region(region.x, y, region.width, height), has_footer)
         y += height

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from textual.geometry import Region
-
 from totemviz.state.rings import FORMING_STATES
 from totemviz.tui.drawing.palette import HUES, Tone
 from totemviz.tui.views.cluster.corosync_labels import STAGE_NAMES
@@ -60,7 +58,7 @@ def _draw_header(card: Card) -> None:
     if CPG not in card.rows and Layer.PMXCFS in card.scene.layers and card.node.cpg.solid and not state:
         state = card.node.cpg  # Every step of a write needs a highlight, even without space for the connector.
     bottom = card.frame.bottom - (1 if card.canvas.flat else 0)
-    card.canvas.fill(Region(card.x, card.y, card.width, bottom - card.y), card.choose_background(state))
+    card.canvas.shade(card.x, card.y, card.width, bottom - card.y, card.choose_background(state))
     card.put_header("corosync", state)
 
 
