@@ -301,11 +301,20 @@ def find_misleading_labels(picture: scene_renderer.RenderedTimeline, y: int) -> 
         alternatives = [labels for one, labels in matches if not one.fullmatch("?")] or [each for _, each in matches]
         return text == longest or any(one.fullmatch(text) for labels in alternatives for one in labels)
 
+    def list_parts(bar: Hotspot) -> list[Hotspot]:
+        """Return a bar and the wider ones that adjoin it on the left. Without labels, they look like one bar."""
+        parts = [bar]
+        for spot in reversed(stretches):
+            cells = picture.canvas.get_text(y)[spot.region.x : spot.region.right]
+            if spot.region.right == parts[-1].region.x and not re.search(r"[^\W\d]|─", cells):
+                parts.append(spot)
+        return [part for part in parts if part is bar or part.region.width > bar.region.width]
+
     for match in re.finditer(r"◂ (?:(was): )?(?:≈ )?([^\s│]+(?: [^\s│]+)*)", row):
         bars = [spot for spot in stretches if 0 <= match.start() - spot.region.right <= 3]
         is_after_end = stretches[-1] in bars
         text, _, ending = match[2].partition(", then ")
-        bars = [bar for bar in bars if describes(text, bar)]
+        bars = [bar for bar in bars if any(describes(text, part) for part in list_parts(bar))]
         # A list of members matches any text, so the stretch after the bar can seem to be described too.
         bar_count = 1 if ending in ("unknown", "?") else 2
         following = [spot for bar in bars[-bar_count:] for spot in stretches if spot.region.x == bar.region.right]

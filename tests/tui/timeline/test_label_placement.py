@@ -84,3 +84,12 @@ def test_the_last_moment_of_a_split_does_not_label_the_whole_split() -> None:
     faults = "kill node=3 process=pmxcfs at=16s", "fail_switch duration=14s at=31s", "restart node=3 at=55s"
     scene = show(index_world(simulate_faults(130, *faults, nodes=4, seed=6331).world), can_grow=True)
     assert "B C / A / D" not in draw_lane(scene, "membership", 120)
+
+
+def test_a_label_beside_several_short_bars_describes_the_widest_one() -> None:
+    faults = (
+        "restart_service node=2 process=corosync downtime=4s at=12s",
+        "pause node=4 process=pmxcfs duration=44s at=30s",
+    )
+    scene = show(index_world(simulate_faults(170, *faults, nodes=4, seed=77).world), can_grow=True)
+    assert "◂ without B, then all 4 nodes" in draw_lane(scene, "membership")

@@ -57,11 +57,15 @@ def _is_plain(state: LaneState) -> bool:
     return state.severity is LaneSeverity.HEALTHY or not (state.labels or state.is_problem)
 
 
+def _is_adjacent(previous: _Label, label: _Label) -> bool:
+    return (previous.y, previous.span.end) == (label.y, label.span.start)
+
+
 def _continues(previous: _Label, label: _Label) -> bool:
     """Return whether two adjacent spans have the same status, so that a label beside them would describe both."""
-    is_adjacent = (previous.y, previous.span.end) == (label.y, label.span.start)
     earlier, later = previous.span.state.fact, label.span.state.fact
-    return is_adjacent and earlier is not None and later is not None and earlier.status is later.status
+    has_same_status = earlier is not None and later is not None and earlier.status is later.status
+    return has_same_status and _is_adjacent(previous, label)
 
 
 class LanePainter:
@@ -168,17 +172,20 @@ class LanePainter:
 
         The text avoids other text, so call this after the numbers of the incident's steps have been drawn.
         """
-        unlabeled: _Label | None = None
+        unlabeled: list[_Label] = []  # Adjacent bars without a label look like one bar, which the widest one names.
         for previous, label in zip([None, *self._labels], self._labels, strict=False):
             span, is_drawn = label.span, False
-            if unlabeled and (unlabeled.y, unlabeled.span.end) == (label.y, span.start) and _is_plain(span.state):
-                span, is_drawn = self._label_from_right(unlabeled, label)
+            if unlabeled and not _is_adjacent(unlabeled[-1], label):
+                unlabeled = []
+            if unlabeled and _is_plain(span.state):
+                widest = max(reversed(unlabeled), key=lambda bar: bar.span.end - bar.span.start)
+                span, is_drawn = self._label_from_right(widest, label)
             rest = label._replace(span=span)
             is_drawn = is_drawn or self._label_inside(rest)
             if not is_drawn and self._is_latest(span) and not self._label_after_end(rest):
                 self._label_from_left(label, previous)
-            is_drawn |= previous is not None and unlabeled is None and _continues(previous, label)
-            unlabeled = label if span.state.is_problem and not is_drawn else None
+            is_drawn |= previous is not None and not unlabeled and _continues(previous, label)
+            unlabeled = [*unlabeled, label] if span.state.is_problem and not is_drawn else []
 
     def _is_latest(self, span: LaneSegment) -> bool:
         """Return whether a span has the lane's last state. That is unknown while the run has unread events."""
