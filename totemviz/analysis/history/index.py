@@ -208,13 +208,17 @@ class History(IncrementalIndex):
         """Return the event IDs of the actions that end a fault, and so aren't possible causes of a problem.
 
         The result is empty unless the event is a problem. It omits the known causes, including those in `cause_ids`.
+        Lowering the expected votes counts as a repair if the problem stems from a loss of quorum on the same node.
         """
         steps = self.data.chain.by_event
         step = steps.get(event_id)
         if not (step and step.is_problem) and get_event_style(self.timeline[event_id]).tone != "problem":
             return set()
         known = {*self.explain(event_id, ""), *map(steps.get, cause_ids)}
-        repairs = {one for one in self.steps if one.type.role is StepRole.ACTION and one.is_recovery} - known
+        repairs = {one for one in self.steps if one.type.role is StepRole.ACTION and one.is_recovery}
+        for loss in (one for one in known if one is not None and one.kind == "quorum_lost"):
+            repairs |= {one for one in self.steps if one.lowers_votes and {*one.nodes} <= {*loss.nodes}}
+        repairs -= known
         return {action_id for action_id, one in steps.items() if one in repairs}
 
     def add_possible_causes(
