@@ -267,3 +267,10 @@ def test_only_an_uninterrupted_capture_says_that_the_token_keeps_circulating(rec
 def test_a_card_at_the_time_of_its_cause_is_marked_as_inferred():
     history = read_files([CASES / "log-sbd-resets-survivor" / "journal.txt"])
     assert get_text(draw_timeline(show(history, at_s=0), 120, 35).canvas).count("≈ 14:59:20") == 1
+
+
+@pytest.mark.parametrize(("count", "end_s", "expected"), [(40, 10, False), (2, 12, True)])
+def test_the_token_is_said_not_to_have_timed_out_only_once_it_is_back(count, end_s, expected):
+    history = simulate(end_s, do.DropToken(at=seconds(8), count=count))
+    picture = draw_timeline(show(history, can_grow=True), *LARGE)
+    assert ("didn't time out" in get_text(picture.canvas)) == expected

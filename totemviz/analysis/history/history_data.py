@@ -128,6 +128,10 @@ class HistoryData:
         change = self._find_timeout_change(time_ns)
         return max(0, (change.idle_ms or change.shortest_ms).get("hold", 0)) * MS
 
+    def get_normal_wait_ns(self, time_ns: int) -> float:
+        """Return the longest wait for the token that an idle ring causes at `time_ns`, with a margin, or 0."""
+        return self.get_hold_ns(time_ns) * 1.2
+
     def get_longest_token_timeout_ns(self, time_ns: int) -> int:
         """Return the longest of several token timeouts if it determined the idle waits of a ring, or else 0."""
         change = self._find_timeout_change(time_ns)

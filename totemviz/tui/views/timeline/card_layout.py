@@ -294,6 +294,10 @@ def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:
         surface.data.get_state(node, Component.COROSYNC).severity is LaneSeverity.FAULT for node in surface.data.names
     ):
         return []  # The token is stuck, so a timeout might be imminent.
+    end_ns = min(surface.edges_ns[-1], surface.run.history.end_ns)
+    waited_ns = end_ns - min(surface.data.token_waits.open_waits.values(), default=end_ns)
+    if surface.data.is_simulation and waited_ns > surface.data.get_normal_wait_ns(end_ns):
+        return []  # The token is lost or late.
     return [IncidentStep("no_timeout", max(steps[-1].time_ns, surface.edges_ns[-1] - 1))]
 
 

@@ -234,7 +234,7 @@ class TokenPlot:
 
     def _get_normal_wait_ns(self, time_ns: int) -> float:
         """Return the longest wait that an idle ring causes at the virtual time `time_ns`, with a margin."""
-        return self._surface.data.get_hold_ns(time_ns) * 1.2 or self._scale_ns / 4
+        return self._surface.data.get_normal_wait_ns(time_ns) or self._scale_ns / 4
 
     def draw(self) -> None:
         """Draw the bars, the line of the timeout, and the name of the plot."""
