@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.diagnosis.incident.test_timeline_events import open_files
+from tests.replay.read_back import export_capture
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes, open_capture, simulate
@@ -145,3 +146,25 @@ def test_card_says_that_the_join_of_a_node_is_missing_from_the_capture() -> None
     screen = draw_cluster(timeline, 16)
     assert (screen.count("state unknown"), screen.count("no join message captured")) == (1, 1)
     assert "no join" not in draw_cluster(timeline, 2)
+
+
+@pytest.mark.parametrize("observer", [None, 1, 2])
+def test_write_during_a_stall_does_not_postpone_its_start(tmp_path: Path, observer: int | None) -> None:
+    """The write cancels the hold of an idle ring, but the token has already stopped at another node."""
+    pause = act.PauseProcess(at=seconds(14), node=3, duration=seconds(9))
+    world = simulate(4, 26, pause, act.WriteFile(at=seconds(14.8), node=1))
+    if observer is None:
+        inputs = open_export(world, tmp_path)
+    else:
+        export_capture(world, observer, tmp_path / "node.pcapng")
+        inputs = open_files(tmp_path / "node.pcapng")
+    (stall,) = list_silences(inputs)
+    tokens = (event for event in world.timeline if isinstance(event.body, ev.DatagramQueued) and event.node == 3)
+    stopped_ns = next(event.time_ns for event in tokens if event.body.kind == "orf_token")
+    offset_ns = inputs.timeline[0].body.epoch_ns - world.epoch_s * SECOND
+    assert stall.nodes == (3,)
+    assert abs(offset_ns + stall.since_ns - stopped_ns) < MS
+    if observer is None:
+        screen = draw_cluster(inputs.timeline, stall.since_ns / SECOND + 1.55)
+        assert "no reply for 1.6 s" in screen
+        assert "token stopped for 1.6 s" in screen

@@ -24,6 +24,7 @@ import msgspec
 
 from totemviz.corosync.wire import PREFIX_SERVICES, ReloadConfig
 from totemviz.replay.capture import knet
+from totemviz.replay.inference.flow_routes import FlowRoute, Viewpoint, find_route_at
 from totemviz.replay.inference.link_state import LinkObserver
 from totemviz.replay.inference.message_table import MessageTable
 from totemviz.replay.inference.node_identity import NodeIdentities
@@ -38,10 +39,7 @@ from totemviz.replay.inference.token_delay import (
     FOREVER_NS,
     TIMING_TOLERANCE_NS,
     CaptureAnomaly,
-    FlowRoute,
     TokenDelayDetector,
-    Viewpoint,
-    find_route_at,
 )
 from totemviz.replay.inference.traffic_collector import Flow, TrafficCollector
 from totemviz.totem import wire

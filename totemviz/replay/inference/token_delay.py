@@ -17,12 +17,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
-from itertools import product
-from typing import NamedTuple, TypeAlias
-
-import msgspec
+from itertools import product, takewhile
+from typing import NamedTuple
 
 from totemviz.replay.capture import knet
+from totemviz.replay.inference.flow_routes import FlowRoute, Viewpoint, find_route_at
 from totemviz.replay.inference.message_table import MessageTable
 from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.totem import wire
@@ -53,56 +52,6 @@ _RECONNECT_NS = 3 * SECOND
 """When an isolation ends, all peers are heard again within this time."""
 
 
-Viewpoint: TypeAlias = tuple[int, bool | None]
-"""A (node ID, perspective) pair under which silences are tracked.
-
-The perspective is True for the node's packets in its own capture, False for its packets in another node's capture, and
-None for the packets that it receives.
-"""
-
-
-class FlowRoute(msgspec.Struct, frozen=True):
-    """The nodes that send and receive the packets between two IP addresses, and what the capture proves about them.
-
-    A flow is the UDP traffic from one address to another in one capture. It has one route for each period in which the
-    same nodes own its addresses.
-
-    Attributes:
-        since_ns: The Unix time from which this applies. A flow gets a new route if an address changes its owner.
-        source: The ID of the sending node, or `UNKNOWN` for a host outside the cluster.
-        target: The ID of the receiving node, or `UNKNOWN`.
-        shows_departure: Whether a captured packet shows the moment at which the source sent it.
-        reached: The IDs of the nodes that count as having received a captured packet.
-        inferred: Whether the arrival is only assumed, because the capturing node is unknown.
-        link: The knet link number, or `UNKNOWN`.
-        captured_at_source: Whether the source made the capture.
-        captured_at_target: Whether the target made the capture.
-        viewpoints: The keys under which `TokenDelayDetector` notes that a node was heard.
-        target_ip: The IP address to which the packets are sent.
-    """
-
-    since_ns: int
-    source: int
-    target: int
-    target_ip: str
-    shows_departure: bool
-    reached: tuple[int, ...]
-    inferred: bool
-    link: int
-    captured_at_source: bool
-    captured_at_target: bool
-    viewpoints: tuple[Viewpoint, ...]
-
-
-def find_route_at(routes: Sequence[FlowRoute], time_ns: int) -> FlowRoute:
-    """Return the route (the sending and the receiving node) that applied to a flow at the Unix time `time_ns`.
-
-    A flow is the traffic from one IP address to another. `routes` has its routes, sorted by `since_ns`. The first one
-    must begin at or before `time_ns`.
-    """
-    return routes[0] if len(routes) == 1 else next(route for route in reversed(routes) if route.since_ns <= time_ns)
-
-
 class _SilentPeriod(NamedTuple):
     """A period without replies: when the node was last heard, first asked, and heard again."""
 
@@ -116,13 +65,19 @@ class _SilentPeriod(NamedTuple):
 
 
 class _TokenHop(NamedTuple):
-    """One observed hop of a ring's token."""
+    """One observed hop of a ring's token. `canceled_ns` is the time of the first hold cancel soon after it, or 0."""
 
     ring: bytes
     token_seq: int
     time_ns: int
     target: int
     captured_at_target: bool
+    canceled_ns: int = 0
+
+    @property
+    def released_ns(self) -> int:
+        """The time from which the token should have moved on, if the representative was holding it."""
+        return max(self.time_ns, self.canceled_ns)
 
 
 class _TokenWait(NamedTuple):
@@ -269,10 +224,10 @@ class TokenDelayDetector:
             if hops == 0:
                 # A node that resumes after a pause cancels the hold, which makes the representative resend the token.
                 is_canceled = time_ns - self._hold_canceled_ns < TIMING_TOLERANCE_NS
-                if not (is_canceled and time_ns - last.time_ns > 2 * self._retransmit_ns):
+                if not (is_canceled and time_ns - last.released_ns > 2 * self._retransmit_ns):
                     self._resent_ns = time_ns
                 if route.captured_at_target and not last.captured_at_target:
-                    is_late = time_ns - last.time_ns > self._token_ns // LATE_TOKEN_DIVISOR
+                    is_late = time_ns - last.released_ns > self._token_ns // LATE_TOKEN_DIVISOR
                     if is_late:  # The first copy was lost, so the target has had the token only since now.
                         self._waits.append(_TokenWait(last, time_ns, 1, is_resent=True))
                     self._last_hops[ring] = last._replace(
@@ -280,7 +235,7 @@ class TokenDelayDetector:
                     )
             if hops == 0 or hops >= 1 << 31:
                 return
-            if time_ns - last.time_ns > self._token_ns // LATE_TOKEN_DIVISOR:
+            if time_ns - last.released_ns > self._token_ns // LATE_TOKEN_DIVISOR:
                 self._waits.append(
                     _TokenWait(
                         last,
@@ -305,7 +260,7 @@ class TokenDelayDetector:
             self._hold_canceled_ns = time_ns
             for ring, last in self._last_hops.items():
                 if wire.decode_ring_id(ring) == message.ring_id and time_ns - last.time_ns < self._hold_ns:
-                    self._last_hops[ring] = last._replace(time_ns=time_ns)  # The held token moves on from this time.
+                    self._last_hops[ring] = last._replace(canceled_ns=last.canceled_ns or time_ns)
         elif isinstance(message, wire.MergeDetect):
             self._record_own_ring(time_ns, route.source, message.ring_id)
         elif isinstance(message, wire.CommitToken):
@@ -458,8 +413,12 @@ class TokenDelayDetector:
         self, wait: _TokenWait, facts: RingFacts, members: Sequence[int], epoch_ns: int
     ) -> NodeSilent | None:
         """Return the event that says who held the token, or None for the normal hold of an idle ring."""
-        ring_id, since_ns, until_ns = wire.decode_ring_id(wait.last.ring), wait.last.time_ns, wait.until_ns
-        holders = self._find_possible_holders(wait, members)
+        ring_id, holders = wire.decode_ring_id(wait.last.ring), self._find_possible_holders(wait, members)
+        # Only the representative holds an idle token, so a hold cancel doesn't affect the nodes before it.
+        due_ns = dict.fromkeys(takewhile(lambda node: node != ring_id.rep, holders), wait.last.time_ns)
+        if ring_id.rep in holders:
+            wait = wait._replace(last=wait.last._replace(time_ns=wait.last.released_ns))
+        since_ns, until_ns = wait.last.time_ns, wait.until_ns
         if until_ns - since_ns < self._token_ns // LATE_TOKEN_DIVISOR + self._hold_ns * (
             ring_id.rep in holders and not wait.is_resent
         ):
@@ -475,7 +434,7 @@ class TokenDelayDetector:
             # If the token never arrives, the nodes behind its holder can have failed too.
             suspects = holders if wait.hops else dict.fromkeys((*holders, *members))
             suspected = {node: silent[node] for node in suspects if node in silent and not are_isolated}
-            dated = {node: quiet.date_from(since_ns) for node, quiet in (suspected or silent).items()}
+            dated = {node: quiet.date_from(due_ns.get(node, since_ns)) for node, quiet in (suspected or silent).items()}
             if blame := self._blame(dated, are_isolated, members, ring_id, facts):
                 kind, nodes, (heard_ns, since_ns, until_ns) = blame
         elif restarted:

@@ -84,7 +84,7 @@ class CorosyncLabels:
             if self._state.is_from_logs or silent_ns == 1:
                 return silent, NO_LABEL
             duration = format_countdown(silent_ns)
-            return silent, create_label("no_packets", Tone.PROBLEM, f"no packets for {duration}", duration)
+            return silent, create_label("no_packets", Tone.PROBLEM, f"no reply for {duration}", duration)
         if not node.state or node.is_missed_by_ha or (self._state.is_from_logs and node.is_suspected(self._now_ns)):
             return self._label_missing_state(), NO_LABEL
         if stall:
