@@ -19,6 +19,7 @@ from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.session.session import Session
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import RingStatus, find_rings
+from totemviz.totem.effects import StateEntered
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
@@ -368,9 +369,9 @@ FAST_RESTART = (
 )
 
 
-@pytest.mark.parametrize(("lines", "overdue_s"), [((LATE_TOKEN, *FAST_RESTART), 34), ((LATE_TOKEN,), 32)])
+@pytest.mark.parametrize(("lines", "overdue_s"), [((LATE_TOKEN, *FAST_RESTART), 33.5), ((LATE_TOKEN,), 32)])
 def test_member_without_a_log_is_not_shown_as_running_while_the_token_is_overdue(
-    lines: tuple[str, ...], overdue_s: int
+    lines: tuple[str, ...], overdue_s: float
 ) -> None:
     timeline = replay(*QUORATE_PAIR, *lines, f"01:30 {SYNCED}")
     screen = draw_cluster(timeline, overdue_s)
@@ -756,3 +757,39 @@ def test_repeated_sync_joined_line_is_not_a_rejoin() -> None:
         "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.45) was formed. Members left: 2",
     )
     assert not diagnosis.history.latest_ring.joined
+
+
+UNLOGGED_GATHER = (
+    *QUORATE_PAIR,
+    "00:30 pve1 corosync[5]: [TOTEM ] Token has not been received in 2250 ms",
+    "00:34 pve1 corosync[5]: [TOTEM ] A new membership (1.d) was formed. Members left: 2",
+    "00:34 pve1 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 2",
+)
+
+
+def test_node_is_not_operational_after_its_wait_has_outlasted_the_token_timeout() -> None:
+    timeline = replay(*UNLOGGED_GATHER)
+    assert "gather" not in draw_cluster(timeline, 30.5)
+    screen = draw_cluster(timeline, 32)
+    assert "operational" not in screen
+    assert "gather (inferred)" in screen
+    assert "pve1 is still trying to form a new membership (inferred)." in screen
+    assert "gather" not in draw_cluster(timeline, 35)
+
+
+def test_gather_is_not_inferred_if_the_token_returns_or_the_timeout_is_logged() -> None:
+    later = "01:00 pve1 corosync[5]: [TOTEM ] Token has not been received in 2250 ms"
+    assert "gather" not in draw_cluster(replay(*UNLOGGED_GATHER[:-2], later), 32)
+    timeout = "00:31 pve1 corosync[5]: [TOTEM ] A processor failed, forming new configuration."
+    timeline = replay(*UNLOGGED_GATHER[:-2], timeout, *UNLOGGED_GATHER[-2:])
+    assert not any(event.inferred for event in timeline if isinstance(event.body, StateEntered))
+
+
+def test_timeout_that_is_logged_after_a_pause_names_its_node() -> None:
+    lines = (
+        *UNLOGGED_GATHER,
+        "00:37 pve2 corosync[6]: [MAIN  ] Corosync main process was not scheduled (@1) for 9896.0000 ms "
+        "(threshold is 2400.0000 ms). Consider token timeout increase.",
+        "00:37 pve2 corosync[6]: [TOTEM ] A processor failed, forming new configuration.",
+    )
+    assert [step.detail for step in read_history(*lines).steps if step.kind == "token_timeout"] == ["on pve2"]

@@ -287,6 +287,8 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
         node.commit_token = None
         is_entered = node.state in ("GATHER", "COMMIT", "RECOVERY") or node.ring_id not in (None, body.ring_id)
         node.is_ring_inherited = event.inferred and not (is_entered or state.is_from_logs)
+    has_no_reason = body.state == "GATHER" and body.reason == ev.UNKNOWN
+    node.is_gather_unlogged = state.is_from_logs and event.inferred and has_no_reason
     node.state = body.state
     node.state_text = body.text
     node.state_since_ns = event.time_ns

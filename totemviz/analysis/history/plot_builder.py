@@ -40,6 +40,7 @@ class PlotBuilder:
         """The time of the latest timeout that has no step, because it only continues a series of timeouts."""
         self._nodes_in_split: dict[IncidentStep, set[int]] = {}
         """The nodes affected by each timeout step or lost-token step in a split cluster."""
+        self._nodes_with_late_timeout: dict[IncidentStep, set[int]] = {}
         self._stalled: set[int] = set()
         self._unheard: set[int] = set()
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
@@ -241,9 +242,11 @@ class PlotBuilder:
         late_since_ns = pause_ns[0] if pause_ns is not None and pause_ns[1] > since_ns else None
         if late_since_ns is not None and (shown := data.chain.find_recent(["token_timeout"], late_since_ns)):
             data.chain.by_event[event.id] = shown[0]  # The other nodes have reported this timeout during the pause.
+            self._name_nodes_if_late(shown[0], event, is_late=True)
             return
         step = data.chain.add("token_timeout", event)
         self._name_nodes_if_split(step, event)
+        self._name_nodes_if_late(step, event, is_late=late_since_ns is not None)
         # The members' reports of one timeout are merged, but a node's second report is always another timeout.
         if step.last_ns <= self._timed_out_ns.get(event.node, -1) < event.time_ns:
             step.repeats_ns.append(event.time_ns)
@@ -252,6 +255,13 @@ class PlotBuilder:
         if data.source is TimelineSource.LOG and late_since_ns is None:
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
+
+    def _name_nodes_if_late(self, timeout: IncidentStep, event: ev.Event, *, is_late: bool) -> None:
+        """Name the nodes on the card of a timeout that was first logged after a pause, long after the token stopped."""
+        if (is_late and timeout.event_id == event.id) or timeout in self._nodes_with_late_timeout:
+            nodes = self._nodes_with_late_timeout.setdefault(timeout, set())
+            nodes.add(event.node)
+            timeout.detail = f"on {self._data.format_nodes(nodes)}"
 
     def _name_nodes_if_split(self, timeout: IncidentStep, event: ev.Event) -> None:
         """Name the nodes on the cards of a simulated timeout and of its lost token, if there are several tokens."""

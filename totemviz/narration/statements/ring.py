@@ -83,6 +83,7 @@ class NodeGathering(Statement, frozen=True):
         is_late: Whether the node has been in gather for longer than usual, so that `reason` is outdated.
         gathering: The IDs of all nodes that are in gather and whose corosync isn't stalled.
         is_contested: Whether another node's consensus timeout expires much earlier, or first with another result.
+        is_inferred: Whether logs only imply that one of the `gathering` nodes is in gather.
     """
 
     node: int
@@ -94,6 +95,7 @@ class NodeGathering(Statement, frozen=True):
     is_late: bool = False
     gathering: tuple[int, ...] = ()
     is_contested: bool = False
+    is_inferred: bool = False
 
 
 class RingFormed(Statement, frozen=True):
@@ -145,7 +147,8 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
         failed = tuple(peer for peer in node.failed if peer in node.added_to_sets)
         active = tuple(other for other in gathering if not find_process_stall(state.nodes[other], "corosync", now_ns))
         is_contested = bool(silent) and _is_exclusion_contested(state, nodeid, active, now_ns)
-        yield NodeGathering(nodeid, reason, token_ms, failed, silent, left_ns, is_late, active, is_contested)
+        inferred = any(state.nodes[other].is_gather_unlogged for other in active)
+        yield NodeGathering(nodeid, reason, token_ms, failed, silent, left_ns, is_late, active, is_contested, inferred)
     elif node.state in ("COMMIT", "RECOVERY"):
         resent = state.multicasts.list_recovery_resends(nodeid, node.ring_id) if node.state == "RECOVERY" else ()
         yield MembershipForming(

@@ -31,7 +31,7 @@ from totemviz.replay.logs.node_ids_and_timeouts import (
     has_known_timeouts,
     infer_timeouts_ms,
 )
-from totemviz.replay.logs.token_waits import find_unexplained_waits, mark_continued_waits
+from totemviz.replay.logs.token_waits import find_unexplained_waits, find_unlogged_gathers, mark_continued_waits
 from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -76,7 +76,8 @@ def build_log_timeline(events: LogEvents) -> Timeline:
     writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not has_known_timeouts(history))
     if events.has_times:
         mark_continued_waits(drafts, started.timeouts_ms)
-        drafts += (*find_log_gaps(drafts, started.timeouts_ms), *find_unexplained_waits(drafts, started.timeouts_ms))
+        finders = (find_log_gaps, find_unexplained_waits, find_unlogged_gathers)
+        drafts += [draft for find in finders for draft in find(drafts, started.timeouts_ms)]
         drafts += (*find_unlogged_departures(events, started.timeouts_ms), *find_unlogged_returns(events))
     for draft in _add_implied_membership(sorted(drafts, key=attrgetter("order"))):
         writer.write(draft)

@@ -13,7 +13,7 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 from totemviz.corosync.effects import DaemonExited
-from totemviz.replay.logs.events_from_lines import DraftEvent
+from totemviz.replay.logs.events_from_lines import NO_RING, DraftEvent
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -28,9 +28,27 @@ def mark_continued_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) 
 
     Only the nodes whose timer expires first log the timeout, so the warning can be all that the other nodes log.
     """
-    for _, sign, _, until_ns in _iter_waits(drafts, timeouts_ms):
+    for _, sign, _, _, until_ns in _iter_waits(drafts, timeouts_ms):
         if isinstance(sign.body, Log) and until_ns > sign.time_ns:
             sign.body = replace(sign.body, does_wait_continue=True)
+
+
+def find_unlogged_gathers(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[DraftEvent]:
+    """Yield an inferred gather state for each wait that outlasts the token timeout, unless a log has shown one by then.
+
+    A node that receives a join message just before its own timeout expires enters gather without logging it. The
+    arguments are as in `find_unexplained_waits`.
+    """
+    gathers = [draft for draft in drafts if isinstance(draft.body, StateEntered) and draft.body.state == "GATHER"]
+    for ring, sign, since_ns, due_ns, until_ns in _iter_waits(drafts, timeouts_ms):
+        old = ring.body if ring is not None and isinstance(ring.body, MembershipInstalled) else None
+        is_shown = any(
+            gather.node == sign.node or (gather.time_ns <= due_ns and (old is None or gather.node in old.members))
+            for gather in _select(gathers, since_ns, until_ns)
+        )
+        if sign.time_ns < due_ns < until_ns and not is_shown:
+            body = StateEntered("GATHER", ev.UNKNOWN, "", old.ring_id if old else NO_RING, (), ())
+            yield DraftEvent(due_ns, sign.position, sign.node, body, inferred=True, cause=sign)
 
 
 def find_unexplained_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[DraftEvent]:
@@ -46,7 +64,7 @@ def find_unexplained_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]
             lines[draft.node].append(draft)
     failures = [draft for draft in drafts if isinstance(draft.body, _FAILURES)]
     covered_ns = 0
-    for ring, sign, since_ns, until_ns in _iter_waits(drafts, timeouts_ms):
+    for ring, sign, since_ns, _, until_ns in _iter_waits(drafts, timeouts_ms):
         if ring is None:
             continue
         assert isinstance(ring.body, MembershipInstalled)
@@ -66,8 +84,8 @@ def _lasts(failure: DraftEvent, time_ns: int) -> bool:
 
 def _iter_waits(
     drafts: list[DraftEvent], timeouts_ms: dict[str, int]
-) -> Iterator[tuple[DraftEvent | None, DraftEvent, int, int]]:
-    """Yield (membership or None, warning or timeout, start, end) for each wait that no membership interrupted.
+) -> Iterator[tuple[DraftEvent | None, DraftEvent, int, int, int]]:
+    """Yield (membership or None, warning or timeout, start, deadline, end) for each uninterrupted wait.
 
     A wait lasts until the membership that reports a failed node, if there is one. Otherwise, it ends with its line.
     """
@@ -87,7 +105,7 @@ def _iter_waits(
         if waited_ns and not draft.inferred and (ring is None or ring.time_ns < since_ns):
             limit_ns = since_ns + (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS + SECOND
             own = (removal for removal in _select(removals, draft.time_ns, limit_ns) if removal.node == draft.node)
-            yield ring, draft, since_ns, next(own, draft).time_ns
+            yield ring, draft, since_ns, since_ns + timeouts_ms["token"] * MS, next(own, draft).time_ns
 
 
 def _select(drafts: list[DraftEvent], first_ns: int, last_ns: int) -> list[DraftEvent]:

@@ -122,6 +122,8 @@ class CorosyncLabels:
             return status, create_label("join_unheard", tone, "no join message captured", "no join captured", "no join")
         if node.state not in FORMING_STATES:
             return None
+        if node.is_gather_unlogged:
+            return create_label("corosync_forming", tone, "gather (inferred)", "≈ gather", value=node.state), NO_LABEL
         is_new = node.state_since_ns == self._now_ns and self._state.last_event is not None
         is_acting = is_new and self._state.last_event is not None and self._state.last_event.node == self._nodeid
         status = create_label("corosync_forming", tone, node.state.lower(), solid=is_acting, value=node.state)
