@@ -17,6 +17,7 @@ from tests.replay.exported_runs import (
     DETECTION_S,
     GUEST_DOWN,
     LOCK_S,
+    NO_QUORUM,
     NOT_WRITABLE,
     OFF,
     OUTSIDE_GROUP,
@@ -32,6 +33,7 @@ from totemviz.diagnosis.incident.time_windows import REACTION_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.guest_outages import find_guest_outages
+from totemviz.units import SECOND
 
 _DAY_S = 86_400
 _BOOTED_S = 15
@@ -132,12 +134,21 @@ _RECOVERIES = {
     "If corosync isn't running on N": ("starting up", "exiting|quorum_dispatch failed|Main process exited"),
 }
 """For advice about a lasting problem, the patterns of the log lines that show its end and its start."""
+_QUORUM_LINE = re.compile("(within the primary|node has quorum)|non-primary|node lost quorum")
+_QUORUM_WORDS = {
+    "quorate": "regained quorum|briefly lost quorum|had to wait for quorum until|in the membership again",
+    "rejoined": "rejoined|temporarily",
+    "no quorum": "lost quorum|wait for quorum",
+    "gone": "dropped out|fenced|restarted|stopped cleanly|shut down|left the|corosync on .* exited|isolated|split off",
+}
+"""What a clause makes the reader believe about its nodes. The first match counts."""
 
 
 def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str]:
     """Yield a description of each sentence in the report for a diagnosis that the run contradicts."""
     report, period_s = build_incident_report(diagnosis), (-inf, inf)
     summary = "" if explain_single_message(diagnosis)[0] else report.headline  # The catalog has its own tests.
+    dated: list[tuple[str, float]] = []
     for sentence in filter(None, re.split(r"(?<=\.) ", summary)):
         match = _OPENING.fullmatch(sentence.removesuffix("."))
         assert match is not None
@@ -145,11 +156,14 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
             period_s = (_BOOTED_S if match[1].lower().startswith("by") else times_s[0], times_s[-1])
         clauses = re.split(r", and (?!(?:pve|node )\d+ later)(?=pve|node|corosync|vm:|HA re)", match[5])
         clauses = [_sharpen_downtime(diagnosis, clause) for clause in clauses]
+        dated += [(clause, period_s[1]) for clause in clauses]
         early_s = 0 if times_s else REACTION_S  # Events that are this close share one time.
         if not _ABOUT_THE_INPUT.fullmatch(sentence.removesuffix(".")):
             verdicts = [_is_true(run, each, period_s[0] - early_s, period_s[1] + REACTION_S) for each in clauses]
             if not all(verdicts):
                 yield f"summary{' without a check' * (None in verdicts)}: {sentence}"
+    if summary:
+        yield from _find_wrong_ideas_of_quorum(run, {host.name for host in diagnosis.history.hosts}, dated)
     for text in report.get_texts("guests"):
         if "after the node was back" in text and not _is_late_start_true(run, text):
             yield f"guest downtime: {text}"
@@ -158,6 +172,51 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
             for stuck in re.finditer(condition.replace("N", f"({_NODE_LIST})"), advice):
                 if any(_shows_recovery(run, node, *recovery) for node in _parse_nodes(stuck[1])):
                     yield f"advice after a recovery: {stuck[0]}"
+
+
+def _find_wrong_ideas_of_quorum(run: ExportedRun, hosts: set[str], clauses: list[tuple[str, float]]) -> Iterator[str]:
+    """Yield the nodes about whose quorum a summary misleads, although each of its clauses might be true.
+
+    `clauses` has each clause with its time. A summary needs to say only what the logs of the `hosts` show.
+    """
+    lines = [line for line in run.lines if line.node in hosts]
+    for node in run.nodes:
+        own = ((line, _QUORUM_LINE.search(line.log.text)) for line in lines if line.node == f"pve{node}")
+        changes = [(line.time_ns / SECOND, bool(match[1])) for line, match in own if match]
+        belief, stated_s = "", -inf
+        for clause, at_s in clauses:
+            word = next((word for word, pattern in _QUORUM_WORDS.items() if re.search(pattern, clause)), "")
+            if "in the membership again" in clause:
+                belief, (stated_s,) = word, _parse_times_s(run, clause)
+            elif word and _is_about(node, clause) and (at_s >= stated_s or "quorum" in clause):
+                belief, stated_s = word, at_s
+            elif belief == "no quorum" and clause.endswith("regained quorum"):
+                is_named = any(_is_about(node, other) for other, other_s in clauses if other_s == at_s)
+                if not is_named and any(is_gain and 0 <= time_s - at_s < 1 for time_s, is_gain in changes):
+                    yield f"summary omits pve{node}: {clause}"
+        if changes and _is_wrong_at_end(run._replace(lines=lines), node, belief, stated_s, *changes[-1]):
+            yield f"summary leaves a wrong idea of the quorum of pve{node} at the end: {belief or 'not mentioned'}"
+
+
+def _is_about(node: int, clause: str) -> bool:
+    listed = re.search(_NODE_LIST, clause)
+    return listed is not None and node in _parse_nodes(listed[0])
+
+
+def _is_wrong_at_end(run: ExportedRun, node: int, belief: str, stated_s: float, logged_s: float, is_gain: bool) -> bool:
+    """Return whether the logs refute the last word about a node. Its own last line about quorum is at `logged_s`."""
+    end_s = run.lines[-1].time_ns / SECOND
+    if not run.holds(node, NO_QUORUM if is_gain else "quorate: True", logged_s + 1, end_s + 1):
+        if is_gain:
+            return belief == "no quorum"
+        is_stopping = run.holds(node, f"{STOPPED}, dies", logged_s - DETECTION_S, logged_s + DETECTION_S)
+        return not is_stopping and belief not in ("no quorum", "gone")
+    # The node's own log doesn't show what happened next, but the other logs might.
+    is_quorate = run.holds(node, "quorate: True", end_s, end_s)
+    change = rf"new membership.* {'joined' if is_quorate else 'left'}:[ \d]* {node}\b"
+    later = (line for line in run.lines if line.time_ns / SECOND > max(logged_s, stated_s + 1))
+    is_logged = any(re.search(change, line.log.text) for line in later)
+    return is_logged and belief == ("no quorum" if is_quorate else "quorate")
 
 
 def _is_late_start_true(run: ExportedRun, text: str) -> bool:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from totemviz.diagnosis.incident.diagnosis import Diagnosis, is_same_incident
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
+from totemviz.diagnosis.incident.rules.quorum import QUORUM_GAINED_MESSAGES
 from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.membership_changes import RingChange
@@ -18,14 +19,8 @@ from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.units import SECOND
 
 _NODE_LOSSES = ("node_vanished", "corosync_gave_up")
-_ABSENCES = (
-    *_NODE_LOSSES,
-    "split",
-    "node_left_in_order",
-    "process_not_scheduled",
-    "fenced_by_watchdog",
-    "node_crashed",
-)
+_DEPARTURES = (*_NODE_LOSSES, "split", "node_left_in_order", "fenced_by_watchdog", "node_crashed")
+_ABSENCES = (*_DEPARTURES, "process_not_scheduled")
 _CERTAIN_PARTITIONS = ("smaller", "majority_continued", "halves_running")
 _CASES_WITH_REJOIN = ("kept_running", "rejoined_immediately", "corosync_restart")
 
@@ -125,32 +120,114 @@ def find_recoveries(
     """Return findings for the nodes that rejoined or regained quorum after the `steps`, grouped by time and case.
 
     A recovery is left out if it is part of the membership `final`, or if the summary omits a later failure of the node.
+    A return of quorum is kept despite such a failure if the summary would otherwise seem to deny it. In that case,
+    `final` or `find_omitted_losses` covers what follows.
+
     `others` holds the findings that the summary describes in addition to the `steps`.
     """
     resolve, shown = diagnosis.history.resolve_names, [*chain(*steps, others)]
     losses = [each for each in diagnosis.events if each.kind in (*_ABSENCES, "quorum_lost")]
-    ends = []
+    ends, interim = list[Finding](), list[Finding]()
     for step in steps:
         for node, loss in {node: each for each in reversed(step) for node in resolve(each.nodes)}.items():
-            line = _find_end(diagnosis, loss, node)
-            if line is None or (final and abs(final.time_ns - line.time_ns) <= REACTION_S * SECOND):
+            end = _find_recovery(diagnosis, loss, node)
+            if end is None or (final and abs(final.time_ns - end.time_ns) <= REACTION_S * SECOND):
                 continue
-            relapses = [each for each in losses if each.began_ns > line.time_ns and node in resolve(each.nodes)]
-            if not relapses or any(each in shown for each in relapses):
-                case = "quorate" if loss.kind == "quorum_lost" else "rejoined"
-                ends.append(Finding((node,), [line], case, kind="node_joined"))
+            relapses = [each for each in losses if each.began_ns > end.time_ns and node in resolve(each.nodes)]
+            if not end.might_be_earlier and (not relapses or any(each in shown for each in relapses)):
+                ends.append(end)
+            elif loss.kind == "quorum_lost":
+                interim.append(end)
+    return _group_recoveries(ends, interim) if final else _group_recoveries([*ends, *interim], [])
+
+
+def _group_recoveries(ends: list[Finding], optional: list[Finding]) -> list[list[Finding]]:
+    """Group recoveries by time and case. The `optional` ones are included only if they coincide with another one."""
     groups = defaultdict(list)
-    for index, moment in enumerate(split_at_gaps(sorted(ends, key=lambda end: end.time_ns), SAME_MOMENT_S * SECOND)):
-        for end in moment:
+    moments = split_at_gaps(sorted([*ends, *optional], key=lambda end: end.time_ns), SAME_MOMENT_S * SECOND)
+    for index, moment in enumerate(each for each in moments if not all(end in optional for end in each)):
+        dated = [end.nodes for end in moment if not end.might_be_earlier]
+        for end in (each for each in moment if not (each.might_be_earlier and each.nodes in dated)):
             has_both = any(other.nodes == end.nodes and other.case != end.case for other in moment)
             case = "rejoined_quorate" if has_both else end.case
-            groups[index, case].append(replace(end, case=case))
+            groups[index, case, end.might_be_earlier].append(replace(end, case=case))
     return [*groups.values()]
+
+
+def find_omitted_losses(diagnosis: Diagnosis, reported: Iterable[tuple[Sequence[Finding], int]]) -> list[list[Finding]]:
+    """Return the findings that a summary must end with, so that no node wrongly seems to have quorum at the end.
+
+    `reported` has the findings of each sentence so far, with the latest time that the sentence states. The result is
+    grouped by time and kind.
+    """
+    lasting = _find_lasting_losses(diagnosis)
+    omitted = {node for node, loss in lasting.items() if loss.kind == "quorum_lost"}
+    for step, stated_ns in reported:
+        nodes = lasting.keys() & diagnosis.history.resolve_names(node for each in step for node in each.nodes)
+        if step[0].kind == "node_joined" and step[0].case != "rejoined":
+            omitted |= nodes
+        elif step[0].kind in (*_DEPARTURES, "quorum_lost"):
+            omitted -= {node for node in nodes if lasting[node].began_ns <= stated_ns + SAME_MOMENT_S * SECOND}
+    groups: list[list[Finding]] = []
+    for loss in sorted(dict.fromkeys(lasting.values()), key=lambda each: each.began_ns):
+        first = groups[-1][0] if groups else None
+        if first is None or first.kind != loss.kind or loss.began_ns - first.began_ns > SAME_MOMENT_S * SECOND:
+            groups.append([])
+        groups[-1].append(loss)
+    return [group for group in groups if any(lasting[node] in group for node in omitted)]
+
+
+def _find_lasting_losses(diagnosis: Diagnosis) -> dict[str, Finding]:
+    """Return, by node, the loss of quorum or else the departure from which no log shows a recovery."""
+    latest: dict[tuple[bool, str], Finding] = {}
+    for each in diagnosis.events:
+        is_loss = each.kind in (*_DEPARTURES, "quorum_lost") and each.time_ns != NO_TIME and not each.is_current
+        if is_loss and not (each.kind in _DEPARTURES and diagnosis.graph.find_superseding(each)):
+            latest |= {(each.kind == "quorum_lost", node): each for node in diagnosis.history.resolve_names(each.nodes)}
+    lasting = {}
+    for (_, node), loss in sorted(latest.items()):  # A loss of quorum comes last, so it replaces a departure.
+        end = _find_recovery(diagnosis, latest.get((True, node), loss), node)
+        if not ((end and end.time_ns >= loss.time_ns) or _is_over(diagnosis, loss, node)):
+            lasting[node] = loss
+    return lasting
+
+
+def _is_over(diagnosis: Diagnosis, loss: Finding, node: str) -> bool:
+    """Return whether any log shows that a node recovered from a loss of quorum or a departure."""
+    host = diagnosis.history.find_host(node)
+    has_quorum = host is not None and host.select(*QUORUM_GAINED_MESSAGES).find_first_since(loss.time_ns + 1)
+    return bool(has_quorum or _includes_recovery(loss) or _find_recovery(diagnosis, loss, node))
+
+
+def _includes_recovery(loss: Finding) -> bool:
+    return loss.case in _CASES_WITH_REJOIN or "is_brief" in loss.values
+
+
+def _find_recovery(diagnosis: Diagnosis, loss: Finding, node: str) -> Finding | None:
+    """Return a finding for a node's recovery from another finding, or None if there is none to report."""
+    if line := _find_end(diagnosis, loss, node):
+        return Finding((node,), [line], "quorate" if loss.kind == "quorum_lost" else "rejoined", kind="node_joined")
+    history, host = diagnosis.history, diagnosis.history.find_host(node)
+    if loss.kind != "quorum_lost" or loss.time_ns == NO_TIME or "until" in loss.values or host is None:
+        return None
+    # If the node's log ends without quorum, a later membership can still show that the node is back.
+    since_ns = max(loss.time_ns + 1, host.entries[-1].time_ns - SAME_MOMENT_S * SECOND)
+    rings = [
+        ring
+        for other in history.hosts
+        for ring in other.rings.iter_since(since_ns)
+        if other is host or host.local_id in (ring.members or ring.joined)
+        if ring.quorate or (ring.quorate is None and ring.joined and 2 * (ring.size or 0) > len(history.ids))
+    ]
+    if (ring := min(rings, key=lambda each: each.time_ns, default=None)) is None:
+        return None
+    case = "quorate" if ring.quorate else "rejoined"
+    return Finding((node,), ring.entries, case, {"might_be_earlier": True}, kind="node_joined")
 
 
 def _find_end(diagnosis: Diagnosis, loss: Finding, node: str) -> LogEntry | None:
     """Return the line in which a node recovered from a finding, or None if there is none or the finding covers it."""
-    if loss.time_ns == NO_TIME or loss.case in _CASES_WITH_REJOIN or "is_brief" in loss.values:
+    if loss.time_ns == NO_TIME or _includes_recovery(loss):
         return None
     if loss.kind not in _ABSENCES:
         return until if loss.kind == "quorum_lost" and isinstance(until := loss.values.get("until"), LogEntry) else None

@@ -14,7 +14,12 @@ from totemviz.diagnosis.incident.diagnosis import (
     is_same_incident,
 )
 from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutdown, is_deliberate_excerpt
-from totemviz.diagnosis.incident.failure_chain import IncidentChain, build_incident_chain, find_recoveries
+from totemviz.diagnosis.incident.failure_chain import (
+    IncidentChain,
+    build_incident_chain,
+    find_omitted_losses,
+    find_recoveries,
+)
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
 from totemviz.diagnosis.incident.templates import (
@@ -53,6 +58,8 @@ _MAX_CLAUSES = 3
 _MAX_MINOR_EVENTS = 5
 _LASTING_KINDS = ("link_flapping", "links_interrupted", "no_stable_ring", "power_lost")
 """The kinds whose evidence spans a period, which the summary states instead of one time."""
+_Reported = list[Sequence[Finding]]
+"""The findings of each sentence so far. A function that writes such sentences appends their findings."""
 OTHER_STACK_NOTICE = (
     "This looks like a Pacemaker cluster rather than Proxmox VE, so only the messages about corosync, quorum, and "
     "self-fencing were analyzed."
@@ -62,18 +69,22 @@ OTHER_STACK_NOTICE = (
 def summarize_incident(diagnosis: Diagnosis) -> str:
     """Return a paragraph that says what happened, how it affected guests, and what the state is now."""
     chain, happened, others = build_incident_chain(diagnosis), "", list[str]()
+    reported: _Reported = []
     stops = [] if chain is None else _find_later_stops(diagnosis, chain)
     ring = _find_final_recovery(diagnosis, stops)
     if chain is not None:
-        happened = _describe_incident(diagnosis, chain, stops, ring)
-        others = [_describe_earlier_failure(diagnosis, chain, ring), _describe_separate_failure(diagnosis, chain)]
+        happened = _describe_incident(diagnosis, chain, stops, ring, reported)
+        others = [
+            _describe_earlier_failure(diagnosis, chain, ring, reported),
+            _describe_separate_failure(diagnosis, chain, reported),
+        ]
     elif diagnosis.history.logs.file_stats or any(not finding.is_current for finding in diagnosis.events):
         happened = _describe_minor_events(diagnosis)
     sentences = [
         happened,
         _describe_guest_downtime(diagnosis, chain),
         *others,
-        "" if ring is None else _describe_full_ring(diagnosis.history, ring),
+        _describe_lasting_losses(diagnosis, reported) if ring is None else _describe_full_ring(diagnosis.history, ring),
         "" if chain is None else _describe_final_absence(diagnosis, chain),
         _describe_current_state(diagnosis, happened),
         OTHER_STACK_NOTICE if diagnosis.is_other_stack else "",
@@ -225,7 +236,7 @@ def finish_sentence(history: LogHistory, text: str) -> str:
 
 
 def _describe_incident(
-    diagnosis: Diagnosis, chain: IncidentChain, stops: Sequence[Finding], final: RingChange | None
+    diagnosis: Diagnosis, chain: IncidentChain, stops: Sequence[Finding], final: RingChange | None, reported: _Reported
 ) -> str:
     """Describe the failures, stops, and recoveries in time order. The `final` recovery has a sentence of its own."""
     history, recurrences = diagnosis.history, _find_recurrences(diagnosis, chain)
@@ -243,6 +254,7 @@ def _describe_incident(
     steps[1:] = sorted(steps[1:], key=lambda step: min(each.began_ns - (each in early) * SECOND for each in step))
     later = [step for step in steps[1:] if min(finding.began_ns for finding in step) > last_ns]
     sentences = [_describe_in_sequence(diagnosis, [step for step in steps if step not in later])]
+    reported += [*(step for step in steps if step not in later), *(recurrences[-1:] if is_series else ()), *later]
     if is_series:
         sentences.append(_describe_in_sequence(diagnosis, recurrences[-1:]))
         sentences.append(f"That was the last of at least {len(recurrences) + 1} such failures.")
@@ -253,7 +265,7 @@ def _describe_incident(
     return " ".join(filter(None, [*sentences, _describe_in_sequence(diagnosis, later)]))
 
 
-def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> str:
+def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain, reported: _Reported) -> str:
     """Return a sentence about a fencing of another kind, or else a fault, that isn't part of the incident, or "".
 
     For another stack, any failure counts, because the rest of such a report has only log lines.
@@ -279,11 +291,14 @@ def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain) -> st
     last = _find_last_onset(diagnosis.history, [worst])
     if worst.time_ns != NO_TIME and not can_share_time(worst, last):
         when = f"at different times {_format_period(worst, last, dates)}"
+    reported.append([worst])
     opening = "In addition" if worst.type.is_fault else "Separately"
     return finish_sentence(diagnosis.history, f"{opening}, {when}{describe_briefly(diagnosis, [worst])}")
 
 
-def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, final: RingChange | None) -> str:
+def _describe_earlier_failure(
+    diagnosis: Diagnosis, chain: IncidentChain, final: RingChange | None, reported: _Reported
+) -> str:
     """Return a sentence about a recent failure or stop that hit other nodes or was over before the incident, or ""."""
     history, first = diagnosis.history, chain.first
     described = [finding for group in chain.groups for finding in group]
@@ -315,7 +330,9 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, final:
     worst = min(earlier, key=lambda finding: (finding.type.rank, finding.time_ns))
     same = [finding for finding in earlier if finding.kind == worst.kind]
     when = _format_time(worst, spans_multiple_days(diagnosis.events))
-    recoveries = _describe_in_sequence(diagnosis, find_recoveries(diagnosis, [same], final, described))
+    ends = find_recoveries(diagnosis, [same], final, described)
+    reported += [same, *ends]
+    recoveries = _describe_in_sequence(diagnosis, ends)
     return f"{finish_sentence(history, f'Earlier, {when}{describe_briefly(diagnosis, same)}')} {recoveries}".strip()
 
 
@@ -611,6 +628,12 @@ def _describe_full_ring(history: LogHistory, ring: RingChange) -> str:
     pair = "Both nodes" if history.conf is not None and len(history.conf.nodes) == 2 else "Both known nodes"
     nodes = pair if ring.size == 2 else f"All {ring.size} known nodes"
     return f"{nodes} were in the membership again at {format_time(ring.entries[0])}."
+
+
+def _describe_lasting_losses(diagnosis: Diagnosis, reported: _Reported) -> str:
+    """Say what left nodes without quorum at the end, unless that is already the last word about them."""
+    dated = [(step, _find_last_onset(diagnosis.history, step).began_ns) for step in reported]
+    return _describe_in_sequence(diagnosis, find_omitted_losses(diagnosis, dated))
 
 
 def _describe_final_absence(diagnosis: Diagnosis, chain: IncidentChain) -> str:

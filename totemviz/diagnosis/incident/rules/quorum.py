@@ -39,7 +39,7 @@ from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.units import SECOND
 
-_QUORUM_GAINED_MESSAGES = (*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM, *catalog.PACEMAKER_HAS_QUORUM)
+QUORUM_GAINED_MESSAGES = (*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM, *catalog.PACEMAKER_HAS_QUORUM)
 _VOTE_FIELDS = "Quorate", "Total votes", "Quorum"
 
 
@@ -62,7 +62,7 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     if not (lost or host.select(*catalog.QUORATE)):  # The CRM also waits for quorum when only its lock is refused.
         lost = [entry for entry in host.iter_entries(*catalog.HA_STATUS) if _is_ha_quorum_loss(host, entry)]
     for entry in lost:
-        gains = host.select(*_QUORUM_GAINED_MESSAGES).iter_since(entry.time_ns)  # Many logs have only whole seconds.
+        gains = host.select(*QUORUM_GAINED_MESSAGES).iter_since(entry.time_ns)  # Many logs have only whole seconds.
         regained = next((gain for gain in gains if gain.follows(entry)), None)
         soon = regained is not None and regained.time_ns <= entry.time_ns + RESTART_S * SECOND
         restarted = soon and host.select(*catalog.COROSYNC_GONE).has_any_within(
@@ -105,7 +105,7 @@ def _explain_qdevice_vote(history: LogHistory, host: HostLog, loss: LogEntry) ->
     if (outage := find_qdevice_loss(history, host, loss.time_ns)) is not None:
         is_certain = is_qdevice_outage_logged_throughout(history, outage, loss.time_ns)
         return {"qdevice_lost_at": outage, **({"is_qdevice_start_certain": True} if is_certain else {})}
-    is_current = host.select(*_QUORUM_GAINED_MESSAGES).find_first_since(loss.time_ns + 1) is None
+    is_current = host.select(*QUORUM_GAINED_MESSAGES).find_first_since(loss.time_ns + 1) is None
     if not is_current or (status := find_rejection_by_qdevice(history, host)) is None:
         return {}
     votes = {"votes": status.total_votes, "expected": status.expected, "needed": status.quorum_votes}
