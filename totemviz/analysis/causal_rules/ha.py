@@ -85,6 +85,8 @@ class HaRules(MembershipRules, WriteRules):
         cause, write = self._find_ring_fault(event), self.timeline[event.cause].body
         if cause is None and getattr(write, "quorate", True) and (left := self._find_exit_from_group(event)) >= 0:
             return Cause(left, "the lock can't be renewed without pmxcfs")
+        if cause is None and isinstance(write, ev.WriteFinished) and write.result == -Errno.EIO:
+            cause = self._find_database_fault(event)  # pmxcfs leaves its group only after it has answered.
         is_unexplained = isinstance(write, _HA_ROUTINE) or (isinstance(write, corosync.QuorumChanged) and write.quorate)
         if cause is None and isinstance(write, ev.WriteFinished) and write.result == -Errno.EBUSY:
             during = self._find_obstacle_to_writes(event, write.took_ns)
