@@ -548,6 +548,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a removed node outlasts its peers": (make_busy_run(204201)._replace(duration_s=23), check_card_words),
     "a brief block follows a long one": (make_random_run(205207)._replace(duration_s=91), check_causes),
     "a renewal is the first write to fail": (make_random_run(208086)._replace(duration_s=70), check_causes),
+    "votequorum forgets a vote": (make_random_run(208110)._replace(duration_s=55), check_labels_are_true),
     "packet loss delays a fence": (make_random_run(205245)._replace(duration_s=169), check_ha_sentences_are_true),
     "a removed node outlasts a lone peer": (make_busy_run(204436)._replace(duration_s=27), check_card_words),
     "commands wait for a lock": (

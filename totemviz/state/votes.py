@@ -7,6 +7,7 @@ from collections.abc import Collection
 from totemviz.corosync.effects import QuorumChanged, VotesChanged
 from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, find_process_stall
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -131,6 +132,15 @@ def is_awaiting_qdevice_vote(state: ClusterState, nodeid: int) -> bool:
         return False
     reaches_qdevice = node.state != "DOWN" and QDEVICE_NODEID not in find_unreachable_peers(state, nodeid)
     return reaches_qdevice and 0 < node.quorum - count_reachable_votes(state, nodeid) <= count_qdevice_votes(state)
+
+
+def counts_qdevice_vote(state: ClusterState, node: NodeSnapshot) -> bool:
+    """Return whether votequorum on a node counts the QDevice's last vote, even if the QDevice is gone.
+
+    A message that the node sent before the vote arrived can make it forget the vote until it counts again.
+    """
+    has_counted = state.is_simulated and node.quorum_ring_id == node.ring_id
+    return bool(node.qdevice_votes) and not (has_counted and node.votes <= count_votes(state, node.members))
 
 
 def is_connected_to_qdevice(state: ClusterState, nodeid: int) -> bool:

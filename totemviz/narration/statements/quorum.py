@@ -20,6 +20,7 @@ from totemviz.state.votes import (
     count_qdevice_votes,
     count_reachable_votes,
     count_votes,
+    counts_qdevice_vote,
     find_unreachable_peers,
     has_degraded_link,
     is_awaiting_qdevice_vote,
@@ -370,4 +371,5 @@ def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Sta
     ):
         yield QdeviceUnreachable(tuple(nodeid for nodeid, _ in disconnected))
     elif state.qdevice is not None and not state.qdevice.powered:
-        yield QdeviceOffline(tuple(nodeid for nodeid, node in quorate if node.corosync_alive and node.qdevice_votes))
+        counting = (nodeid for nodeid, node in quorate if node.corosync_alive and counts_qdevice_vote(state, node))
+        yield QdeviceOffline(tuple(counting))
