@@ -5,10 +5,13 @@ from __future__ import annotations
 import pytest
 
 from tests.analysis.histories import list_arrows, simulate
-from tests.sim.runs import seconds
+from tests.sim.runs import find_events, seconds
 from totemviz.analysis.causal_chain import explain_event
+from totemviz.analysis.history import History
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import MS, US, Duration
 
@@ -163,3 +166,43 @@ def test_nics_that_flap_differently_have_their_own_cards():
 def test_the_links_of_a_new_node_do_not_repeat_an_outage():
     history = simulate(4.1, do.FailSwitch(at=START, duration=seconds(9)), do.AddNode(at=LATER))
     assert history.steps[0].repeats_ns == []
+
+
+POWER_LOSS, STOP = do.CutPower(at=LATER, node=1), do.StopClusterServices(at=LATER, node=1)
+DISK_STALL = do.StallDisk(at=START, node=2, duration=seconds(16))
+
+
+@pytest.mark.parametrize(
+    ("trigger", "stall", "model"),
+    [
+        (STOP, do.PauseProcess(at=seconds(4.00045), node=2, duration=seconds(9)), HostModel.MEASURED),
+        (POWER_LOSS, do.PauseProcess(at=seconds(8), node=2, duration=seconds(9)), HostModel.MEASURED),
+        (POWER_LOSS, do.PauseProcess(at=seconds(8), node=2, duration=seconds(9), process="host"), HostModel.MEASURED),
+        (POWER_LOSS, DISK_STALL, HostModel.MEASURED),
+        (POWER_LOSS, DISK_STALL, HostModel.ARTICLE),
+    ],
+)
+def test_a_node_that_stalls_during_a_membership_change_is_alone_because_of_the_stall(trigger, stall, model):
+    history = simulate(27, trigger, stall, host_model=model)
+    assert find_root_of_lone_membership(history, 2).action == stall.__struct_config__.tag
+    arrows = list_arrows(history)
+    assert "B removed > B no quorum" in arrows
+    assert not any("cluster splits" in arrow for arrow in arrows)
+
+
+def test_a_pause_that_ends_during_a_membership_change_explains_both_sides_of_the_split():
+    history = simulate(18, POWER_LOSS, do.PauseProcess(at=seconds(8), node=2, duration=seconds(5)))
+    assert [find_root_of_lone_membership(history, node).action for node in (2, 3)] == ["pause", "pause"]
+    assert "knet on B marks a link down > cluster splits" in list_arrows(history)
+
+
+def test_a_pause_does_not_explain_the_membership_of_a_node_that_was_already_isolated():
+    faults = do.CutLinks(at=LATER, nodes=(2,)), do.PauseProcess(at=seconds(8), node=2, duration=seconds(9))
+    assert find_root_of_lone_membership(simulate(22, *faults), 2).action == "partition"
+
+
+def find_root_of_lone_membership(history: History, node: int) -> ev.Body:
+    """Return the root cause of the first membership in which a node has lost all of its peers."""
+    memberships = find_events(history.timeline, MembershipInstalled, node)
+    event = next(event for event, body in memberships if body.left and body.members == (node,))
+    return history.graph.trace_back(event.id)[-1][0].body

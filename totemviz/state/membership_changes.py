@@ -75,8 +75,8 @@ class MembershipChanges:
             removed = (failed | members) - self.departed
         else:  # The recording doesn't show that the other half is still running.
             removed = failed
-        if members <= self.departed and not is_majority:  # These nodes don't outvote a peer that is only blocked.
-            removed = removed - {each for each in failed - running if _is_in_rival_membership(state, each, members)}
+        if members <= self.departed and not is_majority:  # These nodes don't outvote a peer that has removed them.
+            removed = removed - {each for each in failed if _is_in_rival_membership(state, each, members)}
         is_already_split = (
             not is_majority and bool(removed) and removed == failed and bool((running & self.departed) - members)
         )

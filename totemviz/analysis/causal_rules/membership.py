@@ -14,6 +14,7 @@ from totemviz.analysis.causal_rules.network import NetworkRules, loses_everythin
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
+from totemviz.state.fact_log import BRIEF_NS
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
@@ -142,7 +143,10 @@ class MembershipRules(NetworkRules):
         """Attribute a clean departure to the node's stop, and a simulated merge to what reconnected the nodes.
 
         If the same membership also removes a node that has failed, that failure is the better explanation.
+        So is a stall that has separated two working nodes, even if something else began the membership change.
         """
+        if self._is_simulated and (stall := self._find_masked_stall(event, body)) >= 0:
+            return Cause(stall, "the nodes lose contact")
         if self._is_simulated and (failure := self._find_masked_failure(event, body)) >= 0:
             return Cause(failure, "the node no longer answers")
         if left := _list_clean_departures(body):
@@ -164,6 +168,28 @@ class MembershipRules(NetworkRules):
         peers = set(body.joined) - {event.node}
         own = self._prefer_own_repair(reason.event_id, event, min(peers, set(body.members) - peers, key=len))
         return cause if own == reason.event_id else Cause(own, "the nodes can reach each other again")
+
+    def _find_masked_stall(self, event: Event, body: totem.MembershipInstalled) -> int:
+        """Return the ID of the block or stalled link that made a node exclude a working peer, or -1."""
+        failed = set(body.unannounced) - set(body.members)
+        if body.joined or (not _list_clean_departures(body) and self._find_link_left_down(failed, event) >= 0):
+            return -1  # The other rules already lead to the end of the stall, or to that link.
+        return max((self._find_separating_stall(peer, event) for peer in failed), default=-1)
+
+    def _find_separating_stall(self, peer: int, event: Event) -> int:
+        """Return the ID of the block or stalled link because of which a node and a peer exclude each other, or -1.
+
+        The result is -1 if the peer or the network has a fault that explains the peer's silence.
+        """
+        if self._find_failures(peer, event) or max(self._find_link_problems(event.node, [peer], event)) >= 0:
+            return -1
+        removed = self._find_previous(totem.MembershipInstalled, (peer, "left", event.node), event)
+        if removed <= self._find_previous(totem.MembershipInstalled, event.node, event):
+            return self._find_link_left_down([peer], event)
+        removal = self.timeline[removed]  # The peer gave up first, so the stall can be over by now.
+        blocked = self._find_ongoing_block("corosync", event.node, removal)
+        is_long = blocked >= 0 and removal.time_ns - self.timeline[blocked].time_ns >= BRIEF_NS
+        return blocked if is_long else self._find_link_left_down([event.node], removal)
 
     def _find_masked_failure(self, event: Event, body: totem.MembershipInstalled) -> int:
         """Return the ID of the token timeout or fault behind a removal that coincides with another change, or -1."""
