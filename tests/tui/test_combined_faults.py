@@ -669,3 +669,29 @@ def test_a_fence_and_its_reason_keep_their_cards_longer_than_minor_steps():
     wide = " ".join(text for _, text in list_cards(draw_timeline(show(history), 100, 30).canvas))
     assert "no quorum" in wide
     assert "timeout" not in wide
+
+
+@pytest.mark.parametrize(
+    ("at_s", "seed", "faults", "causes"),
+    [
+        (
+            45,
+            6534,
+            ("loss nodes=3 percent=60 at=13s", "restart_service node=1 process=pmxcfs downtime=25s at=29s"),
+            ("pmxcfs on A is stopped", "C has no quorum"),
+        ),
+        (
+            48,
+            6538,
+            (
+                "pause node=2 process=pve-ha-lrm duration=90s at=12s",
+                "flap_link node=3 duration=50s interval=15s downtime=9s at=23s",
+            ),
+            ("pve-ha-lrm on B is paused", "C has no quorum"),
+        ),
+    ],
+)
+def test_a_network_fault_does_not_hide_another_reason_for_fencing(at_s, seed, faults, causes):
+    session = simulate(at_s, *faults, seed=seed)
+    sentences = narrate(RenderContext(session, session.cursor_time_ns))
+    assert all(cause in sentences[1] for cause in causes)

@@ -251,14 +251,23 @@ def _order_ring_problems(
     if is_forming and not any(guest.runs_on for guest in state.guests.values()):
         leading[:0] = [*guests.report_guests_down(state, now_ns)][:1]  # The outage matters more than a protocol step.
     if bad_links:
-        warnings = _shorten_forecasts(warnings)
+        warnings = _shorten_forecasts(warnings, keep_local_causes=True)
     if is_urgent:
         return [*warnings, *losses, *leading, *bad_links, *others]
     return [*leading, *warnings, *bad_links, *others, *losses]
 
 
-def _shorten_forecasts(warnings: list[Statement]) -> list[Statement]:
-    return [replace(each, is_brief=True) if isinstance(each, watchdog.FencingPredicted) else each for each in warnings]
+def _shorten_forecasts(warnings: list[Statement], *, keep_local_causes: bool) -> list[Statement]:
+    """Return the warnings without the details of their forecasts.
+
+    Set `keep_local_causes` if a statement about the network follows, which would otherwise seem to explain every reset.
+    """
+    return [
+        replace(each, is_brief=True)
+        if isinstance(each, watchdog.FencingPredicted) and not (keep_local_causes and each.has_local_cause)
+        else each
+        for each in warnings
+    ]
 
 
 def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statement]) -> list[Statement]:
@@ -273,7 +282,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     # Unless a link is cut, these faults are what keeps the partitions apart.
     split_causes = bad_links if partitions and not any(link.cut for link in state.links.values()) else []
     if losses or repairs or split_causes:
-        warnings = _shorten_forecasts(warnings)
+        warnings = _shorten_forecasts(warnings, keep_local_causes=not losses)
     disarmed = [*watchdog.report_disarmed_ha(state, now_ns)]
     if ring_problems:
         return [*_order_ring_problems(state, now_ns, ring_problems, warnings, losses), *disarmed]

@@ -24,6 +24,11 @@ from totemviz.state.watchdog import (
 )
 from totemviz.units import SECOND
 
+_LOCAL_CAUSES = (
+    *(FenceCause.HUNG_DISK, FenceCause.SLOW_DISK, FenceCause.NO_COROSYNC, FenceCause.NO_PMXCFS),
+    *(FenceCause.PAUSED, FenceCause.FROZEN, FenceCause.CRM_PAUSED, FenceCause.MUX_PAUSED, FenceCause.CLOCK_JUMPED),
+)
+
 
 class GuestsRunningTwice(Statement, frozen=True):
     """A statement that some guests run on more than one node.
@@ -58,6 +63,11 @@ class FencingPredicted(Statement, frozen=True):
     def nodes(self) -> tuple[int, ...]:
         """The sorted IDs of the nodes."""
         return tuple(sorted(forecast.node for forecast in self.forecasts))
+
+    @property
+    def has_local_cause(self) -> bool:
+        """Whether any of the nodes has a fault of its own, which the state of the network doesn't explain."""
+        return bool(self.killed) or any(cause in _LOCAL_CAUSES for cause, _ in self.causes)
 
     @property
     def is_expiring_after_jump(self) -> bool:
