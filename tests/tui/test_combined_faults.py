@@ -646,7 +646,7 @@ def test_a_guest_waits_for_its_rebooting_node_and_not_only_for_a_master():
     faults = "shutdown node=3 reboot=true at=10s", "pause node=2 process=host duration=35s at=28s"
     session = simulate(140, *faults, seed=5039)
     text = " ".join(map(str, narrate(RenderContext(session, session.now_ns))))
-    assert "To start VM 110, HA needs a new master unless A boots and regains its HA lock." in text
+    assert "To start VM 110, HA is waiting for a new master, or for A to boot and regain its HA lock." in text
     assert "To start VM 130, HA is waiting for a node to take over as master." in text
 
 

@@ -593,8 +593,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
     "(?:To start <guests>, )?HA is waiting for a node to take over as master": is_master_missing,
-    "(?:To start <guests>, )?HA needs a new master unless <nodes> boots? and regains? \\w+ HA locks?": lambda claim: (
-        is_master_missing(claim) and claim.node.ring is None and "started" in claim.ha_states
+    "(?:To start <guests>, )?HA is waiting for a new master, or for <nodes> to boot and regain \\w+ HA locks?": (
+        lambda claim: is_master_missing(claim) and claim.node.ring is None and "started" in claim.ha_states
     ),
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
     f"HA {_MISSING_MINUTE}": is_in_fence_delay,
