@@ -286,6 +286,15 @@ def test_quorum_of_a_smaller_membership_is_pending_until_its_synchronization_end
     assert list_statuses(key, *alone, f"00:20 {SYNCED}") == [(0, Status.QUORATE)]
 
 
+def test_pending_quorum_does_not_look_like_the_start_of_the_bar_for_no_quorum() -> None:
+    alone = "00:20 pve1 corosync[5]: [TOTEM ] A new membership (1.d) was formed. Members left: 2"
+    history = read_history(*QUORATE_PAIR, alone, ISOLATION[-1].replace("00:00", "00:25"), f"00:25 {SYNCED}")
+    lane = history.data.lanes[FactKey(1, Component.QUORUM)]
+    pending, lost = lane.get_state(22 * SECOND), lane.get_state(26 * SECOND)
+    assert "status pending" in pending.labels
+    assert (pending.is_problem, lost.is_problem) == (False, True)
+
+
 def test_list_of_guests_from_a_log_does_not_look_complete() -> None:
     assert "● VM 105 (others unknown)" in draw_cluster(replay(*QUORATE_PAIR, ERROR_CLEARED[0]), 1)
 
