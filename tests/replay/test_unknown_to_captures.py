@@ -34,6 +34,10 @@ def list_silences(inputs: Inputs) -> list[ev.NodeSilent]:
     return [event.body for event in inputs.timeline if isinstance(event.body, ev.NodeSilent)]
 
 
+def list_agreed_rows(screen: str) -> list[list[str]]:
+    return [line.replace("│", "").split() for line in screen.splitlines() if "agreed" in line]
+
+
 def test_token_that_never_arrives_is_not_late(tmp_path: Path) -> None:
     world = simulate(4, 20, act.CutLinks(at=seconds(10), nodes=(3, 4)))
     inputs = open_export(world, tmp_path)
@@ -54,7 +58,22 @@ def test_packets_on_the_wire_do_not_cross_a_partition(tmp_path: Path) -> None:
     screen = draw_cluster(timeline, 14)
     assert "agreed" in screen
     assert "received a join" not in screen
-    assert [line.count("✓") + line.count("?") for line in screen.splitlines() if "agreed" in line] == [3]
+    assert list_agreed_rows(screen) == [["agreed", "unknown"] * 3]
+
+
+def test_agreement_is_unknown_if_the_arrival_of_join_messages_is_not_captured(tmp_path: Path) -> None:
+    world = simulate(3, 16, act.CutPower(at=seconds(10), node=1))
+    assert list_agreed_rows(draw_cluster(world.timeline, 15)) == [["agreed", "?", "✓", "✓"] * 2]
+    assert list_agreed_rows(draw_cluster(open_export(world, tmp_path).timeline, 15)) == [["agreed", "unknown"] * 2]
+
+
+def test_agreement_that_captures_prove_is_shown(tmp_path: Path) -> None:
+    world = simulate(4, 16, act.CutLinks(at=seconds(10), nodes=(3, 4)))
+    for node in 1, 3:
+        export_capture(world, node, tmp_path / f"pve{node}.pcapng")
+    one, both = (open_files(*sorted(tmp_path.iterdir())[:count]).timeline for count in (1, 2))
+    assert list_agreed_rows(draw_cluster(one, 15, 160)) == [["agreed", "✓", "✓", "?", "?", "agreed", "unknown"]]
+    assert "agreed   1 2 (others unknown)" in draw_cluster(both, 15, 160)
 
 
 def test_isolation_without_a_known_end_gets_none(tmp_path: Path) -> None:

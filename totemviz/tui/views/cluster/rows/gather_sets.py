@@ -60,7 +60,10 @@ def _draw(card: Card) -> None:
     if not has_columns:
         canvas.put_line(x, y, [(_count_agreed(state, node), Tone.TEXT)], card.right)
         return
-    for nodeid in columns.keys() & candidates - _list_unknown_answers(state, node):
+    if _list_unknown_answers(state, node):  # An empty column would look like a lack of agreement.
+        canvas.put_line(x, y, [(choose_label(_describe_unknown_answers(state, node), card.right - x), Tone.DIM)])
+        return
+    for nodeid in columns.keys() & candidates:
         mark, tone = ("✓", Tone.SUCCESS) if nodeid in node.answered else ("?", Tone.PROBLEM)
         text = f"{labels[nodeid]}{mark}" if card.height == 1 else f" {mark}" if cell_width > 3 else mark
         canvas.put(columns[nodeid], y, text, tone, bold=True)
@@ -98,6 +101,14 @@ def _list_unknown_answers(state: ClusterState, node: NodeSnapshot) -> set[int]:
     """Return the nodes that send join messages, although a recording doesn't show that these reach `node`."""
     gathering = {nodeid for nodeid, peer in state.nodes.items() if peer.state == "GATHER"}
     return set() if state.is_simulated else (gathering & _list_candidates(node)) - node.answered
+
+
+def _describe_unknown_answers(state: ClusterState, node: NodeSnapshot) -> list[str]:
+    """Return the wordings for an agreement that a recording shows only in part, from the longest to the shortest."""
+    agreed = node.answered & _list_candidates(node)
+    if len(agreed) < 2:  # A node always agrees with itself.
+        return ["unknown"]
+    return [f"{format_node_set(state, agreed)} (others unknown)", "partly unknown", "unknown"]
 
 
 def _count_agreed(state: ClusterState, node: NodeSnapshot) -> str:
