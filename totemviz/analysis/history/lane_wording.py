@@ -93,7 +93,8 @@ def describe_change(
     elif fact.status is Status.KNET_LINK_DOWN and not fact.nodes:  # Peers also lose their links to a dead node.
         labels = ("unreachable: the node or its link is down", "unreachable", "no reply")
     elif fact.status is Status.KNET_LINK_DOWN and is_total_unknown:  # "link down" would blame this node's own link.
-        labels = ("knet link to {nodes} down", "no contact with {nodes}", "no contact")
+        shortest = "peers lost" if fact.nodes[1:] else "peer lost"  # The node might still reach its other peers.
+        labels = ("knet link to {nodes} down", "no contact with {nodes}", shortest)
     elif fact.status is Status.LINKS_CUT and fact.name:  # The other direction still works.
         labels = (*(label for label in labels if "name" in _list_fields(label)), "one-way cut")
     if fact.status in _STATUSES_WITH_FIELDS:
