@@ -9,12 +9,14 @@ import pytest
 
 from tests.analysis.histories import list_arrows, run_demo, simulate
 from tests.analysis.test_event_to_explain import ask_why
+from tests.replay.exported_runs import export_run
 from tests.sim.runs import seconds
 from tests.tui.timeline.situations import HA, get_scene, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import build_causal_chain, find_last_event
 from totemviz.analysis.history import History
 from totemviz.analysis.history.state_lanes import LaneState, SpecialLaneState
+from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec
@@ -462,3 +464,14 @@ def test_rows_are_shared_regardless_of_their_wording():
     lanes = LaneRows(history.data, [seconds(second) for second in range(21)], 8, set())
     assert lanes.list_node_rows(show_context=False, show_healthy=False, is_shown=bool)[0].owners == "B C"
     assert lane.current == original
+
+
+@pytest.mark.slow
+def test_a_named_cause_does_not_skip_the_folded_fencing_of_another_node():
+    faults = "kill node=1 process=pmxcfs at=19s", "kill node=2 process=corosync at=31s"
+    run = export_run(ClusterOptions(nodes=3, seed=6790, fault=faults), after_s=129)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    text = get_text(draw_timeline(replace(show(history), is_compact=True), 130, 11).canvas)
+    assert re.search(r"11 pve1 fenced .*27 pve1 no quorum", text)
+    assert "due to 11" not in text

@@ -465,16 +465,20 @@ def _has_other_chain(fold: StepCard, effect: StepCard, panel: Panel) -> bool:
 def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
     """Return the causes of a card, replacing each one in the preceding fold with its latest visible ancestor.
 
+    A worst outcome is never skipped, even if it is folded. Otherwise, one node's fencing would stand in for another's.
     Unless the card is a problem, the causes in the fold are left out, because naming them can cost an open card.
     """
-    folded, opened = {part.step for part in row[index - 1].folded}, [card.step for card in row if not card.folded]
+    folded, landmarks = {part.step for part in row[index - 1].folded}, list[IncidentStep]()
+    for card in row:
+        worst = (part.step for part in card.folded if part.step.kind in _WORST_OUTCOMES)
+        landmarks += worst if card.folded else [card.step]
     effect, causes = row[index].step, []
     for cause in panel.causes.get(effect, ()):
         if cause not in folded:
             causes.append(cause)
         elif effect.is_problem:
-            ancestors = _collect_ancestors(cause, panel)
-            causes.append(next((step for step in reversed(opened) if step in ancestors), cause))
+            ancestors = {cause, *_collect_ancestors(cause, panel)}
+            causes.append(next((step for step in reversed(landmarks) if step in ancestors), cause))
     return list(dict.fromkeys(causes))
 
 
