@@ -55,7 +55,7 @@ def has_pending_work(pump: MessagePump) -> bool:
 def is_at_rest(app: App[Any]) -> bool:
     """Return whether an app and all of its widgets are waiting for their next message, and have nothing else to do."""
     return all(
-        pump._message_queue.ready_event._waiters and not has_pending_work(pump)  # type: ignore[attr-defined]
+        pump._message_queue.ready_event._waiters and not has_pending_work(pump)
         for pump in chain([app], app.screen_stack, app._registry)
     )
 
