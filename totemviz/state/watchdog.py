@@ -172,7 +172,8 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
         return Watchdog(WatchdogState.COUNTING, reset_ns, _refine_cause(node, report, cause, now_ns), is_inferred)
     has_lost_lock = node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0
     is_pmxcfs_paused = cause is FenceCause.PAUSED and "pmxcfs" in node.waits and not node.waits["pmxcfs"].is_for_disk
-    is_at_risk = (cause in _LASTING_CAUSES or has_lost_lock or is_pmxcfs_paused) and not is_inferred
+    cannot_renew = cause in _LASTING_CAUSES or node.dcdb_mode in UNJOINED_MODES
+    is_at_risk = (cannot_renew or has_lost_lock or is_pmxcfs_paused) and not is_inferred
     return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred, cause if is_at_risk else None)
 
 

@@ -221,12 +221,15 @@ def explain_watchdog_timing(state: ClusterState, warnings: list[Statement]) -> I
 def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[WatchdogsAtRisk | LockLossLogged]:
     """Yield a statement about the nodes whose watchdogs will start counting down unless something changes, if any.
 
-    A node on which a service is restarting is left out, because HA normally renews its lock in the next round.
+    A node on which a service is restarting or reconnecting is left out, because HA normally renews its lock in the next
+    round.
     """
     warned = {forecast.node for forecast in forecast_fencing(state, now_ns)}
-    at_risk = {nodeid for nodeid, node in state.nodes.items() if read_watchdog(node, now_ns).risk}
+    at_risk = {nodeid: risk for nodeid, node in state.nodes.items() if (risk := read_watchdog(node, now_ns).risk)}
     restarting = {nodeid for nodeid, node in state.nodes.items() if node.restarting or node.is_starting(now_ns)}
-    if nodeids := tuple(sorted(at_risk - warned - (restarting if state.is_simulated else set()))):
+    reconnecting = (nodeid for nodeid, risk in at_risk.items() if risk is FenceCause.DISCONNECTED)
+    restarting.update(nodeid for nodeid in reconnecting if state.nodes[nodeid].lrm_state != "lost_agent_lock")
+    if nodeids := tuple(sorted(at_risk.keys() - warned - (restarting if state.is_simulated else set()))):
         yield WatchdogsAtRisk(nodeids) if state.is_simulated else LockLossLogged(nodeids)
 
 
