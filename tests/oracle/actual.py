@@ -198,8 +198,13 @@ class Actual(NamedTuple):
     @property
     def is_writing(self) -> bool:
         """Whether a write of the user or the scenario is in progress on the node."""
+        return self.write_count > 0
+
+    @property
+    def write_count(self) -> int:
+        """The number of such writes."""
         writes = (client.write for client in self.world.clients._running if client.node == self.nodeid)
-        return any(write is not None and write.number > 0 for write in writes)
+        return sum(write is not None and write.number > 0 for write in writes)
 
     # High availability
 

@@ -12,6 +12,7 @@ from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.state_lanes import Lane
+from totemviz.narration.headline import render_headline
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component, FactKey, Status
@@ -124,3 +125,17 @@ def test_a_shared_row_omits_a_label_that_has_become_false_for_one_node() -> None
 def test_a_shared_row_shows_a_countdown_only_if_it_has_begun_on_all_nodes() -> None:
     changes = [(node, *stage) for node in (1, 3) for stage in ((0, Status.ARMED), (20, Status.NOT_UPDATED))]
     assert list_shared_labels(Component.WATCHDOG, *changes, (1, 35, Status.COUNTING_DOWN))[-1] == ("gets no updates",)
+
+
+def test_a_client_counts_all_waiting_writes_from_the_oldest_one() -> None:
+    writes = (do.WriteFile(at=at(second), node=3, path=f"{second}.cfg") for second in (8, 12, 16))
+    session = simulate(20, do.PauseProcess(at=at(7), node=3, process="pmxcfs", duration=at(30)), *writes)
+    assert collect_labels(session)["client_waits"][0] == "3 writes wait up to 12 s"
+
+
+def test_a_watchdog_gets_no_updates_until_pmxcfs_has_reconnected() -> None:
+    restart = do.RestartService(at=at(27), node=2, process="corosync")
+    history = histories.simulate(32, restart, ha=HA)
+    assert "disconnected" in list_labels(history, 2, Component.PMXCFS)[-1]
+    assert list_labels(history, 2, Component.WATCHDOG)[-1] == "gets no updates"
+    assert "might be fenced" not in render_headline(history.data.facts.state, int(at(32.9)))

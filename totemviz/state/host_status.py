@@ -58,6 +58,12 @@ def is_client_waiting(node: NodeSnapshot, write: WriteProgress, now_ns: int) -> 
     return write.finished_ns < 0 and not is_between_calls
 
 
+def list_waiting_writes(state: ClusterState, node: NodeSnapshot, now_ns: int) -> list[WriteProgress]:
+    """Return the writes whose clients on a node are waiting for pmxcfs, from the oldest to the latest."""
+    own = (write for write in state.writes.values() if write.node == node.info.nodeid)
+    return [write for write in own if write.started_ns >= node.booted_ns and is_client_waiting(node, write, now_ns)]
+
+
 def find_applied_change(write: WriteProgress, nodeid: int) -> FileOperationProgress | None:
     """Return the latest operation of a write that a node has applied, or None if there is none or the write failed."""
     changes = () if write.failed else reversed(write.changes)

@@ -446,7 +446,8 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "lock_not_renewed": lambda shown: not shown.node.holds_ha_lock and not shown.node.has_lost_ha_lock,
     "lock_expired": has_lock_expired,
     # Writes
-    "client_waits fuse_call write_running": lambda shown: any(node.is_writing for node in shown.nodes),
+    "client_waits": lambda shown: (shown.label.value or 1) <= shown.node.write_count,
+    "fuse_call write_running": lambda shown: any(node.is_writing for node in shown.nodes),
     "write": lambda shown: shown.sample.was_written(shown.label.wordings[-1]) and not is_mistakable(shown),
     "write_by_node": names_writer,
     "client_file": names_own_write,

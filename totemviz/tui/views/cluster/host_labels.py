@@ -23,6 +23,7 @@ from totemviz.state.host_status import (
     is_client_waiting,
     is_lock_overdue,
     is_lock_renewal_failing,
+    list_waiting_writes,
 )
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall, list_disk_users
@@ -140,6 +141,13 @@ def _label_leaving_guest(guest: GuestSnapshot, others: list[GuestSnapshot]) -> L
     wordings = [f"{name} is to be moved{long}", f"{name} to move{long}", f"{vmid} to move{short}"]
     wordings += [f"{guest.vmid} to move{more}", f"{vmid} ▸{more}", f"{guest.vmid} ▸"]
     return create_label("guest_leaves", Tone.DATA, *wordings, value=guest.name)
+
+
+def _label_queue(writes: list[WriteProgress], now_ns: int) -> Label:
+    """Return the label for several waiting writes, of which the first is the oldest."""
+    count, longest = len(writes), format_countdown(now_ns - writes[0].started_ns)
+    wordings = f"{count} writes wait up to {longest}", f"{count} wait ≤ {longest}", f"{count} wait"
+    return create_label("client_waits", Tone.DATA, *wordings, value=count)
 
 
 def _label_creation(write: WriteProgress) -> Label | None:
@@ -393,6 +401,8 @@ class HostLabels:
                 wordings = [f"running for {waited}", f"runs {waited}", "runs"]
             elif self._now_ns == write.started_ns:
                 wordings = ["calls pmxcfs", "calls"]
+            elif (queue := list_waiting_writes(self._state, self._node, self._now_ns))[1:]:
+                return LayerLabels(_label_queue(queue, self._now_ns), file)
             return LayerLabels(
                 create_label("client_waits", Tone.DATA, *wordings, solid=self._stage is WriteStage.CALLED), file
             )
