@@ -15,6 +15,7 @@ from tests.tui.timeline.situations import HA, get_scene, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import build_causal_chain, find_last_event
 from totemviz.analysis.history import History
+from totemviz.analysis.history.incident_steps import IncidentStep
 from totemviz.analysis.history.state_lanes import LaneState, SpecialLaneState
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.sim import interventions as do
@@ -23,6 +24,7 @@ from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.trace import events as ev
+from totemviz.tui.views.timeline.card_layout import StepCard
 from totemviz.tui.views.timeline.lane_rows import LaneRows
 from totemviz.tui.views.timeline.scene import DisplayedRun, EventExplanation, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
@@ -475,3 +477,16 @@ def test_a_named_cause_does_not_skip_the_folded_fencing_of_another_node():
     text = get_text(draw_timeline(replace(show(history), is_compact=True), 130, 11).canvas)
     assert re.search(r"11 pve1 fenced .*27 pve1 no quorum", text)
     assert "due to 11" not in text
+
+
+def test_a_card_that_names_a_cause_also_names_the_cause_that_has_an_arrow():
+    outages = do.CutPower(at=seconds(16), node=1), do.CutPower(at=seconds(19), node=3)
+    history = simulate(220, *outages, do.SetExpectedVotes(at=seconds(43), node=2, votes=1), ha=HA, seed=6730)
+    assert re.search(r" 1,3 ▶ +had already expired", draw(history, width=100, height=25))
+
+
+def test_a_list_of_causes_shows_that_it_is_incomplete():
+    steps = [IncidentStep("fenced", seconds(number)) for number in (1, 2, 3)]
+    *causes, card = (StepCard(step, str(number), "", "", "", False, False, 1) for number, step in enumerate(steps, 1))
+    card.named_causes = causes
+    assert [card.format_named_causes(steps[:count]) for count in range(3)] == ["1,2", "2,…", ""]

@@ -73,7 +73,7 @@ class StepCard:
         is_gray: Whether both runs of a comparison share the step, or it is a recovery that didn't last.
         folded: The cards that this one stands for if it shows only their numbers, and otherwise empty.
         causes: The cards that are the nearest causes of this one.
-        named_causes: The causes that are named in front of the card, because there is no room for an arrow from them.
+        named_causes: The causes that are named in front of the card, because one of them has no room for an arrow.
     """
 
     step: IncidentStep
@@ -102,9 +102,10 @@ class StepCard:
         return self.step.type.role is StepRole.ACTION
 
     def format_named_causes(self, hidden: Collection[IncidentStep] = ()) -> str:
-        """Return the numbers of `named_causes`, such as `2,4`, without those of the `hidden` steps."""
-        shown = (cause for cause in self.named_causes if cause.step not in hidden)
-        return ",".join(cause.badge for cause in sorted(shown, key=lambda cause: cause.step.order))
+        """Return the numbers of `named_causes`, such as `2,4`, or `2,…` if some of their steps are `hidden`."""
+        causes = sorted(self.named_causes, key=lambda cause: cause.step.order)
+        badges = [cause.badge for cause in causes if cause.step not in hidden]
+        return ",".join([*badges, "…"] if 0 < len(badges) < len(causes) else badges)
 
 
 def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_row: bool) -> list[StepCard]:
@@ -413,15 +414,15 @@ def _link_cards(
     """Set the causes of each card. Arrows above the cards can share a stretch only if they share their cause.
 
     If an arrow has no room or comes from the shared panel, an open card names the cause, and a folded one omits it.
+    A card that names one cause names all of them, because the list would otherwise seem complete.
     """
     positions = {part.step: index for index, card in enumerate(row) for part in card.folded or [card]}
     originals = shared | {part.step: part for card in row for part in card.folded or [card]}
     arrows: list[tuple[int, int]] = []
     for index, card in enumerate(row):
-        card.causes, card.named_causes, causes = [], [], panel.causes.get(card.step, [])
+        card.causes, card.named_causes, nearest = [], [], panel.causes.get(card.step, [])
         is_detached = index > 0 and _has_other_chain(row[index - 1], card, panel)
-        if is_detached:
-            causes = _bypass_fold(row, index, panel)
+        causes = _bypass_fold(row, index, panel) if is_detached else nearest
         for cause in causes:
             start = positions.get(cause, -1)
             is_alone = start >= 0 and len(row[start].folded) <= 1
@@ -434,8 +435,8 @@ def _link_cards(
                 card.causes.append(row[start])
             elif not card.folded:
                 card.named_causes.append(originals[cause])
-        if card.named_causes and not is_detached:  # The names take the place of the short arrow.
-            card.named_causes += [originals[cause] for cause in causes if positions.get(cause, -2) == index - 1]
+        if card.named_causes:  # For a problem, `_bypass_fold` replaces causes instead of leaving them out.
+            card.named_causes = [originals[each] for each in (causes if card.step.is_problem else nearest)]
 
 
 def _explains_all(causes: set[IncidentStep], card: StepCard, panel: Panel) -> bool:
