@@ -490,3 +490,20 @@ def test_a_list_of_causes_shows_that_it_is_incomplete():
     *causes, card = (StepCard(step, str(number), "", "", "", False, False, 1) for number, step in enumerate(steps, 1))
     card.named_causes = causes
     assert [card.format_named_causes(steps[:count]) for count in range(3)] == ["1,2", "2,…", ""]
+
+
+def test_an_arrow_measures_from_the_repetition_that_caused_the_effect():
+    flap = do.FlapLink(at=seconds(8), node=1, duration=seconds(50), interval=seconds(7), downtime=seconds(5.5))
+    history = simulate(62, flap, cluster=ClusterSpec(nodes=4), seed=6704)
+    repair, rejoin = map(history.data.chain.get_latest, ("links_restored", "rejoined"))
+    scene = replace(show(history), explanation=EventExplanation([repair, rejoin], []))
+    delay = re.search(r"works again ×8 +─+ (\S+) s ─+▶ +rejoined", get_text(draw_timeline(scene, 140, 30).canvas))
+    assert float(delay[1]) == pytest.approx((rejoin.time_ns - seconds(58)) / seconds(1), abs=0.05)
+
+
+def test_an_arrow_has_no_duration_if_the_repetition_that_caused_the_effect_is_unknown():
+    flap = do.FlapLink(at=seconds(8), node=1, duration=seconds(50), interval=seconds(7), downtime=seconds(5.5))
+    history = simulate(90, flap, do.CutLinks(at=seconds(57), nodes=(1,)), ha=HA, seed=6704)
+    steps = [history.data.chain.get_latest(kind) for kind in ("flap_link", "fenced")]
+    scene = replace(show(history), explanation=EventExplanation(steps, []))
+    assert re.search(r"flaps ×\d +─{15,}▶ +fenced", get_text(draw_timeline(scene, 140, 30).canvas))
