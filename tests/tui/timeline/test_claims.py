@@ -229,8 +229,21 @@ def test_old_nodes_are_neither_blank_nor_connecting_before_a_new_one_has_joined(
     picture = draw_timeline(show(simulate(15, do.AddNode(at=START))), 200, height)
     lines = get_text(picture.canvas).splitlines()
     old, new = (next(y for y, line in enumerate(lines) if line.startswith(f" {nodes} ")) for nodes in ("A B C", "D"))
-    assert "connecting" not in "".join(lines[old:new])
+    assert "connect" not in "".join(lines[old:new])
     assert (lines[old][picture.left], lines[new][picture.left]) == ("─", " ")
+
+
+@pytest.mark.parametrize(
+    ("end_s", "label"), [(9, "now: running, not yet connected"), (45, "◂ connecting, then running")]
+)
+def test_the_pmxcfs_lane_of_a_new_node_begins_before_its_corosync_lane(end_s: int, label: str):
+    history = simulate(end_s, do.AddNode(at=START))
+    picture = draw_timeline(show(history, can_grow=True), 100, 30)
+    lines = get_text(picture.canvas).splitlines()
+    pmxcfs, corosync = ([line for line in lines if f" {name} " in line][-1] for name in ("pmxcfs", "corosync"))
+    assert label in pmxcfs
+    assert pmxcfs.index("╌") < corosync.index("─")
+    assert not any(state.is_problem for state in history.data.lanes[FactKey(4, Component.PMXCFS)].states)
 
 
 def test_nothing_is_predicted_while_events_are_unread():
@@ -366,7 +379,7 @@ def test_a_narrow_picture_shows_the_fencing_and_puts_no_other_label_on_its_gray_
 
 def test_a_label_does_not_cover_a_state_that_has_its_own_label():
     text = get_text(draw_timeline(show(run_demo(6, 60), can_grow=True), 80, 19).canvas)
-    assert "connecting" in text
+    assert "running, not yet connected" in text
     assert not re.search(r"◂ (was: )?stopped", text)
 
 

@@ -40,6 +40,7 @@ class SpecialLaneState(Enum):
         NONE: An ordinary state.
         HOST_OFFLINE: The component's node is powered off or fenced.
         BLOCKED: The process is paused or waits for the disk, or the disk doesn't respond.
+        CONNECTING: pmxcfs is running, but hasn't connected to corosync since it started.
         COUNTDOWN: The watchdog isn't being updated, and is counting down.
         FORMING: A new membership is forming.
         RUNNING: The guest is running.
@@ -49,6 +50,7 @@ class SpecialLaneState(Enum):
     NONE = auto()
     HOST_OFFLINE = auto()
     BLOCKED = auto()
+    CONNECTING = auto()
     COUNTDOWN = auto()
     FORMING = auto()
     RUNNING = auto()
@@ -77,6 +79,11 @@ class LaneState:
     @property
     def is_problem(self) -> bool:
         return self.severity > LaneSeverity.HEALTHY
+
+    @property
+    def is_line(self) -> bool:
+        """Whether the component is active and has no problem, which the Timeline view draws as a line."""
+        return self.severity is LaneSeverity.HEALTHY or self.mark is SpecialLaneState.CONNECTING
 
 
 UNKNOWN_STATE = LaneState(LaneSeverity.UNKNOWN, fact=UNKNOWN_FACT)

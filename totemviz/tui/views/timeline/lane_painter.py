@@ -110,7 +110,7 @@ class LanePainter:
                     self._offline_ends |= {(y, span.end + gap) for gap in range(3)}
                 if fill_above and state.mark is SpecialLaneState.HOST_OFFLINE:
                     self._fill(y - 1, span, Tone.DIM, 0.16)
-            elif state.severity is LaneSeverity.HEALTHY:
+            elif state.is_line:
                 self._draw_line(y, row, span)
             elif before is not None and before.state.is_problem and self._is_unrecorded(span):
                 self._labels.append(_Label(span, y, _UNKNOWN_LABELS, Tone.DIM))
@@ -125,9 +125,9 @@ class LanePainter:
         return span.state.severity is LaneSeverity.UNKNOWN and not self._surface.data.is_simulation
 
     def _draw_line(self, y: int, row: LaneRow, span: LaneSegment) -> None:
-        surface = self._surface
+        surface, character = self._surface, "─" if span.state.severity is LaneSeverity.HEALTHY else "╌"
         for start, end in surface.split_at_cursor(span.start, span.end):
-            surface.put(start, y, "─" * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
+            surface.put(start, y, character * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
         is_group_of_guests = span.state.mark is SpecialLaneState.RUNNING and len(row.keys) > 1
         labels = ("running",) if is_group_of_guests else _list_labels(span.state)
         color: Paint = surface.shade(Tone.SUCCESS, 0.8, span.start)
@@ -186,6 +186,9 @@ class LanePainter:
                 self._label_from_left(label, previous)
             is_drawn |= previous is not None and not unlabeled and _continues(previous, label)
             unlabeled = [*unlabeled, label] if span.state.is_problem and not is_drawn else []
+            # A single column can be the few milliseconds in which pmxcfs connects to a corosync that already runs.
+            if span.state.mark is SpecialLaneState.CONNECTING and not is_drawn and span.end - span.start > 1:
+                unlabeled = [label]
 
     def _is_latest(self, span: LaneSegment) -> bool:
         """Return whether a span has the lane's last state. That is unknown while the run has unread events."""
@@ -196,7 +199,7 @@ class LanePainter:
     def _label_inside(self, label: _Label) -> bool:
         """Draw the longest text that fits on the label's own span, and return whether any text fits."""
         surface, (span, y, choices, color) = self._surface, label
-        is_line = span.state.severity is LaneSeverity.HEALTHY
+        is_line = span.state.is_line
         is_padded = is_line or surface.canvas.flat
         room = surface.find_room(y, span.start + 1, span.end - 1)
         text = choose_label(choices, len(room) - is_line)
@@ -257,7 +260,8 @@ class LanePainter:
         surface, following = self._surface, label.span
         end = surface.axis.width if self._is_latest(following) else following.end
         room = surface.find_room(bar.y, following.start, end)
-        is_warning, is_unrecorded = bar.span.state.severity is LaneSeverity.WARNING, self._is_unrecorded(following)
+        is_warning = bar.span.state.severity is LaneSeverity.WARNING or bar.span.state.is_line
+        is_unrecorded = self._is_unrecorded(following)
         # The shortest label of a warning, such as `pending`, is too vague to stand apart from its bar.
         choices = (bar.choices[1:2] or bar.choices) if is_warning else bar.choices[-2:]
         next_choices = _UNKNOWN_LABELS[1:] if is_unrecorded else label.choices

@@ -198,7 +198,7 @@ class LaneRows:
         rows: dict[FactKey, LaneRow] = {}
         for key, lane in data.lanes.items():
             spans = sample_lane(lane, edges_ns)
-            if any(span.state.severity > LaneSeverity.INACTIVE for span in spans) and not _is_blip(data, key, lane):
+            if any(span.state.is_line or span.state.is_problem for span in spans) and not _is_blip(data, key, lane):
                 rows[key] = LaneRow([key], spans, key.component)
         self.membership, self._qdevice = rows.get(MEMBERSHIP_KEY), rows.get(QDEVICE_KEY)
         self.components = {key.component for key in rows}
