@@ -59,7 +59,9 @@ class HaSteps:
         failure = self._failed_renewals.pop(event.node, event)
         if body.new == "lost_agent_lock":
             # If the renewal itself makes pmxcfs fail, pmxcfs reports that only after it has answered.
-            explained = failure if self._chain.find_causes(failure, can_add=False) else event
+            later = self._chain.find_causes(event, can_add=False)
+            is_reported_later = any((one.kind, one.time_ns) == ("pmxcfs_failed", failure.time_ns) for one in later)
+            explained = failure if self._chain.find_causes(failure, can_add=False) and not is_reported_later else event
             # A log with whole seconds can date the failure before its cause.
             causes = [] if self._data.is_simulation else self._chain.find_causes(explained, can_add=False)
             time_ns = max([failure.time_ns, *(cause.time_ns for cause in causes)])
