@@ -392,7 +392,8 @@ class QdeviceDaemon:
             return
         if ring_id == self._ring.ring_id:
             if vote is not None:
-                votes = (self._server.conf.quorum.device or 0) * vote
+                daemon = self._processes.daemon  # The number changes when a node is added.
+                votes = daemon.votequorum.table.qdevice.votes if vote and daemon is not None else 0
                 cause = self._processes.record(cause, QdeviceVoted("granted" if vote else "withheld", votes))
             self._set_vote(vote, cause)
         self._send_message(lambda qnetd: qnetd.handle_acknowledgment(self.nodeid), cause)
