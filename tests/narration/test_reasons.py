@@ -224,3 +224,10 @@ def test_fence_delay_runs_for_a_node_that_fails_in_maintenance_mode() -> None:
     simulation.advance(83 * SECOND)
     headline = read(Cursor(simulation.timeline), 82)
     assert "HA waits until B has been missing for 60 s" in headline and "hasn't marked" not in headline
+
+
+def test_advice_has_no_wait_if_the_qdevice_alone_restores_quorum() -> None:
+    faults = "add_node at=14s", "qdevice_power at=45s", "shutdown node=3 at=70s"
+    simulation = Simulation(*build_scenario(ClusterOptions(qdevice=True, seed=6864, fault=faults)))
+    simulation.advance(161 * SECOND)
+    assert "To restore quorum, start the QDevice." in read(Cursor(simulation.timeline), 160)

@@ -237,14 +237,16 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
     unreachable = find_unreachable_peers(state, nodeid)
     votes = {peer_id: count for peer_id, count in votes.items() if peer_id not in unreachable}
     if 0 < missing_votes <= sum(votes.values()):
-        enough = tuple(peer_id for peer_id, count in votes.items() if count >= missing_votes)
+        booting = list_returning_peers(state, nodeid)
+        needed_votes = missing_votes + count_votes(state, booting)
+        # One sentence can't say that only some of its alternatives involve a wait, so those without one are preferred.
+        threshold = needed_votes if max(votes.values()) >= needed_votes else missing_votes
+        enough = tuple(peer_id for peer_id, count in votes.items() if count >= threshold)
         by_votes = sorted(votes, key=votes.__getitem__, reverse=True)
         count = 1 + sum(total < missing_votes for total in accumulate(votes[peer_id] for peer_id in by_votes))
         chosen = enough or tuple(by_votes[:count])
         online = tuple(peer for peer in chosen if peer in state.nodes and not state.nodes[peer].is_powered_off)
         added_votes = (min if enough else sum)([votes[peer_id] for peer_id in chosen])
-        booting = list_returning_peers(state, nodeid)
-        needed_votes = missing_votes + count_votes(state, booting)
         can_reconnect = _count_disconnected_qdevice_votes(state, unreachable) >= needed_votes
         yield NodesToStart(chosen, not enough, online, () if added_votes >= needed_votes else booting, can_reconnect)
 
