@@ -108,7 +108,7 @@ def test_predicted_exclusions_come_true() -> None:
     [
         (30, (), "The watchdog on A is counting down, but the pause ends before the deadline."),
         (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A recovers within 33 s."),
-        (54, (), "unless A recovers within 33 s."),
+        (54, (), "unless A recovers within 33 s. pmxcfs on A is paused for another 29 s, which might be too long."),
         (70, (), "unless the pause ends and HA resumes within 33 s."),
     ],
 )
@@ -117,6 +117,18 @@ def test_scheduled_end_of_a_fault_is_not_presented_as_doubtful(
 ) -> None:
     pause = do.PauseProcess(at=seconds(5), node=1, duration=seconds(duration_s), process="pmxcfs")
     assert expected in read(simulate(30, pause, *other_faults), 30)
+
+
+@pytest.mark.parametrize(
+    ("process", "downtime_s", "is_fenced"), [("corosync", 45, False), ("corosync", 48, True), ("pmxcfs", 52, False)]
+)
+def test_restart_shortly_before_the_expiry_might_be_too_late(process: str, downtime_s: int, is_fenced: bool) -> None:
+    cursor = simulate(87, do.RestartService(at=seconds(12), node=1, process=process, downtime=seconds(downtime_s)))
+    assert (
+        f"unless A renews its HA lock within 26 s. {process} on A is stopped for another {downtime_s - 28} s, "
+        "which might be too long. HA needs time to resume after the restart."
+    ) in read(cursor, 40)
+    assert any(isinstance(event.body, ev.NodeFenced) for event in cursor.timeline) == is_fenced
 
 
 @pytest.mark.parametrize(("duration_s", "left", "is_fenced"), [(59, "30 to 31", False), (59.5, "30", True)])

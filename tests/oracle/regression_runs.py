@@ -551,6 +551,10 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "votequorum forgets a vote": (make_random_run(208110)._replace(duration_s=55), check_labels_are_true),
     "packet loss delays a fence": (make_random_run(205245)._replace(duration_s=169), check_ha_sentences_are_true),
     "a removed node outlasts a lone peer": (make_busy_run(204436)._replace(duration_s=27), check_card_words),
+    "a restart ends shortly before the expiry": (
+        make_run(55, (6, "Restart a service", 3, "corosync downtime=48s")),
+        check_ha_sentences_are_true,
+    ),
     "commands wait for a lock": (
         make_run(
             20,

@@ -39,10 +39,9 @@ _CONDITIONS = {
 }
 """The clause for one node and, if it differs, the clause for several nodes."""
 
-_DAEMON_REPAIRS = (
-    *(Condition.NODE_IS_REPAIRED, Condition.PAUSE_ENDS),
-    *(Condition.COROSYNC_STARTS, Condition.SERVICES_START, Condition.PMXCFS_RESTARTS),
-)
+_RESTARTS = Condition.COROSYNC_STARTS, Condition.SERVICES_START, Condition.PMXCFS_RESTARTS
+
+_DAEMON_REPAIRS = Condition.NODE_IS_REPAIRED, Condition.PAUSE_ENDS, *_RESTARTS
 """The conditions after which a node needs several more seconds before HA can update the watchdog."""
 
 _COMMON_CONDITIONS = {
@@ -84,7 +83,8 @@ def format_unless(
     recovery = f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
     if any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts) and not conditions[1:]:
-        return recovery
+        # "Recovers" could be taken for the restart itself, which isn't enough.
+        return format_condition(state, Condition.LOCK_IS_RENEWED, nodeids, when) if condition in _RESTARTS else recovery
     if conditions[1:] and _UNRELATED_TO_LOCKS.intersection(conditions):
         return recovery
     if when == _IN_TIME and all(forecast.is_repair_late for forecast in forecasts):

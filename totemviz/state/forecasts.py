@@ -113,6 +113,7 @@ class Forecast(NamedTuple):
         repair_ns: The virtual time at which the condition is scheduled to occur, such as the end of a pause, or -1.
         is_repair_late: Whether that is too late to prevent the outcome.
         is_repair_early: Whether that leaves HA enough time to prevent the outcome, and no other fault is in the way.
+        is_repair_close: Whether that is before the watchdog expires, but might not leave HA enough time to resume.
         slack_ns: How much later the reset comes if the CRM disarms its watchdog, so that the LRM's deadline applies.
         lead_ns: How long before the deadline the watchdog expires, after which the condition no longer helps, or 0.
     """
@@ -126,6 +127,7 @@ class Forecast(NamedTuple):
     repair_ns: int = -1
     is_repair_late: bool = False
     is_repair_early: bool = False
+    is_repair_close: bool = False
     slack_ns: int = 0
     lead_ns: int = 0
 
@@ -238,7 +240,8 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     can_expire = not is_mux_paused and cause not in _CAUSES_WITHOUT_COUNTDOWN
     lead_ns = RESET_AFTER_EXPIRY_S * SECOND if can_expire else 0
     is_late = repair_ns >= max(0, reset.latest_ns - lead_ns)
-    return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, lead_ns=lead_ns)
+    is_close = not is_late and repair_ns >= max(0, reset.due_ns - _get_repair_lead_ns(state, nodeid, repair_ns))
+    return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, is_repair_close=is_close, lead_ns=lead_ns)
 
 
 def _allow_for_disarming(node: NodeSnapshot, reset: Forecast) -> Forecast:
@@ -252,17 +255,23 @@ def _allow_for_disarming(node: NodeSnapshot, reset: Forecast) -> Forecast:
     return reset._replace(slack_ns=node.watchdog.lrm_reset_ns - reset.due_ns)
 
 
+def _get_repair_lead_ns(state: ClusterState, nodeid: int, repair_ns: int) -> int:
+    """Return how long before the reset a fault that ends at `repair_ns` must end for HA to be sure to resume."""
+    node = state.nodes[nodeid]
+    needed_ns = (RESET_AFTER_EXPIRY_S + ROUND_S) * SECOND
+    if node.state != "OPERATIONAL" or "corosync" in node.waits:  # The node must rejoin the membership first.
+        needed_ns += sum(state.get_timeout_ms(nodeid, key) for key in ("token", "consensus")) * MS
+    if node.watchdog is not None and node.watchdog.state == "paused" and "corosync" not in node.waits:
+        # watchdog-mux pings the device as soon as it continues, provided that its clients have been on time.
+        is_on_time = node.ha_lock == "released" or repair_ns - node.ha_lock_renewed_ns < URGENT_NS
+        needed_ns = _MUX_MARGIN_NS if is_on_time else needed_ns
+    return needed_ns
+
+
 def _is_repair_early(state: ClusterState, forecast: Forecast, now_ns: int) -> bool:
     """Return whether the cluster's only fault is scheduled to end early enough for the watchdog to get an update."""
     node = state.nodes[forecast.node]
-    needed_ns = (RESET_AFTER_EXPIRY_S + ROUND_S) * SECOND
-    if node.state != "OPERATIONAL" or "corosync" in node.waits:  # The node must rejoin the membership first.
-        needed_ns += sum(state.get_timeout_ms(forecast.node, key) for key in ("token", "consensus")) * MS
-    if node.watchdog is not None and node.watchdog.state == "paused" and "corosync" not in node.waits:
-        # watchdog-mux pings the device as soon as it continues, provided that its clients have been on time.
-        is_on_time = node.ha_lock == "released" or forecast.repair_ns - node.ha_lock_renewed_ns < URGENT_NS
-        needed_ns = _MUX_MARGIN_NS if is_on_time else needed_ns
-    if not now_ns <= forecast.repair_ns < forecast.due_ns - needed_ns:
+    if forecast.repair_ns < now_ns or forecast.is_repair_close or forecast.is_repair_late:
         return False
     has_bad_link = any(link.cut for link in state.links.values()) or has_degraded_link(state, {*state.nodes})
     faults = [(nodeid, fault) for nodeid, each in state.nodes.items() for fault in _list_repairs(each, now_ns)]

@@ -24,7 +24,7 @@ from totemviz.sim.interventions import RestartService
 from totemviz.totem.effects import Log
 from totemviz.totem.states import OPERATIONAL
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 LRM, CRM, MUX = "pve-ha-lrm", "pve-ha-crm", "watchdog-mux"
 _SERVICES = "corosync", "pmxcfs", LRM
@@ -284,14 +284,14 @@ def ends_restart_before_expiry(claim: Claim) -> bool:
     return is_update_late(claim) and bool(stopped) and stopped <= in_time
 
 
-def ends_fault_too_late(claim: Claim) -> bool:
-    """Return whether a pause, a stall, or a restart is scheduled to end only after the watchdog has expired."""
+def ends_fault_too_late(claim: Claim, lead_ms: int = 0) -> bool:
+    """Return whether a pause, a stall, or a restart is scheduled to end later than `lead_ms` before the expiry."""
     host = claim.node.host
     ends_ns = [
         call.time_ns for call in claim.sample.world.scheduler.iter_pending() if call.action == host.start_service
     ]
     ends_ns += [thread.paused_until_ns for thread in host.processes.threads.values() if thread.paused]
-    return not is_before_expiry(claim, max([host.disk.device.stalled_until_ns, *ends_ns]))
+    return not is_before_expiry(claim, max([host.disk.device.stalled_until_ns, *ends_ns]) + lead_ms * MS)
 
 
 def ends_stall_in_time(claim: Claim) -> bool:
@@ -411,6 +411,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         claim.node.is_frozen and ends_pause_in_time(claim)
     ),
     "That is too long for the watchdog on <nodes>": ends_fault_too_late,
+    "That might be too long for <nodes>|HA needs time to resume after the restart": lambda claim: ends_fault_too_late(
+        claim, 11_000 + sum(claim.sample.state.get_timeout_ms(claim.node.nodeid, key) for key in ("token", "consensus"))
+    ),
     "The pause on <nodes> ends in <seconds>": ends_pause_in_time,
     "If <nodes> stays? frozen for more than about 10 s, nothing can prevent the reset": lambda claim: (
         is_paused(claim.node, MUX) and claim.sample.now_ns <= claim.node.host.processes._frozen_until_ns
@@ -666,6 +669,7 @@ def check_ha_sentences_are_true(sample: Sample) -> Iterator[str]:
     for statement in (each for each in sample.statements if isinstance(each, STATEMENT_TYPES)):
         text = statement.render(sample.state)
         text = re.sub(r"(?<= s), and (\w+ \d+) for ", r". \1 has been down for ", text)
+        text = re.sub(r"( on (\w) [^.]*), which might be too long", r"\1. That might be too long for \2", text)
         text = text.replace(", and HA isn't managing", ". HA isn't managing")
         for sentence in text.removesuffix(".").split(". "):
             if not (is_true := is_sentence_true(sentence, statement, sample)):
