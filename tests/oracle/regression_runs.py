@@ -545,6 +545,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a card includes an earlier link failure": (make_random_run(204135)._replace(duration_s=58), check_card_words),
     "pmxcfs restarts after a writeback": (make_random_run(204166)._replace(duration_s=74), check_labels_are_true),
     "a canceled hold repeats a token": (make_busy_run(204191)._replace(duration_s=7), check_lost_tokens),
+    "an ignored token is resent": (make_random_run(20)._replace(duration_s=40), check_lost_tokens),
     "a removed node outlasts its peers": (make_busy_run(204201)._replace(duration_s=23), check_card_words),
     "a brief block follows a long one": (make_random_run(205207)._replace(duration_s=91), check_causes),
     "a renewal is the first write to fail": (make_random_run(208086)._replace(duration_s=70), check_causes),

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from totemviz.totem.effects import RingId
+from totemviz.totem.effects import RingId, TokenIgnored, TokenReceived
+from totemviz.totem.seq import seq_lte
 from totemviz.totem.wire import ORF_TOKEN, Token, decode
 from totemviz.trace.events import EventId
 
@@ -17,12 +18,26 @@ class TokenStallCauses:
     def __init__(self) -> None:
         self._events: dict[RingId, int] = {}
         self._held: dict[int, RingId] = {}
+        self._arrived_seqs: dict[RingId, int] = {}
 
-    def note_token_received(self, nodeid: int, ring_id: RingId) -> None:
+    def note_token_received(self, nodeid: int, token: TokenReceived) -> None:
         """Note that a node has accepted a ring's token, which clears the ring's stall cause."""
-        self._held[nodeid] = ring_id
+        self._held[nodeid] = token.ring_id
+        self._arrived_seqs[token.ring_id] = token.token_seq
         if self._events:
-            self._events.pop(ring_id, None)
+            self._events.pop(token.ring_id, None)
+
+    def note_token_ignored(self, token: TokenIgnored) -> None:
+        """Note that a token has reached a node that didn't accept it."""
+        if seq_lte(self._arrived_seqs.get(token.ring_id, token.token_seq), token.token_seq):
+            self._arrived_seqs[token.ring_id] = token.token_seq
+
+    def has_arrived(self, datagram: bytes) -> bool:
+        """Return whether a node has already read the encoded token `datagram`, or a newer token of its ring."""
+        token = decode(datagram)
+        assert isinstance(token, Token)
+        newest = self._arrived_seqs.get(token.ring_id)
+        return newest is not None and seq_lte(token.token_seq, newest)
 
     def note_token_released(self, nodeid: int) -> None:
         """Note that a node has forwarded or lost the token."""

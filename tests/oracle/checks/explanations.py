@@ -291,18 +291,20 @@ def check_lines(sample: Sample) -> Iterator[str]:
 
 @sometimes(0)
 def check_lost_tokens(sample: Sample) -> Iterator[str]:
-    """Check that a timer is blamed on a lost token only if no earlier copy of that token has reached its target."""
+    """Check that a timer is blamed on a lost token only if no earlier copy of it has arrived or is still on its way."""
     timeline, first_arrivals = sample.world.timeline, {}
-    dropped = {(event.body.sent, event.body.target) for event in sample.list_events(ev.DatagramDropped)}
+    drops = sample.list_events(ev.DatagramDropped)
+    dropped = {(event.body.sent, event.body.target) for event in drops}
     for event in sample.list_events(ev.DatagramReceived, ev.DatagramQueued):
         if event.body.kind == "orf_token" and (event.body.sent, event.node) not in dropped:
             first_arrivals.setdefault((event.node, timeline[event.body.sent].body.data), event.id)
     for expiry in sample.list_events(ev.TimerExpired):
         causes = sample.history.graph.find_causes(expiry) if expiry.body.timer.startswith("token") else []
-        if not causes or causes[0].event_id == expiry.cause:
-            continue
-        drop = timeline[causes[0].event_id].body
-        if not isinstance(drop, ev.DatagramDropped):
-            continue
-        if first_arrivals.get((drop.target, timeline[drop.sent].body.data), drop.sent) < drop.sent:
-            yield f"the {expiry.body.timer} timer at {expiry.time_ns} ns is blamed on a token that had arrived"
+        for loss in (timeline[cause.event_id] for cause in causes):
+            if not isinstance(drop := loss.body, ev.DatagramDropped):
+                continue
+            send, timer = timeline[drop.sent].body, f"the {expiry.body.timer} timer at {expiry.time_ns} ns"
+            if first_arrivals.get((drop.target, send.data), drop.sent) < drop.sent:
+                yield f"{timer} is blamed on a token that had arrived"
+            elif any(e.id > loss.id and e.body.sent < drop.sent and timeline[e.body.sent].body == send for e in drops):
+                yield f"{timer} is blamed on a token that was still on its way"
