@@ -6,6 +6,7 @@ Each reason that a line gives needs an entry in `REASONS`. The arrow between two
 from __future__ import annotations
 
 import re
+from bisect import bisect
 from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import NamedTuple
@@ -295,16 +296,18 @@ def check_lost_tokens(sample: Sample) -> Iterator[str]:
     timeline, first_arrivals = sample.world.timeline, {}
     drops = sample.list_events(ev.DatagramDropped)
     dropped = {(event.body.sent, event.body.target) for event in drops}
+    boots = [event.id for event in sample.list_events(ev.NodeBooted)]  # A power loss can make nodes reuse a ring ID.
     for event in sample.list_events(ev.DatagramReceived, ev.DatagramQueued):
         if event.body.kind == "orf_token" and (event.body.sent, event.node) not in dropped:
-            first_arrivals.setdefault((event.node, timeline[event.body.sent].body.data), event.id)
+            key = event.node, timeline[event.body.sent].body.data, bisect(boots, event.id)
+            first_arrivals.setdefault(key, event.id)
     for expiry in sample.list_events(ev.TimerExpired):
         causes = sample.history.graph.find_causes(expiry) if expiry.body.timer.startswith("token") else []
         for loss in (timeline[cause.event_id] for cause in causes):
             if not isinstance(drop := loss.body, ev.DatagramDropped):
                 continue
             send, timer = timeline[drop.sent].body, f"the {expiry.body.timer} timer at {expiry.time_ns} ns"
-            if first_arrivals.get((drop.target, send.data), drop.sent) < drop.sent:
+            if first_arrivals.get((drop.target, send.data, bisect(boots, drop.sent)), drop.sent) < drop.sent:
                 yield f"{timer} is blamed on a token that had arrived"
             elif any(e.id > loss.id and e.body.sent < drop.sent and timeline[e.body.sent].body == send for e in drops):
                 yield f"{timer} is blamed on a token that was still on its way"
