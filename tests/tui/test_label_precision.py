@@ -130,7 +130,7 @@ def test_a_shared_row_shows_a_countdown_only_if_it_has_begun_on_all_nodes() -> N
 def test_a_client_counts_all_waiting_writes_from_the_oldest_one() -> None:
     writes = (do.WriteFile(at=at(second), node=3, path=f"{second}.cfg") for second in (8, 12, 16))
     session = simulate(20, do.PauseProcess(at=at(7), node=3, process="pmxcfs", duration=at(30)), *writes)
-    assert collect_labels(session)["client_waits"][0] == "3 writes wait up to 12 s"
+    assert collect_labels(session)["client_waits"][0] == "3 waiting, oldest 12 s"
 
 
 def test_a_watchdog_gets_no_updates_until_pmxcfs_has_reconnected() -> None:

@@ -156,7 +156,7 @@ class NodeSnapshot(msgspec.Struct):
     is_inferred: bool = False
     """Whether a recording shows this node's membership only through other nodes, or only implies that it is down."""
     is_gather_unlogged: bool = False
-    """Whether only a long wait for the token in the node's log implies the state that the node entered last."""
+    """Whether the node's gather state wasn't logged, but is inferred from a long wait for the token."""
     are_members_assumed: bool = False
     """Whether no log line lists the node's membership, so that `members` only has the nodes that the logs mention."""
     is_ring_inherited: bool = False

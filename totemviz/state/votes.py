@@ -137,7 +137,7 @@ def is_awaiting_qdevice_vote(state: ClusterState, nodeid: int) -> bool:
 def counts_qdevice_vote(state: ClusterState, node: NodeSnapshot) -> bool:
     """Return whether votequorum on a node counts the QDevice's last vote, even if the QDevice is gone.
 
-    A message that the node sent before the vote arrived can make it forget the vote until it counts again.
+    If the node announced its status just before the vote arrived, it might omit the vote until the next count.
     """
     has_counted = state.is_simulated and node.quorum_ring_id == node.ring_id
     return bool(node.qdevice_votes) and not (has_counted and node.votes <= count_votes(state, node.members))

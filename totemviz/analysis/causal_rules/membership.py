@@ -177,7 +177,7 @@ class MembershipRules(NetworkRules):
         return max((self._find_separating_stall(peer, event) for peer in failed), default=-1)
 
     def _find_separating_stall(self, peer: int, event: Event) -> int:
-        """Return the ID of the block or stalled link because of which a node and a peer exclude each other, or -1.
+        """Return the ID of the block or stalled link that made a node and a peer exclude each other, or -1.
 
         The result is -1 if the peer or the network has a fault that explains the peer's silence.
         """

@@ -120,7 +120,7 @@ def find_recoveries(
     """Return findings for the nodes that rejoined or regained quorum after the `steps`, grouped by time and case.
 
     A recovery is left out if it is part of the membership `final`, or if the summary omits a later failure of the node.
-    A return of quorum is kept despite such a failure if the summary would otherwise seem to deny it. In that case,
+    Despite such a failure, a recovery is kept if the summary would imply that quorum never returned. In that case,
     `final` or `find_omitted_losses` covers what follows.
 
     `others` holds the findings that the summary describes in addition to the `steps`.

@@ -631,7 +631,7 @@ def _describe_full_ring(history: LogHistory, ring: RingChange) -> str:
 
 
 def _describe_lasting_losses(diagnosis: Diagnosis, reported: _Reported) -> str:
-    """Say what left nodes without quorum at the end, unless that is already the last word about them."""
+    """Describe what left nodes without quorum at the end, unless the summary already reports it."""
     dated = [(step, _find_last_onset(diagnosis.history, step).began_ns) for step in reported]
     return _describe_in_sequence(diagnosis, find_omitted_losses(diagnosis, dated))
 

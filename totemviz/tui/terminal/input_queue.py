@@ -19,7 +19,7 @@ from textual.message_pump import MessagePump
 from totemviz.tui.terminal.textual_internals import get_task, is_at_rest
 
 MAX_REST_CHECKS = 10
-"""The number of turns of the event loop in which a simple key, such as a step, has taken effect."""
+"""The maximum number of event loop turns to wait for a simple key press, such as a step, to take effect."""
 
 MAX_SETTLE_ROUNDS = 10
 """The limit for waiting on messages, because playback never stops sending them."""
@@ -79,7 +79,7 @@ class InputQueue:
 
     async def _settle(self) -> None:
         """Wait until a message has traveled from the focused widget to the app without causing further messages."""
-        # Following a key with messages of our own would add a tenth to the time of a step, so first only watch.
+        # Poll first, because sending our own messages after each key would delay the frame.
         for _ in range(MAX_REST_CHECKS):
             await asyncio.sleep(0)
             if is_at_rest(self._app):

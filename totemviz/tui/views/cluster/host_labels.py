@@ -146,7 +146,7 @@ def _label_leaving_guest(guest: GuestSnapshot, others: list[GuestSnapshot]) -> L
 def _label_queue(writes: list[WriteProgress], now_ns: int) -> Label:
     """Return the label for several waiting writes, of which the first is the oldest."""
     count, longest = len(writes), format_countdown(now_ns - writes[0].started_ns)
-    wordings = f"{count} writes wait up to {longest}", f"{count} wait ≤ {longest}", f"{count} wait"
+    wordings = f"{count} waiting, oldest {longest}", f"{count} waiting", f"{count} wait"
     return create_label("client_waits", Tone.DATA, *wordings, value=count)
 
 
