@@ -47,3 +47,10 @@ def test_a_timeout_is_blamed_on_the_loss_of_the_live_token() -> None:
     expiry = next(event for event, body in find_events(world.timeline, ev.TimerExpired) if body.timer == "token loss")
     (loss,) = (world.timeline[cause.event_id] for cause in index_world(world).graph.find_causes(expiry))
     assert (loss.body.source, loss.body.target, loss.time_ns // MS) == (6, 7, 8606)
+
+
+def test_a_token_is_not_lost_while_a_copy_is_still_on_its_way() -> None:
+    session = simulate(13, "delay nodes=2 delay=1400ms at=12s", nodes=5, seed=6908)
+    for _ in range(2):  # Each time, knet has just dropped a resend.
+        session.advance(500 * MS)
+        assert "was lost" not in read_headline(session)

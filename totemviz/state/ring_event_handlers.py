@@ -179,7 +179,9 @@ def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDr
         is_discarded = (
             (position.status, position.node) == ("waiting", body.target) and node and "corosync" not in node.waits
         )
-        if is_discarded or _is_token_in_flight(state, body.source, body.target):
+        route = body.kind, body.source, body.target
+        has_copy = any((each.kind, each.source, each.target) == route for each in state.packets_in_flight.values())
+        if is_discarded or (_is_token_in_flight(state, body.source, body.target) and not has_copy):
             state.move_token(TokenPosition("lost", body.source, body.target, event.time_ns))
 
 
