@@ -139,3 +139,9 @@ def test_a_watchdog_gets_no_updates_until_pmxcfs_has_reconnected() -> None:
     assert "disconnected" in list_labels(history, 2, Component.PMXCFS)[-1]
     assert list_labels(history, 2, Component.WATCHDOG)[-1] == "gets no updates"
     assert "might be fenced" not in render_headline(history.data.facts.state, int(at(32.9)))
+
+
+def test_a_watchdog_is_not_overdue_from_the_moment_that_its_updates_stop() -> None:
+    stages = (0, Status.ARMED), (10, Status.NOT_UPDATED), (24, Status.UPDATE_OVERDUE), (30, Status.ARMED)
+    labels = list_shared_labels(Component.WATCHDOG, *((node, *stage) for node in (1, 3) for stage in stages))
+    assert labels[1:3] == [("gets no updates",), ("update is overdue",)]

@@ -153,7 +153,7 @@ def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
         # What interrupts a healthy state is either a problem, which gets a column, or too brief to matter.
         if is_same and (spans[-1].since_ns == lane.times_ns[index] or spans[-1].state.severity is LaneSeverity.HEALTHY):
             spans[-1] = spans[-1]._replace(end=end)
-        elif spans and spans[-1].state in _BEFORE_COUNTDOWN and lane.states[index].mark in _COUNTDOWN:
+        elif spans and _continues_countdown(spans[-1].state, lane.states[index]):
             spans[-1] = spans[-1]._replace(end=end, state=lane.states[index])  # It was the start of this countdown.
         else:
             spans.append(LaneSegment(column, end, lane.states[index], lane.times_ns[index]))
@@ -161,6 +161,12 @@ def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
     if spans and spans[-1].state == lane.get_state(edges_ns[-1] - 1):
         spans[-1] = spans[-1]._replace(is_current=True)
     return spans
+
+
+def _continues_countdown(earlier: LaneState, later: LaneState) -> bool:
+    """Return whether `later` is also true for the period of `earlier`. Updates can stop before one is overdue."""
+    is_overdue = later == LANE_TEMPLATES[Status.UPDATE_OVERDUE]
+    return earlier in _BEFORE_COUNTDOWN and later.mark in _COUNTDOWN and not is_overdue
 
 
 def _is_blip(data: HistoryData, key: FactKey, lane: Lane) -> bool:
