@@ -8,7 +8,7 @@ from tests.state.test_fact_log import A, C, Cluster
 from totemviz.corosync.effects import DaemonExited
 from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.state.facts import Component, Status
-from totemviz.state.watchdog import FenceCause, Watchdog, WatchdogState, find_next_watchdog_change_ns, read_watchdog
+from totemviz.state.watchdog import FenceCause, Watchdog, WatchdogState, list_watchdog_change_times_ns, read_watchdog
 from totemviz.totem.effects import StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
@@ -155,7 +155,7 @@ def test_state_changes_only_at_the_announced_times(cluster: Cluster, has_quorum:
     update(cluster, crm_age_s=3)
     cluster.set_quorum(C, quorate=has_quorum)
     node, now_ns = cluster.log.state.nodes[C], cluster.now_ns
-    while (next_ns := find_next_watchdog_change_ns(node, now_ns)) is not None:
+    while next_ns := min((ns for ns in list_watchdog_change_times_ns(node, now_ns) if ns > now_ns), default=0):
         assert read_watchdog(node, next_ns - 1) == read_watchdog(node, now_ns)
         now_ns = next_ns
     assert read_watchdog(node, now_ns).is_counting_down

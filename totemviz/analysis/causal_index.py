@@ -31,6 +31,9 @@ FOREIGN_NODE_REASONS = (
 )
 """The reasons for entering GATHER that mean that a node outside the ring was detected."""
 
+TOKEN_KEY = "token"
+"""The index key of a dropped token or commit token. It is never postponed, because many rules look it up."""
+
 FENCED_NODE_KEY = ("the lock of a failed node was taken",)
 """The index key of the events in which any node leaves the HA state `fence`."""
 
@@ -38,10 +41,13 @@ AVAILABILITY_STATES = ("online", "maintenance")
 AVAILABILITY_KEY = ("a node has become available or unavailable",)
 """The HA states of a node that can make guests migrate, and the index key of the events in which a node enters one."""
 
-_POSTPONED_EVENTS = (
-    *(totem.MessageSubmitted, totem.MessageOrdered, pmxcfs.ChangeQueued, pmxcfs.ChangeApplied),
-    *(ev.WriteStarted, ev.SystemCallMade, ev.DatagramDropped),
+_WRITE_EVENTS = frozenset(
+    {
+        *(totem.MessageSubmitted, totem.MessageOrdered, pmxcfs.ChangeQueued, pmxcfs.ChangeApplied),
+        *(ev.WriteStarted, ev.SystemCallMade),
+    }
 )
+_POSTPONED_EVENTS = (*_WRITE_EVENTS, ev.DatagramDropped)
 """The events that get their keys only when a rule asks, because they are frequent and rarely looked up."""
 
 
@@ -49,7 +55,7 @@ class CausalIndex(IncrementalIndex):
     """The IDs of the events in an append-only timeline, by body type and by the keys that `_INDEX_KEYS` returns.
 
     Create it with the timeline. It reads new events itself, unless `is_fed` is true. Then the owner passes each event
-    whose body type is in `INDEXED_EVENTS` to the function from `get_handler`.
+    whose body type is in `list_fed_events()` to the function from `get_handler`.
     """
 
     routine = False
@@ -65,6 +71,21 @@ class CausalIndex(IncrementalIndex):
         self._votes: dict[int, int] = {}
         """The votes with which each node was created, by node ID."""
         self._postponed_ids: dict[type, list[int]] = {kind: [] for kind in _POSTPONED_EVENTS}
+        self._collected_count = 0
+        """The number of events that `_collect_write_events` has read."""
+
+    def list_fed_events(self) -> frozenset[type]:
+        """Return the body types of the events that the owner of a fed index must pass to it.
+
+        A simulation is in memory, so the index reads the events of its writes itself if a rule ever asks for one.
+        """
+        return INDEXED_EVENTS - _WRITE_EVENTS if self._is_simulated else INDEXED_EVENTS
+
+    def _collect_write_events(self, end: int) -> None:
+        for event in self.timeline.iter_range(self._collected_count, end, routine=False):
+            if type(event.body) in _WRITE_EVENTS:
+                self._postponed_ids[type(event.body)].append(event.id)
+        self._collected_count = end
 
     def _catch_up(self) -> None:
         if not self._is_fed:
@@ -75,10 +96,10 @@ class CausalIndex(IncrementalIndex):
 
     def get_handler(self, body_type: type) -> Callable[[Event, Any], None]:
         """Return the function that indexes the next event of a type in `INDEXED_EVENTS`, given the event and body."""
+        if body_type is ev.DatagramDropped:
+            return self._add_drop
         if body_type in self._postponed_ids:
             postpone = self._postponed_ids[body_type].append
-            if body_type is ev.DatagramDropped:  # Most lost packets are join messages, which no rule looks up.
-                return lambda event, body: None if body.kind == "memb_join" else postpone(event.id)
             return lambda event, _: postpone(event.id)
         return self._add_nodes if body_type in (ev.RunStarted, ev.NodeAdded) else self._add_keys
 
@@ -87,6 +108,13 @@ class CausalIndex(IncrementalIndex):
         self._node_ids |= {info.name: info.nodeid for info in infos}
         self._votes |= {info.nodeid: info.votes for info in infos}
         self._add_keys(event, body)
+
+    def _add_drop(self, event: Event, body: ev.DatagramDropped) -> None:
+        """Index a lost token or message. Most lost packets are join messages, which no rule looks up."""
+        if body.kind == "mcast":  # Its key has to be decoded from the packet.
+            self._postponed_ids[ev.DatagramDropped].append(event.id)
+        elif body.kind in ("orf_token", "memb_commit_token"):
+            self._event_ids.setdefault((ev.DatagramDropped, TOKEN_KEY), []).append(event.id)
 
     def _add_keys(self, event: Event, body: ev.Body) -> None:
         for key in _INDEX_KEYS[type(body)](event, body, self.timeline):
@@ -102,8 +130,10 @@ class CausalIndex(IncrementalIndex):
             return max((self._find_previous(body_type, key, before) for body_type in kind), default=-1)
         ids = self._event_ids.get((kind, key), ())
         found = ids[index - 1] if (index := bisect_left(ids, before.id)) else -1
+        if kind in _WRITE_EVENTS and self._collected_count < before.id and self._is_fed and self._is_simulated:
+            self._collect_write_events(before.id)
         # Rules usually ask for a recent event, so the events before the match stay postponed.
-        postponed_ids = self._postponed_ids.get(kind)
+        postponed_ids = None if key == TOKEN_KEY else self._postponed_ids.get(kind)
         while postponed_ids and postponed_ids[-1] > found:
             event = self.timeline[postponed_ids.pop()]
             for own_key in _INDEX_KEYS[kind](event, event.body, self.timeline):
@@ -128,11 +158,8 @@ def decode_sent(body: ev.Body, kind: type[_Message]) -> _Message | None:
 
 
 def _get_dropped_keys(event: Event, body: ev.DatagramDropped, timeline: Timeline) -> tuple[object, ...]:
-    """Return the index keys of a dropped packet: `token`, or a message's sequence number."""
-    if body.kind in ("orf_token", "memb_commit_token"):
-        return ("token",)
-    is_mcast = body.kind == "mcast" and 0 <= body.sent < event.id
-    message = decode_sent(timeline[body.sent].body, Mcast) if is_mcast else None
+    """Return the index key of a dropped message, which is its sequence number."""
+    message = decode_sent(timeline[body.sent].body, Mcast) if 0 <= body.sent < event.id else None
     return (message.seq,) if message is not None else ()
 
 

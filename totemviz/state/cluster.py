@@ -49,7 +49,7 @@ class ClusterState(ClusterData):
         self.time_ns = event.time_ns
         self.event_id = event.id
         self.last_event = event
-        if not self.is_simulated and self.is_from_logs and type(event.body) not in _ROUTINE_EVENTS:
+        if self.is_from_logs and type(event.body) not in _ROUTINE_EVENTS:
             self.last_notable_event = event
         for handler in _HANDLERS.get(type(event.body), ()):
             handler(self, event, event.body)

@@ -42,6 +42,7 @@ class ClusterData:
         event_id: The ID of the last event, or -1 before the first event.
         run: The settings of the run, or None before the first event.
         is_simulated: Whether the events come from a simulation. Unlike a recording, a simulation shows everything.
+        is_from_logs: Whether the state was read from logs alone, which show neither the token nor the messages.
         are_timeouts_assumed: Whether the recording doesn't state the timeouts in `run`.
         missing_rules: The rules that the simulation runs without, by their names in `totem.config.Rules`.
         nodes: The state of each node, by node ID.
@@ -61,7 +62,7 @@ class ClusterData:
         self.time_ns = 0
         self.event_id = -1
         self.run: ev.RunStarted | None = None
-        self.is_simulated = False
+        self.is_simulated = self.is_from_logs = False
         self.are_timeouts_assumed = False
         self.missing_rules: tuple[str, ...] = ()
         self.nodes: dict[int, NodeSnapshot] = {}
@@ -158,11 +159,6 @@ class ClusterData:
     def has_pmxcfs(self) -> bool:
         """Whether the nodes are known to have /etc/pve. The nodes of other stacks, such as Pacemaker, don't."""
         return self.run is None or self.run.has_pmxcfs
-
-    @property
-    def is_from_logs(self) -> bool:
-        """Whether the state was read from logs alone, which show neither the token nor the messages."""
-        return self.run is not None and not self.is_simulated and not self.run.transport
 
     @property
     def has_times(self) -> bool:

@@ -6,6 +6,7 @@ own, and applies only the events in `SLOW_EVENTS` to it, with the same handlers 
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable
 from typing import TypeAlias
 
@@ -25,6 +26,7 @@ from totemviz.state.facts import (
     Status,
     read_guest_fact,
     read_node_facts,
+    read_watchdog_fact,
 )
 from totemviz.state.guest import GuestSnapshot
 from totemviz.state.membership_changes import MembershipChange, MembershipChanges
@@ -32,7 +34,7 @@ from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RING_STATES, find_removed_stalled_nodes
 from totemviz.state.stall_detection import STALL_NS
 from totemviz.state.votes import find_unreachable_peers, is_cut_off_from_quorum
-from totemviz.state.watchdog import PASSING_CAUSES, find_missed_update_ns, find_next_watchdog_change_ns, read_watchdog
+from totemviz.state.watchdog import PASSING_CAUSES, find_missed_update_ns, list_watchdog_change_times_ns, read_watchdog
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
@@ -90,6 +92,8 @@ SLOW_EVENTS = frozenset(
 )
 """The types of the event bodies that a slow fact can depend on."""
 
+_WATCHDOG_EVENTS = frozenset({ev.WatchdogChanged, ev.HaLockChanged, ev.LrmStateChanged})
+"""The events that can change only the fact about the watchdog of a simulated node."""
 _FSYNC_EVENTS = ev.FsyncStarted, ev.FsyncFinished
 _EVENTS_WITHOUT_NODE_FACTS = frozenset(
     {
@@ -184,25 +188,27 @@ class FactLog:
 
     def add(self, event: ev.Event) -> None:
         """Apply the next slow event, and record the facts that it changes."""
+        # `type` is much faster than `isinstance` for the classes of msgspec.
         state, body, time_ns = self.state, event.body, event.time_ns
         if self.due_ns < time_ns:
             self.advance(time_ns - 1)
         if not state.is_simulated:
             self._add_what_a_recording_omits(event)
-        if isinstance(body, totem.MembershipInstalled):
+        if type(body) is totem.MembershipInstalled:
             self.membership_change = self._memberships.add(state, event, body) if body.members else MembershipChange()
         is_node_affected = self._can_change_node_facts(event)
-        if isinstance(body, corosync.QuorumChanged):
+        if type(body) is corosync.QuorumChanged:
             self._outdated_nodes.discard(event.node)
         state.apply(event)
-        if isinstance(body, _FSYNC_EVENTS):  # These only say what the next block waits for.
+        if type(body) in _FSYNC_EVENTS:  # These only say what the next block waits for.
             return
-        if isinstance(body, ev.Intervened) and state.is_simulated and event.node == ev.WORLD:
+        if type(body) is ev.Intervened and state.is_simulated and event.node == ev.WORLD:
             return  # Its effects on the links and the nodes have their own events.
         reader = _READERS_BY_EVENT.get(type(body)) if state.is_simulated else None
-        if reader is not None and not self._keeps_forming(body):
+        is_hidden = reader is read_membership_facts and (self._keeps_forming(body) or self._keeps_starting(time_ns))
+        if reader is not None and not is_hidden:
             self._readers[reader] = self.due_ns = time_ns
-        if isinstance(body, ev.LinkChanged):  # The links decide whether a late watchdog update is reported.
+        if type(body) is ev.LinkChanged:  # The links decide whether a late watchdog update is reported.
             self._wake_up_nodes(time_ns)
         if state.is_simulated and event.node in state.nodes:
             if is_node_affected:
@@ -239,10 +245,10 @@ class FactLog:
 
     def _can_change_node_facts(self, event: ev.Event) -> bool:
         """Return whether a simulated event that isn't applied yet can change a result of `read_node_facts`."""
-        if isinstance(event.body, totem.StateEntered) and event.node in self._node_facts:
+        if type(event.body) is totem.StateEntered and event.node in self._node_facts:
             # No fact of a node depends on which of these states it is in.
             return event.body.state not in RING_STATES or self.state.nodes[event.node].state not in RING_STATES
-        if isinstance(event.body, pmxcfs.DfsmModeChanged):
+        if type(event.body) is pmxcfs.DfsmModeChanged:
             return event.body.machine == "dcdb"
         return type(event.body) not in _EVENTS_WITHOUT_NODE_FACTS
 
@@ -256,6 +262,16 @@ class FactLog:
             self._pending[MEMBERSHIP_KEY][1].fact if MEMBERSHIP_KEY in self._pending else self.get_fact(*MEMBERSHIP_KEY)
         )
         return fact.status is Status.FORMING and all(node.state in FORMING_STATES for node in self.state.nodes.values())
+
+    def _keeps_starting(self, now_ns: int) -> bool:
+        """Return whether all simulated nodes are starting without a QDevice, and none has found all of its peers."""
+        nodes = self.state.nodes
+        if self.state.qdevice is not None or self.get_fact(*MEMBERSHIP_KEY).status is not Status.STARTING:
+            return False
+        return all(
+            len(node.members) < len(nodes) and node.is_starting(now_ns) and "corosync" not in node.waits
+            for node in nodes.values()
+        )
 
     def _request_cluster_facts(self, now_ns: int, readers: tuple[_Reader, ...] = _CLUSTER_READERS) -> None:
         self._readers |= dict.fromkeys(readers, now_ns)
@@ -288,12 +304,17 @@ class FactLog:
             self._node_facts.pop(event.node, None)
 
     def _read_node(self, node: NodeSnapshot, now_ns: int, event: ev.Event | None) -> None:
-        nodeid, facts = node.info.nodeid, read_node_facts(self.state, node, now_ns)
+        nodeid, previous = node.info.nodeid, self._node_facts.get(node.info.nodeid, {})
+        is_watchdog_event = event is not None and type(event.body) in _WATCHDOG_EVENTS and self.state.is_simulated
+        if is_watchdog_event and previous and not node.is_powered_off and now_ns < self._wake_ups_ns[nodeid]:
+            facts = previous | {Component.WATCHDOG: read_watchdog_fact(self.state, node, now_ns)}
+        else:
+            facts = read_node_facts(self.state, node, now_ns)
         if nodeid in self._outdated_nodes and facts[Component.QUORUM].status is Status.QUORATE:
             facts[Component.QUORUM] = Fact(Status.QUORUM_OUTDATED)
         self._wake_ups_ns[nodeid] = wake_up_ns = _find_wake_up_ns(node, now_ns)
         self.due_ns = min(self.due_ns, wake_up_ns)
-        previous, self._node_facts[nodeid] = self._node_facts.get(nodeid, {}), facts
+        self._node_facts[nodeid] = facts
         if node.is_frozen != (nodeid in self._frozen_nodes):
             self._frozen_nodes ^= {nodeid}
             self._guests = {}  # `add` then reads all guests again.
@@ -398,14 +419,16 @@ class FactLog:
 
 def _find_wake_up_ns(node: NodeSnapshot, now_ns: int) -> int:
     """Return the first time after `now_ns` at which a fact that depends on a node can change without an event."""
-    times_ns = (
-        find_next_watchdog_change_ns(node, now_ns) or NEVER_NS,
+    times_ns = [
+        *list_watchdog_change_times_ns(node, now_ns),
         node.stalled_until_ns,
         node.loaded_until_ns,
         node.clock_catches_up_ns,
-        NEVER_NS if node.suspicion is None else node.suspicion.until_ns,
-        node.startup_end_ns if node.corosync_alive and node.corosync_started_ns >= 0 else NEVER_NS,
-        NEVER_NS if node.silence is None else node.silence.until_ns,
-        node.waits["corosync"].since_ns + STALL_NS + 1 if "corosync" in node.waits else NEVER_NS,
-    )
-    return min([time_ns for time_ns in times_ns if time_ns > now_ns], default=NEVER_NS)
+        0 if node.suspicion is None else node.suspicion.until_ns,
+        node.startup_end_ns if node.is_starting(now_ns) else 0,
+        0 if node.silence is None else node.silence.until_ns,
+        node.waits["corosync"].since_ns + STALL_NS + 1 if "corosync" in node.waits else 0,
+        NEVER_NS,
+    ]
+    times_ns.sort()
+    return times_ns[bisect_right(times_ns, now_ns)]

@@ -39,6 +39,7 @@ def on_run_started(state: ClusterData, event: ev.Event, body: ev.RunStarted) -> 
     """Store the settings of the run in `state`, and add the nodes that the run starts with."""
     state.run, state.are_timeouts_assumed = body, event.inferred
     state.is_simulated = body.world == "simulated"
+    state.is_from_logs = not (state.is_simulated or body.transport)
     state.multicasts = MulticastTracker(state.is_simulated)
     for info in body.nodes:
         state.nodes[info.nodeid] = NodeSnapshot(info, body.timeouts_ms.get("token", 0), disk=info.disk)

@@ -328,7 +328,7 @@ class NodeSnapshot(msgspec.Struct):
     @property
     def is_frozen(self) -> bool:
         """Whether the whole host is paused, including its guests."""
-        return any(wait.is_frozen for wait in self.waits.values())
+        return bool(self.waits) and any(wait.is_frozen for wait in self.waits.values())
 
     @property
     def pause_end_ns(self) -> int:

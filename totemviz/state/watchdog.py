@@ -231,20 +231,21 @@ def get_reset_without_locks_ns(node: NodeSnapshot, report: WatchdogChanged, now_
     return report.reset_ns if is_crm_stuck else report.lrm_reset_ns
 
 
-def find_next_watchdog_change_ns(node: NodeSnapshot, now_ns: int) -> int | None:
-    """Return the first time after `now_ns` at which `read_watchdog` can change without an event, or None."""
+def list_watchdog_change_times_ns(node: NodeSnapshot, now_ns: int) -> list[int]:
+    """Return the virtual times, in any order and including past ones, at which `read_watchdog` can change by itself."""
     report = node.watchdog
     if report is None or report.reset_ns < 0:
-        return None
+        return []
     times_ns = [report.reset_ns - URGENT_NS + 1, report.reset_ns + LATE_RESET_NS + 1, node.stalled_until_ns]
     times_ns += [report.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS]
-    times_ns += [wait.since_ns + STALL_NS + 1 for wait in node.waits.values()]
+    if node.waits:
+        times_ns += [wait.since_ns + STALL_NS + 1 for wait in node.waits.values()]
     if report.lrm_reset_ns != report.reset_ns and _find_fence_cause(node, now_ns) in _LASTING_CAUSES:
         times_ns += (
             report.lrm_reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS,
             report.lrm_reset_ns - URGENT_NS + 1,
         )
-    return min([time_ns for time_ns in times_ns if time_ns > now_ns], default=None)
+    return times_ns
 
 
 def list_paused_ha_daemons(node: NodeSnapshot, now_ns: int) -> tuple[str, ...]:

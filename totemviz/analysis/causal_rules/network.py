@@ -7,6 +7,7 @@ from collections.abc import Collection
 from itertools import pairwise
 
 from totemviz.analysis.causal_index import (
+    TOKEN_KEY,
     CausalIndex,
     decode_sent,
 )
@@ -144,7 +145,7 @@ class NetworkRules(CausalIndex):
 
     def _find_lost_copy(self, release: Event, token_seq: int) -> int:
         """Return the ID of the latest token drop if the node is now resending that token, or -1."""
-        lost = self._find_previous(ev.DatagramDropped, "token", release)
+        lost = self._find_previous(ev.DatagramDropped, TOKEN_KEY, release)
         if lost <= self._find_previous(totem.MembershipInstalled, release.node, release):
             return -1
         drop = self.timeline[lost].body
@@ -215,7 +216,7 @@ class NetworkRules(CausalIndex):
 
         The other nodes also resend older tokens, whose loss makes no difference.
         """
-        latest = lost = self._find_previous(ev.DatagramDropped, "token", expiry)
+        latest = lost = self._find_previous(ev.DatagramDropped, TOKEN_KEY, expiry)
         installed = self._find_previous(totem.MembershipInstalled, expiry.node, expiry)
         token_seqs: dict[int, int] = {}
         while lost > expiry.cause >= 0 and installed >= 0:
@@ -223,7 +224,7 @@ class NetworkRules(CausalIndex):
             token = decode_sent(self.timeline[drop.body.sent].body, Token) if 0 <= drop.body.sent < lost else None
             if token is not None and token.ring_id == self.timeline[installed].body.ring_id:
                 token_seqs[lost] = token.token_seq
-            lost = self._find_previous(ev.DatagramDropped, "token", drop)
+            lost = self._find_previous(ev.DatagramDropped, TOKEN_KEY, drop)
         if not token_seqs:  # A ring that is still forming has another ID.
             return latest if latest > expiry.cause else -1
         newest = max(token_seqs, key=token_seqs.__getitem__)
@@ -234,16 +235,17 @@ class NetworkRules(CausalIndex):
         drop = self.timeline[drop_id].body
         if not self._is_simulated or drop.kind != "orf_token" or not 0 <= drop.sent < drop_id:
             return False
-        send, dropped_sends = self.timeline[drop.sent], set()
-        for event in map(self.timeline.__getitem__, reversed(range(expiry.id))):
-            if isinstance(event.body, ev.DatagramDropped):
-                dropped_sends.add(event.body.sent)
-            elif event.id < send.id and event.node == send.node:
-                if event.body == send.body and event.id not in dropped_sends:
-                    return True
-                if isinstance(event.body, totem.TokenPassed):  # All copies follow this event.
-                    break
-        return False
+        send, copies = self.timeline[drop.sent], set()
+        for event in map(self.timeline.__getitem__, reversed(range(send.id))):
+            if event.node == send.node and event.body == send.body:
+                copies.add(event.id)
+            elif event.node == send.node and type(event.body) is totem.TokenPassed:  # All copies follow this event.
+                break
+        later = expiry
+        while copies and (lost := self._find_previous(ev.DatagramDropped, TOKEN_KEY, later)) > min(copies):
+            later = self.timeline[lost]
+            copies.discard(later.body.sent)
+        return bool(copies)
 
     def _find_block_at_deadline(self, event: Event, body: ev.TimerExpired) -> Cause:
         """Find the block that kept corosync from reading the token until its timer was overdue."""

@@ -8,19 +8,19 @@ from itertools import pairwise
 from typing import Any, TypeAlias
 
 from totemviz.analysis.causal_graph import CausalGraph
-from totemviz.analysis.causal_index import INDEXED_EVENTS
 from totemviz.analysis.causal_rules.writes import is_prompt_write
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep, StepRole
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES, describe_change
 from totemviz.analysis.history.plot_builder import PlotBuilder
+from totemviz.analysis.history.state_lanes import LaneState
 from totemviz.analysis.history.step_builder import StepBuilder, split_description
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.event_text import get_event_style
 from totemviz.narration.forecast_text import format_unless
 from totemviz.narration.formatting import format_guest, join_with_and
-from totemviz.state.fact_log import SLOW_EVENTS
-from totemviz.state.facts import Status
+from totemviz.state.fact_log import SLOW_EVENTS, FactChange
+from totemviz.state.facts import Component, Fact, Status
 from totemviz.state.forecasts import Condition, forecast_fencing
 from totemviz.totem.effects import Log
 from totemviz.trace.events import UNNAMED_NODE, Event, NodeAdded
@@ -61,9 +61,11 @@ class History(IncrementalIndex):
         self.graph = CausalGraph(self.timeline, is_fed=True)
         self.data = data = HistoryData(self.graph)
         self._plots, self._steps, self._change_count = PlotBuilder(data), StepBuilder(data), 0
+        self._lane_states: dict[tuple[Component, Fact], LaneState] = {}
+        """The wording of each simulated fact so far. It changes only if a node is added."""
         self._handlers: dict[type, list[_Handler]] = {}
         for body_type, handler in (
-            *((body_type, self.graph.get_handler(body_type)) for body_type in INDEXED_EVENTS),
+            *((body_type, self.graph.get_handler(body_type)) for body_type in self.graph.list_fed_events()),
             *((body_type, self._add_slow_event) for body_type in SLOW_EVENTS),
             *self._steps.handlers.items(),
             *self._plots.handlers.items(),
@@ -85,8 +87,9 @@ class History(IncrementalIndex):
         self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
 
     def _add_slow_event(self, event: Event, body: object) -> None:
-        if isinstance(body, NodeAdded):
+        if type(body) is NodeAdded:
             self.data.names.setdefault(body.info.nodeid, body.info.letter or body.info.name)
+            self._lane_states.clear()
             if not event.inferred:  # A capture shows only when a node was first seen.
                 self.data.added_ns[body.info.nodeid] = event.time_ns
         self.data.facts.add(event)
@@ -101,15 +104,20 @@ class History(IncrementalIndex):
         while self._change_count < len(changes):
             change = changes[self._change_count]
             self._change_count += 1
-            is_total_unknown = data.source is TimelineSource.LOG or not data.has_node_list
-            state = describe_change(
-                change, data.format_nodes, is_total_unknown=is_total_unknown, is_recording=not data.is_simulation
-            )
             if change.overdue_ns is not None:
                 data.lanes[change.key].append(change.overdue_ns, LANE_TEMPLATES[Status.UPDATE_OVERDUE])
-            data.lanes[change.key].append(change.time_ns, state)
+            data.lanes[change.key].append(change.time_ns, self._describe(change))
             self._steps.add_change(change)
             self._plots.add_change(change)
+
+    def _describe(self, change: FactChange) -> LaneState:
+        data, key = self.data, (change.key.component, change.fact)
+        is_total_unknown = data.source is TimelineSource.LOG or not data.has_node_list
+        if not data.is_simulation:
+            return describe_change(change, data.format_nodes, is_total_unknown=is_total_unknown, is_recording=True)
+        if key not in self._lane_states:
+            self._lane_states[key] = describe_change(change, data.format_nodes, is_total_unknown=is_total_unknown)
+        return self._lane_states[key]
 
     def update(self, now_ns: int = 0, budget: int | None = None) -> bool:
         """Read the new events, or at most `budget` of them, and return whether the history is up to date.
