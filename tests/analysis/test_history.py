@@ -339,3 +339,13 @@ def test_the_card_of_an_explained_event_ends_with_a_complete_clause(description,
     history = simulate(6, do.WriteFile(at=START, node=2))
     *_, (finished, _) = find_events(history.timeline, ev.WriteFinished)
     assert " ".join(history.describe(history.explain(finished.id, description)[-1])).endswith(card or description)
+
+
+@pytest.mark.parametrize(("start_s", "interval_s"), [(39, 10), (42, 12), (45, 12)])
+def test_a_flapping_nic_is_a_cause_of_the_fencing_that_an_outage_alone_does_not_cause(start_s, interval_s) -> None:
+    outage = do.FailSwitch(at=seconds(13), duration=seconds(28))
+    flap = do.FlapLink(
+        at=seconds(start_s), node=3, duration=seconds(50), interval=seconds(interval_s), downtime=seconds(8)
+    )
+    assert "fenced" not in {step.kind for step in simulate(90, outage, **HA).steps}
+    assert "NIC on C flaps > C watchdog expires" in list_arrows(simulate(90, outage, flap, **HA))

@@ -145,3 +145,13 @@ def test_a_watchdog_is_not_overdue_from_the_moment_that_its_updates_stop() -> No
     stages = (0, Status.ARMED), (10, Status.NOT_UPDATED), (24, Status.UPDATE_OVERDUE), (30, Status.ARMED)
     labels = list_shared_labels(Component.WATCHDOG, *((node, *stage) for node in (1, 3) for stage in stages))
     assert labels[1:3] == [("gets no updates",), ("update is overdue",)]
+
+
+def test_a_fenced_node_names_both_faults_that_led_to_the_reset() -> None:
+    outage, power_loss = do.FailSwitch(at=at(13), duration=at(25)), do.CutPower(at=at(27), node=5)
+    flap = do.FlapLink(at=at(44), node=3, duration=at(50), interval=at(12), downtime=at(8))
+    history = histories.simulate(190, outage, power_loss, flap, ha=HA, cluster=ClusterSpec(nodes=6), seed=6835)
+    causes = [arrow for arrow in histories.list_arrows(history) if arrow.endswith("C watchdog expires")]
+    assert "NIC on C flaps > C watchdog expires" in causes and not any("loses power" in arrow for arrow in causes)
+    text = get_text(draw_timeline(show(history), 120, 34).canvas)
+    assert "1 at 13.0 s" in text and "9 at 44.0 s" in text and "1,9 ▶  fenced" in text

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
-from itertools import accumulate, islice
+from itertools import islice
 from posixpath import basename
 
 from totemviz.analysis.causal_index import AVAILABILITY_KEY, AVAILABILITY_STATES, FENCED_NODE_KEY
 from totemviz.analysis.causal_rules.cause import Cause
-from totemviz.analysis.causal_rules.membership import DAEMONS, MembershipRules
+from totemviz.analysis.causal_rules.membership import DAEMONS, EXIT_EVENTS, MembershipRules
 from totemviz.analysis.causal_rules.writes import WriteRules
 from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
@@ -24,8 +24,6 @@ from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.units import SECOND
-
-_EXIT_EVENTS = (ev.ProcessKilled, pmxcfs.PmxcfsExited, corosync.DaemonExited)
 
 _GUEST_FAILURES = (ev.GuestStopped, ev.GuestStartFailed, ev.GuestNotFound)
 
@@ -106,7 +104,7 @@ class HaRules(MembershipRules, WriteRules):
         changes = (
             self._find_latest(pmxcfs.LockExpired, [f"priv/lock/ha_agent_{name}_lock"], event, HA_DELAY_NS),
             self._find_latest(ev.HaStateChanged, [(name, "fence")], event, HA_DELAY_NS),
-            self._find_latest(_EXIT_EVENTS, [(daemon, node) for daemon in DAEMONS], event, HA_DELAY_NS),
+            self._find_latest(EXIT_EVENTS, [(daemon, node) for daemon in DAEMONS], event, HA_DELAY_NS),
             self.timeline[stall].cause if stall >= 0 else -1,
             self._find_latest(totem.MembershipInstalled, [node], event, HA_DELAY_NS),
             self._find_previous(ev.ClockSet, node, event),
@@ -153,7 +151,8 @@ class HaRules(MembershipRules, WriteRules):
     def _also_watchdog_expired(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
         """Find the later faults that have kept a node from renewing its HA lock after the first fault had ended.
 
-        Only the oldest obstacle at the LRM's last chance to renew the lock (one round before the expiry) counts.
+        Only the oldest obstacle at the LRM's last chance to renew the lock (one round before the expiry) counts. If
+        there is none, the node might still have been recovering from an outage, as with a flapping link.
         """
         if not self._is_simulated:
             return
@@ -164,33 +163,10 @@ class HaRules(MembershipRules, WriteRules):
         )
         obstacles = [[self._find_downtime(daemon, event.node, last_chance)] for daemon in DAEMONS]
         obstacles.append(self._find_lack_of_majority(event.node, last_chance))
-        oldest = min((each for each in obstacles if each and each[-1] >= 0), key=max, default=())
+        oldest = min((each for each in obstacles if each and each[-1] >= 0), key=max, default=[])
+        oldest = oldest or self._find_recent_isolation(event.node, last_chance)
         lost = self._find_latest(ev.LrmStateChanged, [event.node], overdue, _OVERDUE_NS)
         yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
-
-    def _find_downtime(self, daemon: str, node: int, before: Event) -> int:
-        """Return the ID of the exit or the block that has kept a daemon from running until `before`, or -1."""
-        ended = self._find_previous(_EXIT_EVENTS, (daemon, node), before)
-        if ended > self._find_previous(ev.ProcessStarted, (daemon, node), before):
-            return ended
-        return self._find_ongoing_block(daemon, node, before)
-
-    def _find_absence(self, node: int, peer: int, before: Event) -> int:
-        """Return the ID of the oldest outage, exit, or block that still separates a peer from a node, or -1."""
-        outages = (self._find_outage(pair, before) for pair in ((node, peer), (peer, node)))
-        return min((one for one in (*outages, self._find_downtime("corosync", peer, before)) if one >= 0), default=-1)
-
-    def _find_lack_of_majority(self, node: int, before: Event) -> list[int]:
-        """Return the IDs of the oldest absences that are enough to keep a node without quorum, in time order."""
-        verdict = self._find_previous(corosync.QuorumChanged, node, before)
-        if verdict < 0 or self.timeline[verdict].body.quorate:
-            return []
-        starts = sorted((self._find_absence(node, peer, before), peer) for peer in self._votes.keys() - {node})
-        absences = [(start, self._votes[peer]) for start, peer in starts if start >= 0]
-        for count, votes in enumerate(accumulate(votes for _, votes in absences), 1):
-            if 2 * votes >= sum(self._votes.values()):
-                return [start for start, _ in absences[:count]]
-        return []
 
     def _resolve_to_fault(self, start_id: int) -> int:
         """Return the ID of the intervention or the reset behind an outage, an exit, or a block."""
@@ -198,7 +174,7 @@ class HaRules(MembershipRules, WriteRules):
         trigger = self.timeline[start.cause].body
         if isinstance(start.body, ev.LinkChanged) or isinstance(trigger, ev.Intervened | ev.NodeFenced):
             return start.cause
-        stop = self._find_stop({start.node}, start) if isinstance(start.body, _EXIT_EVENTS) else -1
+        stop = self._find_stop({start.node}, start) if isinstance(start.body, EXIT_EVENTS) else -1
         return stop if stop >= 0 else start_id
 
     def _find_earlier_obstacle(self, effect: int, updated_ns: int) -> Cause | None:
@@ -252,7 +228,7 @@ class HaRules(MembershipRules, WriteRules):
         if (reset := self._find_reset_of_owner(event)) >= 0:  # Failures after the reboot don't matter.
             renewed_ns = event.time_ns - body.age_s * SECOND
             return Cause(self._find_end_of_renewals(self.timeline[reset], renewed_ns), "the lock is no longer renewed")
-        killed = self._find_previous(_EXIT_EVENTS, ("corosync", nodeid), event)
+        killed = self._find_previous(EXIT_EVENTS, ("corosync", nodeid), event)
         renewed_id = self.timeline.position_at(event.time_ns - body.age_s * SECOND)
         kills = self._event_ids.get((ev.ProcessKilled, ("corosync", nodeid)), ())
         killed = next((kill for kill in kills if renewed_id < kill < killed), killed)  # Only the first failure matters.
@@ -283,7 +259,7 @@ class HaRules(MembershipRules, WriteRules):
             cause = self._why_watchdog_warned(warning, warning.body)
             return cause.event_id if cause is not None else warning.cause
         keys = [(process, reset.node) for process in ("pve-ha-lrm", *DAEMONS)]
-        ended = self._find_latest(_EXIT_EVENTS, keys, reset, reset.time_ns - renewed_ns)
+        ended = self._find_latest(EXIT_EVENTS, keys, reset, reset.time_ns - renewed_ns)
         return next(cause for cause in (self._find_lasting_obstacle(reset), ended, reset.id) if cause >= 0)
 
     def _find_lasting_obstacle(self, failure: Event) -> int:
@@ -363,7 +339,7 @@ class HaRules(MembershipRules, WriteRules):
         processes, window_ns = ("pve-ha-crm", *DAEMONS), overdue.time_ns - renewed_ns + SECOND  # The age is rounded.
         faults = (
             *(self._find_ongoing_block(process, node, overdue) for process in processes),
-            *(self._find_latest(_EXIT_EVENTS, [(process, node)], overdue, window_ns) for process in processes),
+            *(self._find_latest(EXIT_EVENTS, [(process, node)], overdue, window_ns) for process in processes),
             self._find_latest(pmxcfs.DfsmModeChanged, [("dcdb", "ERROR", node)], overdue, window_ns),
         )
         if (first := min((fault for fault in faults if fault >= 0), default=-1)) >= 0:
@@ -446,7 +422,7 @@ class HaRules(MembershipRules, WriteRules):
             keys = (("expected_votes", member) for member in self.timeline[latest].body.members)
             if (forced := self._find_latest(ev.Intervened, keys, event, event.time_ns)) > lost:
                 return Cause(forced, "the partition has quorum without the node")
-        ended = self._find_previous(_EXIT_EVENTS, ("corosync", nodeid), event)
+        ended = self._find_previous(EXIT_EVENTS, ("corosync", nodeid), event)
         if not has_left and ended > latest:
             return Cause(self._resolve_to_reset(ended), "the HA master no longer sees the node")
         return Cause(latest, "the HA master no longer sees the node") if has_left else None
@@ -644,7 +620,7 @@ class HaRules(MembershipRules, WriteRules):
 
     def _why_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Cause:
         """Attribute a failed migration to a failure of its target since the request, or to its lack of quorum."""
-        ended = self._find_previous(_EXIT_EVENTS, ("corosync", body.target), event)
+        ended = self._find_previous(EXIT_EVENTS, ("corosync", body.target), event)
         lost = self._find_previous(corosync.QuorumChanged, ("lost", body.target), event)
         has_ended = ended > min(lost, *self._also_guest_migration_failed(event, body))
         return Cause(self._resolve_to_reset(ended) if has_ended else lost, "the target can't take the guest")

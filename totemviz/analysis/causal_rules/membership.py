@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterator
-from itertools import permutations, product
+from itertools import groupby, permutations, product
 
 from totemviz.analysis.causal_index import (
     FOREIGN_NODE_REASONS,
@@ -12,6 +12,7 @@ from totemviz.analysis.causal_index import (
 from totemviz.analysis.causal_rules.cause import Cause
 from totemviz.analysis.causal_rules.network import NetworkRules, loses_everything
 from totemviz.corosync import effects as corosync
+from totemviz.ha.daemon_base import ROUND_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster_data import PLANNED_STOP_FINDING
 from totemviz.state.fact_log import BRIEF_NS
@@ -24,6 +25,7 @@ from totemviz.units import MS, SECOND
 
 MEMBERSHIP_REASONS = (corosync.ConfchgReason.NODEDOWN, corosync.ConfchgReason.NODEUP)
 DAEMONS = ("pmxcfs", "corosync")
+EXIT_EVENTS = (ev.ProcessKilled, pmxcfs.PmxcfsExited, corosync.DaemonExited)
 _ABSENCES = "gone", "ended", "silent"
 MIN_DISRUPTIVE_LOSS_PERCENT = 10
 """Lighter packet loss isn't assumed to be the reason for a removal, because retransmits usually make up for it."""
@@ -367,6 +369,47 @@ class MembershipRules(NetworkRules):
         starts = (self._find_previous(ev.ProcessStarted, (name, node), event) for node in joined for name in DAEMONS)
         leaves = (self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "LEAVE", node), event) for node in joined)
         return Cause(max((-1, *starts, *leaves)), "pmxcfs joins the group")
+
+    def _find_downtime(self, daemon: str, node: int, before: Event) -> int:
+        """Return the ID of the exit or the block that has kept a daemon from running until `before`, or -1."""
+        ended = self._find_previous(EXIT_EVENTS, (daemon, node), before)
+        if ended > self._find_previous(ev.ProcessStarted, (daemon, node), before):
+            return ended
+        return self._find_ongoing_block(daemon, node, before)
+
+    def _find_absence(self, node: int, peer: int, before: Event) -> int:
+        """Return the ID of the oldest outage, exit, or block that still separates a peer from a node, or -1."""
+        outages = (self._find_outage(pair, before) for pair in ((node, peer), (peer, node)))
+        return min((one for one in (*outages, self._find_downtime("corosync", peer, before)) if one >= 0), default=-1)
+
+    def _find_lack_of_majority(self, node: int, before: Event) -> list[int]:
+        """Return the IDs of the oldest absences that are enough to keep a node without quorum, in time order."""
+        verdict = self._find_previous(corosync.QuorumChanged, node, before)
+        return [] if verdict < 0 or self.timeline[verdict].body.quorate else self._find_absent_majority(node, before)
+
+    def _find_recent_isolation(self, node: int, before: Event) -> list[int]:
+        """Return the IDs of the outages that cut a node off from the majority within a round before an event."""
+        links = [(node, peer) for peer in self._votes]
+        if (change := self._find_latest(ev.LinkChanged, links, before, ROUND_S * SECOND)) < 0:
+            return []
+        earlier = self.timeline[max(0, self.timeline.position_at(self.timeline[change].time_ns - 1))]
+        return self._find_absent_majority(node, earlier) or self._find_absent_majority(node, before)
+
+    def _find_absent_majority(self, node: int, before: Event) -> list[int]:
+        """Return the IDs of the oldest absences of peers that have at least half of the votes, in time order.
+
+        If one fault has separated enough peers at once, the peers that were already absent make no difference.
+        """
+        starts = sorted((self._find_absence(node, peer, before), peer) for peer in self._votes.keys() - {node})
+        absences = [(start, self._votes[peer]) for start, peer in starts if start >= 0]
+        needed, earlier = sum(self._votes.values()) / 2, dict[int, int]()
+        for _, group in groupby(absences, lambda absence: self.timeline[absence[0]].time_ns):
+            simultaneous = dict(group)
+            earlier |= simultaneous
+            for candidates in (simultaneous, earlier):
+                if sum(candidates.values()) >= needed:
+                    return list(candidates)
+        return []
 
 
 def _list_clean_departures(body: totem.MembershipInstalled) -> set[int]:

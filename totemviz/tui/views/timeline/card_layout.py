@@ -464,7 +464,7 @@ def _has_other_chain(fold: StepCard, effect: StepCard, panel: Panel) -> bool:
 
 
 def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
-    """Return the causes of a card, replacing each one in the preceding fold with its latest visible ancestor.
+    """Return the causes of a card, replacing each one in the preceding fold with its nearest visible ancestors.
 
     A worst outcome is never skipped, even if it is folded. Otherwise, one node's fencing would stand in for another's.
     Unless the card is a problem, the causes in the fold are left out, because naming them can cost an open card.
@@ -479,7 +479,9 @@ def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[Incident
             causes.append(cause)
         elif effect.is_problem:
             ancestors = {cause, *_collect_ancestors(cause, panel)}
-            causes.append(next((step for step in reversed(landmarks) if step in ancestors), cause))
+            visible = [step for step in landmarks if step in ancestors]
+            indirect = {ancestor for step in visible for ancestor in _collect_ancestors(step, panel)}
+            causes += [step for step in visible if step not in indirect] or [cause]
     return list(dict.fromkeys(causes))
 
 
