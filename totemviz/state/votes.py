@@ -134,10 +134,11 @@ def is_awaiting_qdevice_vote(state: ClusterState, nodeid: int) -> bool:
     return reaches_qdevice and 0 < node.quorum - count_reachable_votes(state, nodeid) <= count_qdevice_votes(state)
 
 
-def counts_qdevice_vote(state: ClusterState, node: NodeSnapshot) -> bool:
+def is_qdevice_vote_counted(state: ClusterState, node: NodeSnapshot) -> bool:
     """Return whether votequorum on a node counts the QDevice's last vote, even if the QDevice is gone.
 
-    If the node announced its status just before the vote arrived, it might omit the vote until the next count.
+    If the node announced its status just before the vote arrived, it might omit the vote until the next count
+    (`votequorum.c: message_handler_req_exec_votequorum_nodeinfo`).
     """
     has_counted = state.is_simulated and node.quorum_ring_id == node.ring_id
     return bool(node.qdevice_votes) and not (has_counted and node.votes <= count_votes(state, node.members))

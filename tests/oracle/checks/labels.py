@@ -380,7 +380,7 @@ def has_qdevice_vote(node: Actual) -> bool:
     return bool(node.host.qdevice._vote)
 
 
-def counts_qdevice_vote(node: Actual) -> bool:
+def is_qdevice_vote_counted(node: Actual) -> bool:
     """Return whether a node counts more votes than its members have. During a membership change, it can."""
     votequorum, members = node.host.daemon.votequorum, len(node.ring.members)
     return not node.is_operational or votequorum._syncing or votequorum.total_votes > members
@@ -561,7 +561,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "qdevice_offline": lambda shown: not shown.nodes[0].host.qdevice._server.powered,
     "qdevice_unreachable": lambda shown: (
         not (is_connected_to_qnetd(shown.node) and can_reach(shown.node, 0))
-        and ("still counts" not in shown.text or counts_qdevice_vote(shown.node))
+        and ("still counts" not in shown.text or is_qdevice_vote_counted(shown.node))
     ),
     "qdevice_granted": lambda shown: has_qdevice_vote(shown.node) and can_reach(shown.node, 0),
     "qdevice_withheld": lambda shown: not has_qdevice_vote(shown.node),

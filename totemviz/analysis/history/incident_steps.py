@@ -173,7 +173,7 @@ class IncidentStep:
         spread_ns: The time from `time_ns` until the step has reached the last of its nodes.
         confirmed_ns: The virtual time at which the loss of a write became certain, or -1 for other steps.
         ends_fault: Whether the step is an intervention whose value ends a fault, such as 0% packet loss.
-        lowers_votes: Whether the step is a `pvecm expected` command that doesn't raise the expected votes.
+        can_restore_quorum: Whether the step is a `pvecm expected` command that doesn't raise the expected votes.
         restored_links: The number of cut links that a `heal` intervention restored, by the ID of each end.
         causes: The earlier steps that led to this one.
         ends: The step whose condition this one ends, or None. For example, a resume ends a block.
@@ -192,7 +192,7 @@ class IncidentStep:
     spread_ns: int = 0
     confirmed_ns: int = -1
     ends_fault: bool = False
-    lowers_votes: bool = False
+    can_restore_quorum: bool = False
     restored_links: Counter[int] = field(default_factory=Counter, repr=False)
     causes: list[IncidentStep] = field(default_factory=list, repr=False)
     ends: IncidentStep | None = field(default=None, repr=False)

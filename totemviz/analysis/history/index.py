@@ -225,7 +225,7 @@ class History(IncrementalIndex):
         known = {*self.explain(event_id, ""), *map(steps.get, cause_ids)}
         repairs = {one for one in self.steps if one.type.role is StepRole.ACTION and one.is_recovery}
         for loss in (one for one in known if one is not None and one.kind == "quorum_lost"):
-            repairs |= {one for one in self.steps if one.lowers_votes and {*one.nodes} <= {*loss.nodes}}
+            repairs |= {one for one in self.steps if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
         repairs -= known
         return {action_id for action_id, one in steps.items() if one in repairs}
 

@@ -297,7 +297,7 @@ class StepBuilder:
         if body.action == "restart_service":
             self._restarts[process, event.node] = step
         elif body.action == "expected_votes" and is_described:
-            step.lowers_votes = body.arguments["votes"] <= facts.state.nodes[event.node].expected_votes
+            step.can_restore_quorum = body.arguments["votes"] <= facts.state.nodes[event.node].expected_votes
         elif body.action == "fail_switch":
             self._switch_back_ns = max(self._switch_back_ns, event.time_ns + body.arguments.get("duration", 0))
         elif body.action == "heal" and not nodes:

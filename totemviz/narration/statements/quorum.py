@@ -20,11 +20,11 @@ from totemviz.state.votes import (
     count_qdevice_votes,
     count_reachable_votes,
     count_votes,
-    counts_qdevice_vote,
     find_unreachable_peers,
     has_degraded_link,
     is_awaiting_qdevice_vote,
     is_connected_to_qdevice,
+    is_qdevice_vote_counted,
     list_returning_peers,
 )
 from totemviz.totem.effects import RingId
@@ -373,5 +373,5 @@ def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Sta
     ):
         yield QdeviceUnreachable(tuple(nodeid for nodeid, _ in disconnected))
     elif state.qdevice is not None and not state.qdevice.powered:
-        counting = (nodeid for nodeid, node in quorate if node.corosync_alive and counts_qdevice_vote(state, node))
+        counting = (nodeid for nodeid, node in quorate if node.corosync_alive and is_qdevice_vote_counted(state, node))
         yield QdeviceOffline(tuple(counting))

@@ -9,6 +9,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator
 from operator import attrgetter
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -23,21 +24,37 @@ _FAILURES = (ev.NodeSilent, ev.NodeFenced, ev.NodePoweredOff, DaemonExited)
 _TIME = attrgetter("time_ns")
 
 
+class _Wait(NamedTuple):
+    """An uninterrupted wait for the token.
+
+    Attributes:
+        ring: The node's latest membership, or None if the log doesn't show one.
+        sign: The token warning or the timeout that reports the wait.
+        due_ns: When the token timeout expires.
+    """
+
+    ring: DraftEvent | None
+    sign: DraftEvent
+    since_ns: int
+    due_ns: int
+    until_ns: int
+
+
 def mark_continued_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> None:
     """Mark each token warning whose wait ended only with a removal. The arguments are as in `find_unexplained_waits`.
 
     Only the nodes whose timer expires first log the timeout, so the warning can be all that the other nodes log.
     """
-    for _, sign, _, _, until_ns in _iter_waits(drafts, timeouts_ms):
-        if isinstance(sign.body, Log) and until_ns > sign.time_ns:
-            sign.body = replace(sign.body, does_wait_continue=True)
+    for wait in _iter_waits(drafts, timeouts_ms):
+        if isinstance(wait.sign.body, Log) and wait.until_ns > wait.sign.time_ns:
+            wait.sign.body = replace(wait.sign.body, does_wait_continue=True)
 
 
 def find_unlogged_gathers(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[DraftEvent]:
     """Yield an inferred gather state for each wait that outlasts the token timeout, unless a log has shown one by then.
 
-    A node that receives a join message just before its own timeout expires enters gather without logging it. The
-    arguments are as in `find_unexplained_waits`.
+    A node that receives a join message just before its own timeout expires enters gather without logging it,
+    except at the debug level (`totemsrp.c: memb_state_gather_enter`). The arguments are as in `find_unexplained_waits`.
     """
     gathers = [draft for draft in drafts if isinstance(draft.body, StateEntered) and draft.body.state == "GATHER"]
     for ring, sign, since_ns, due_ns, until_ns in _iter_waits(drafts, timeouts_ms):
@@ -82,10 +99,8 @@ def _lasts(failure: DraftEvent, time_ns: int) -> bool:
     return not isinstance(failure.body, ev.NodeSilent) or failure.body.is_ongoing_at(time_ns)
 
 
-def _iter_waits(
-    drafts: list[DraftEvent], timeouts_ms: dict[str, int]
-) -> Iterator[tuple[DraftEvent | None, DraftEvent, int, int, int]]:
-    """Yield (membership or None, warning or timeout, start, deadline, end) for each uninterrupted wait.
+def _iter_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[_Wait]:
+    """Yield each wait that the logs report.
 
     A wait lasts until the membership that reports a failed node, if there is one. Otherwise, it ends with its line.
     """
@@ -105,7 +120,7 @@ def _iter_waits(
         if waited_ns and not draft.inferred and (ring is None or ring.time_ns < since_ns):
             limit_ns = since_ns + (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS + SECOND
             own = (removal for removal in _select(removals, draft.time_ns, limit_ns) if removal.node == draft.node)
-            yield ring, draft, since_ns, since_ns + timeouts_ms["token"] * MS, next(own, draft).time_ns
+            yield _Wait(ring, draft, since_ns, since_ns + timeouts_ms["token"] * MS, next(own, draft).time_ns)
 
 
 def _select(drafts: list[DraftEvent], first_ns: int, last_ns: int) -> list[DraftEvent]:

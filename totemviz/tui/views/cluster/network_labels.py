@@ -19,9 +19,9 @@ from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup
 from totemviz.state.votes import (
     count_qdevice_votes,
-    counts_qdevice_vote,
     is_connected_to_qdevice,
     is_link_down_both_ways,
+    is_qdevice_vote_counted,
     list_unlinked_peers,
 )
 from totemviz.trace import events as ev
@@ -312,7 +312,7 @@ class NetworkLabels:
             return NO_LABEL
         if not (node.corosync_alive and is_connected_to_qdevice(self._state, node.info.nodeid)):
             # votequorum counts the last vote until it expires or is withdrawn.
-            wordings = _OLD_VOTE_WORDINGS if counts_qdevice_vote(self._state, node) else ("✕ not connected",)
+            wordings = _OLD_VOTE_WORDINGS if is_qdevice_vote_counted(self._state, node) else ("✕ not connected",)
             return create_label("qdevice_unreachable", Tone.PROBLEM, *wordings, "✕ no link", "✕")
         if node.qdevice_vote == "granted":
             return create_label("qdevice_granted", Tone.SUCCESS, "▼ vote granted", "▼ vote", "▼")
