@@ -10,10 +10,10 @@ import re
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise, permutations
+from itertools import chain, pairwise, permutations
 from pathlib import Path
 from statistics import median, median_low
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 import msgspec
 
@@ -24,7 +24,7 @@ from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND, LogError
 from totemviz.replay.logs.parser import OTHER_ERROR, LogEntry, LogFileParser, ParseStats
 from totemviz.replay.logs.time_zones import TimeZoneSummary, align_time_zones, is_dst_end
 from totemviz.replay.logs.timestamps import NO_TIME
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 _DAY_NS = 86_400 * SECOND
 _FIRST_YEAR_NS = 366 * _DAY_NS
@@ -211,6 +211,9 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
             if abs(entry.time_ns - first_ns) >= _MIN_SKEW_NS:
                 reused_ids.add(entry.values[0])
     rings = {ring_id: times for ring_id, times in rings.items() if ring_id not in reused_ids}
+    for one, other in _iter_skewed_splits(lines):
+        if one in rings and other in rings:
+            rings[one] = rings[other] = rings[one] | rings[other]
     ahead = _estimate_offsets(lines, rings)
     agreeing = {
         source: {node for (_, node), ns in ahead.items() if abs(ns - ahead[source]) < _MIN_SKEW_NS} for source in ahead
@@ -235,6 +238,48 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
         if len(offsets_ns) == 1 and abs(offsets_ns[0]) >= _MIN_SKEW_NS:
             stats.shift(-offsets_ns[0])
     return skews_ns, has_majority
+
+
+class _Split(NamedTuple):
+    """A membership that a node formed after its token stopped.
+
+    Attributes:
+        left: The IDs of the nodes that it removed, as logged.
+        token_ns: When the node last had the token.
+    """
+
+    ring_id: str
+    left: list[str]
+    token_ns: int
+    time_ns: int
+
+
+def _iter_splits(entries: list[LogEntry]) -> Iterator[_Split]:
+    """Yield each membership in the entries of one source that removes nodes and follows a token warning."""
+    token_ns = NO_TIME
+    for entry in entries:
+        if entry.template in catalog.TOKEN_LATE and entry.time_ns != NO_TIME and entry.values[0].isdecimal():
+            token_ns = entry.time_ns - int(entry.values[0][:9]) * MS
+        elif entry.template in catalog.NEW_RING:
+            if NO_TIME not in (token_ns, entry.time_ns) and entry.values[1].startswith(" left:"):
+                yield _Split(entry.values[0], entry.values[1].split()[1:], token_ns, entry.time_ns)
+            token_ns = NO_TIME
+
+
+def _iter_skewed_splits(lines: dict[_ClockSource, list[LogEntry]]) -> Iterator[tuple[str, str]]:
+    """Yield the ring IDs of the two sides of each split that only a wrong clock can place at different times.
+
+    The sides share no membership afterward. However, one side can't still have had the old token after the other had
+    formed its own membership. If both took equally long to form, they formed at the same time.
+    """
+    by_seq: dict[str, list[_Split]] = defaultdict(list)
+    for split in chain.from_iterable(map(_iter_splits, lines.values())):
+        by_seq[split.ring_id.rpartition(".")[2]].append(split)
+    for one, other in chain.from_iterable(permutations(splits, 2) for splits in by_seq.values()):
+        is_mutual = one.ring_id.partition(".")[0] in other.left and other.ring_id.partition(".")[0] in one.left
+        takes_as_long = abs((one.time_ns - one.token_ns) - (other.time_ns - other.token_ns)) < _MIN_SKEW_NS
+        if is_mutual and takes_as_long and other.token_ns - one.time_ns >= _MIN_SKEW_NS:
+            yield one.ring_id, other.ring_id
 
 
 def _iter_offsets(
