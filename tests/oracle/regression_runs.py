@@ -556,6 +556,22 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         make_run(55, (6, "Restart a service", 3, "corosync downtime=48s")),
         check_ha_sentences_are_true,
     ),
+    "corosync rejects its configuration": (
+        make_run(
+            20,
+            (5, "Run any", 1, "action=edit_conf key=totem.token value=banana"),
+            (10, "Restart a service", 2, "corosync"),
+        ),
+    ),
+    "a frozen guest also lacks quorum": (
+        make_run(
+            25,
+            (2, "Run any", 1, "action=qdevice_power power=off"),
+            (5, "Run any", 2, "action=shutdown reboot=true"),
+            nodes=2,
+            has_qdevice=True,
+        ),
+    ),
     "commands wait for a lock": (
         make_run(
             20,

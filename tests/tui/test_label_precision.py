@@ -155,3 +155,18 @@ def test_a_fenced_node_names_both_faults_that_led_to_the_reset() -> None:
     assert "NIC on C flaps > C watchdog expires" in causes and not any("loses power" in arrow for arrow in causes)
     text = get_text(draw_timeline(show(history), 120, 34).canvas)
     assert "1 at 13.0 s" in text and "9 at 44.0 s" in text and "1,9 ▶  fenced" in text
+
+
+def test_an_invalid_corosync_conf_is_reported_and_explains_a_failed_start() -> None:
+    edit = do.EditConf(at=at(5), node=1, key="totem.token", value="banana")
+    assert "corosync on A, B and C rejected corosync.conf" in render_headline(simulate(7, edit).cursor.state)
+    history = histories.simulate(12, edit, do.RestartService(at=at(10), node=2, process="corosync"))
+    effects = [arrow.partition(" > ")[2] for arrow in histories.list_arrows(history) if arrow.startswith("edit")]
+    assert effects[1:] == ["A B C corosync reject the file", "B corosync exits"]
+
+
+def test_a_frozen_guest_is_not_said_to_wait_only_for_quorum() -> None:
+    faults = do.CutPower(at=at(22), node=1), do.ShutDownNode(at=at(5), node=2, reboot=True)
+    history = histories.simulate(30, *faults, ha=HA)
+    headline = render_headline(history.data.facts.state, history.end_ns)
+    assert "HA can't start guests without quorum. HA has also frozen VM 120" in headline

@@ -332,6 +332,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *bad_links,
         *nodes.report_link_down(state),
         *qdevice,
+        *nodes.report_rejected_conf(state),
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]

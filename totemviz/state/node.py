@@ -151,6 +151,8 @@ class NodeSnapshot(msgspec.Struct):
     state_since_ns: int = 0
     has_outdated_conf: bool = False
     """Whether corosync exited because another node had a newer corosync.conf."""
+    has_rejected_conf: bool = False
+    """Whether the latest reload of corosync.conf has failed since corosync started."""
     ring_id: totem.RingId | None = None
     members: tuple[int, ...] = ()
     is_inferred: bool = False
@@ -426,6 +428,11 @@ class NodeSnapshot(msgspec.Struct):
             self.corosync_alive, self.corosync_started_ns, self.is_booting = True, event.time_ns, False
             self.silence = self.silence if self.get_silence(event.time_ns) == "cut off" else None
             self.state, self.state_text, self.state_since_ns = "STARTING", "links are coming up", event.time_ns
+            self.has_rejected_conf = False
+
+    def on_config_reloaded(self, event: ev.Event, body: corosync.ConfigReloaded) -> None:
+        """Record whether corosync has rejected corosync.conf."""
+        self.has_rejected_conf = bool(body.problem)
 
     def on_boot_stalled(self, event: ev.Event, body: ev.BootStalled) -> None:
         """Record that the node waits for its system disk before it can boot."""

@@ -12,7 +12,7 @@ from itertools import product
 from typing import Any, NamedTuple, TypeAlias
 
 from tests.oracle.sample import Sample, sometimes
-from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.corosync.effects import ConfigReloaded, DaemonExited, QuorumChanged
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT, format_duration
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
@@ -428,6 +428,7 @@ REPORTS: dict[str, Reporter] = {
     ),
     r"NODES (?P<process>\S+) starts": reported(ev.ProcessStarted, lambda body, words: body.process == words["process"]),
     "NODES corosync exits": reported(DaemonExited),
+    "NODES corosync rejects? the file": reported(ConfigReloaded, lambda body, _: body.problem),
     "NODES pmxcfs crashes": reported(pmxcfs.PmxcfsExited, lambda body, _: body.signal),
     "NODES pmxcfs fails": reported(pmxcfs.DfsmModeChanged, lambda body, _: body.mode == "ERROR"),
     "NODES pmxcfs fails to sync": list_failed_syncs,

@@ -10,6 +10,7 @@ from typing import Any
 from tests.oracle.checks import ha_sentences
 from tests.oracle.checks.ring_sentences import count_spare_votes, list_outages, parse_nodes
 from tests.oracle.sample import Sample, also_mid_step, sometimes
+from totemviz.corosync.effects import ConfigReloaded
 from totemviz.narration.statements import (
     EventOccurred,
     EventRecalled,
@@ -330,6 +331,11 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ),
     nodes.NodesOffline: verify_offline,
     nodes.NodesShuttingDown: lambda statement, truth: all(map(truth.sample.is_shutting_down, statement.nodes)),
+    nodes.ConfRejected: lambda statement, truth: all(
+        truth[node] is not None
+        and [event for event in truth.sample.list_events(ConfigReloaded) if event.node == node][-1].body.problem
+        for node in statement.nodes
+    ),
     nodes.AllNodesDown: lambda statement, truth: not truth.running,
     quorum.ClusterPartitioned: verify_partitions,
     quorum.NetworkRestored: lambda statement, truth: (

@@ -82,14 +82,27 @@ class ProcessRules(CausalIndex):
         return Cause(repaired, "the disk responds again") if is_during_block else None
 
     def _why_daemon_exited(self, event: Event, body: corosync.DaemonExited) -> Cause | None:
-        """Attribute an exit to its command, to a missed edit of corosync.conf, or to a disk that refuses writes."""
+        """Attribute an exit to its command, to a missed or invalid edit of corosync.conf, or to a failing disk."""
         if body.reason in CLEAN_EXIT_REASONS:
             return self._find_stop_command("corosync", event)
         if body.old_conf:
             return Cause(self._find_previous(ev.Intervened, "edit_conf", event), "the node missed this change")
         fault = self._find_disk_fault(WRITE_FAULTS, event)
         is_current = self._is_simulated and fault > self._find_previous(ev.DiskRepaired, event.node, event)
+        has_just_started = self._is_simulated and isinstance(self.timeline[event.cause].body, ev.ProcessStarted)
+        if has_just_started and body.reason != corosync.RING_ID_WRITE_FAILED:
+            return Cause(self._find_invalid_edit(event), "corosync can't start with this file")
         return Cause(fault, "corosync can't store its ring ID") if is_current else None
+
+    def _why_config_reloaded(self, event: Event, body: corosync.ConfigReloaded) -> Cause | None:
+        return Cause(self._find_invalid_edit(event), "the file is invalid") if body.problem else None
+
+    def _find_invalid_edit(self, event: Event) -> int:
+        """Return the ID of the edit since which corosync on the event's node has refused corosync.conf, or -1."""
+        reloaded = self._find_previous(corosync.ConfigReloaded, event.node, event)
+        if reloaded >= 0 and self.timeline[reloaded].body.problem:
+            return self._find_invalid_edit(self.timeline[reloaded])
+        return self._find_previous(ev.Intervened, "edit_conf", event)
 
     def _why_pmxcfs_exited(self, event: Event, body: pmxcfs.PmxcfsExited) -> Cause | None:
         return None if body.signal else self._find_stop_command("pmxcfs", event)

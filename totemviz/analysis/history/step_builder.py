@@ -32,7 +32,7 @@ from totemviz.analysis.history.recoveries import (
     find_recovery_causes,
     find_recurring_fault,
 )
-from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.corosync.effects import ConfigReloaded, DaemonExited, QuorumChanged
 from totemviz.narration.formatting import format_duration
 from totemviz.narration.templates import ENGINE
 from totemviz.pmxcfs import effects as pmxcfs
@@ -145,6 +145,7 @@ class StepBuilder:
             ev.ProcessStarted: self._on_process_started,
             ev.ProcessKilled: self._on_process_killed,
             DaemonExited: self._on_corosync_exited,
+            ConfigReloaded: self._on_config_reloaded,
             pmxcfs.PmxcfsExited: self._on_pmxcfs_exited,
             ev.NicChanged: self._on_nic_changed,
             ev.HostLinkChanged: self._on_knet_link_changed,
@@ -429,6 +430,10 @@ class StepBuilder:
         self._memberships.forget_process(event.node)
         if body.reason not in CLEAN_EXIT_REASONS:
             self._chain.add_on_node("corosync_restarted" if body.undated_ns else "corosync_exited", event)
+
+    def _on_config_reloaded(self, event: ev.Event, body: ConfigReloaded) -> None:
+        if body.problem:
+            self._chain.add_on_node("conf_rejected", event)
 
     def _on_pmxcfs_exited(self, event: ev.Event, body: pmxcfs.PmxcfsExited) -> None:
         if body.signal:

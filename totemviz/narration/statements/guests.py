@@ -78,6 +78,7 @@ class GuestsWaiting(Statement, frozen=True):
         missing_ns: How much of `FENCE_DELAY` has passed for each node, or () if that isn't known for all of them.
         is_reelected: Whether `FENCE_DELAY` has begun again, because a former master has taken over once more.
         unless: What could delay that.
+        frozen: If there is no quorum, the guests that are also in the freeze state, so quorum alone won't start them.
     """
 
     guests: tuple[str, ...]
@@ -91,6 +92,7 @@ class GuestsWaiting(Statement, frozen=True):
     are_locks_valid: bool = False
     missing_ns: tuple[int, ...] = ()
     is_reelected: bool = False
+    frozen: tuple[str, ...] = ()
     unless: Condition = Condition.MEMBERSHIP_CHANGES
 
 
@@ -202,6 +204,8 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         waiting = GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all)
         if obstacle is RecoveryObstacle.NODE_LOCK:
             yield _add_lock_timeouts(state, waiting, now_ns)
+        elif obstacle is RecoveryObstacle.NO_QUORUM:
+            yield replace(waiting, frozen=tuple(name for name in names if state.guests[name].state == "freeze"))
         else:
             yield replace(waiting, are_locks_valid=are_valid, missing_ns=missing_ns, is_reelected=is_reelected)
 

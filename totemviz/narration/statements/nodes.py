@@ -236,6 +236,18 @@ def report_shutdowns(state: ClusterState, now_ns: int) -> Iterator[Statement]:
         yield NodesShuttingDown(nodeids)
 
 
+class ConfRejected(Statement, frozen=True):
+    """A statement that corosync on the nodes with the IDs in `nodes` has rejected corosync.conf, and keeps running."""
+
+    nodes: tuple[int, ...]
+
+
+def report_rejected_conf(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement if the latest reload of corosync.conf has failed on any node whose corosync is running."""
+    if nodeids := tuple(key for key, node in state.nodes.items() if node.has_rejected_conf and node.corosync_alive):
+        yield ConfRejected(nodeids)
+
+
 class AllNodesDown(Statement, frozen=True):
     """A statement that all nodes are down."""
 
