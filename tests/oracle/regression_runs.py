@@ -556,6 +556,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         make_run(55, (6, "Restart a service", 3, "corosync downtime=48s")),
         check_ha_sentences_are_true,
     ),
+    "a freeze ends with its master": (make_random_run(210009)._replace(duration_s=98), check_ha_sentences_are_true),
     "corosync rejects its configuration": (
         make_run(
             20,

@@ -166,7 +166,7 @@ def test_an_invalid_corosync_conf_is_reported_and_explains_a_failed_start() -> N
 
 
 def test_a_frozen_guest_is_not_said_to_wait_only_for_quorum() -> None:
-    faults = do.CutPower(at=at(22), node=1), do.ShutDownNode(at=at(5), node=2, reboot=True)
+    faults = do.CutPower(at=at(22), node=3), do.ShutDownNode(at=at(5), node=2, reboot=True)
     history = histories.simulate(30, *faults, ha=HA)
     headline = render_headline(history.data.facts.state, history.end_ns)
     assert "HA can't start guests without quorum. HA has also frozen VM 120" in headline

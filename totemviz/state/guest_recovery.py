@@ -276,6 +276,12 @@ def _find_quorate_partition(state: ClusterState, now_ns: int) -> list[NodeSnapsh
     return [node for node in quorate if node.info.nodeid in nodeids and node.pmxcfs_alive]
 
 
+def is_known_to_be_frozen(state: ClusterState, guest: GuestSnapshot) -> bool:
+    """Return whether a guest is in the freeze state. If its HA master has stopped, no other node might know that."""
+    has_master = any(node.crm_state in ("master", "lost_manager_lock") for node in state.nodes.values())
+    return guest.state == "freeze" and has_master
+
+
 def find_master(members: list[NodeSnapshot]) -> NodeSnapshot | None:
     """Return the node that became the HA master last, or None. An earlier master might not have noticed that yet."""
     masters = (node for node in members if node.crm_state == "master")

@@ -15,6 +15,7 @@ from totemviz.state.guest_recovery import (
     RecoveryObstacle,
     classify_guest,
     find_guest_wait,
+    is_known_to_be_frozen,
     measure_fence_delay_ns,
     read_lock_timeout,
     was_master_reelected,
@@ -205,7 +206,8 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         if obstacle is RecoveryObstacle.NODE_LOCK:
             yield _add_lock_timeouts(state, waiting, now_ns)
         elif obstacle is RecoveryObstacle.NO_QUORUM:
-            yield replace(waiting, frozen=tuple(name for name in names if state.guests[name].state == "freeze"))
+            frozen = (name for name in names if is_known_to_be_frozen(state, state.guests[name]))
+            yield replace(waiting, frozen=tuple(frozen))
         else:
             yield replace(waiting, are_locks_valid=are_valid, missing_ns=missing_ns, is_reelected=is_reelected)
 
