@@ -11,7 +11,7 @@ from tests.replay.recordings import DATA, KNET
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture_loader import load_recording
 from totemviz.trace.events import CaptureGap, NodeSilent
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 
 @pytest.mark.parametrize(
@@ -39,3 +39,9 @@ def test_capture_gap_is_not_blamed_on_a_node(tmp_path: Path) -> None:
     (gap,) = (event.body for event in notable_events if isinstance(event.body, NodeSilent | CaptureGap))
     assert isinstance(gap, CaptureGap)
     assert 4 <= gap.lasted_ns / SECOND < 5
+
+
+@pytest.mark.parametrize(("heard_ms", "seconds"), [(11_877, 9), (12_100, 8), (12_400, 8.415)])
+def test_the_duration_of_a_silence_is_rounded_to_one_that_is_possible(heard_ms, seconds):
+    silence = NodeSilent((4,), "stalled", heard_ms * MS, 12_485 * MS, 20_900 * MS)
+    assert silence.lasted_ns == round(seconds * SECOND)
