@@ -7,6 +7,7 @@ import pytest
 from tests.analysis import histories
 from tests.tui.cluster.situations import HANG, at, simulate
 from tests.tui.cluster.test_wording import collect_labels, get_context
+from tests.tui.test_combined_faults import explain_last
 from tests.tui.timeline.situations import HA, show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
@@ -16,6 +17,7 @@ from totemviz.narration.headline import render_headline
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component, FactKey, Status
+from totemviz.totem.effects import MembershipInstalled
 from totemviz.tui.views.cluster.revealable_layers import ALL_LAYERS, HA_LAYERS
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
@@ -23,6 +25,8 @@ from totemviz.tui.views.timeline.lane_rows import LaneRows
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
 pytestmark = pytest.mark.slow
+
+ISOLATION = do.CutLinks(at=at(27), nodes=(3,))
 
 
 def list_labels(history: History, node: int, component: Component) -> list[str]:
@@ -170,3 +174,23 @@ def test_a_frozen_guest_is_not_said_to_wait_only_for_quorum() -> None:
     history = histories.simulate(30, *faults, ha=HA)
     headline = render_headline(history.data.facts.state, history.end_ns)
     assert "HA can't start guests without quorum. HA has also frozen VM 120" in headline
+
+
+def test_a_forecast_names_the_network_if_a_repair_of_the_disk_is_not_enough() -> None:
+    history = histories.simulate(35, do.InjectDiskFault(at=at(10), node=3, fault="stuck"), ISOLATION, ha=HA)
+    headline = render_headline(history.data.facts.state, history.end_ns)
+    assert "unless the disk responds and C reconnects in time." in headline
+
+
+def test_a_block_that_has_ended_is_explained_in_the_past_tense() -> None:
+    faults = do.InjectDiskFault(at=at(10), node=3, fault="stuck"), ISOLATION, do.RepairDisk(at=at(44), node=3)
+    text = explain_last(simulate(60, *faults, ha=True), "watchdog_warned")
+    assert "HA on C hasn't recovered since pmxcfs was blocked" in text
+
+
+def test_a_membership_that_forms_repeatedly_has_the_time_of_the_first_one() -> None:
+    flap = do.FlapLink(at=at(9), node=1, duration=at(40), interval=at(7), downtime=at(2.5))
+    history = histories.simulate(40, flap, seed=7214)
+    first = next(e for e in history.timeline if e.time_ns > at(9) and isinstance(e.body, MembershipInstalled))
+    (step,) = (step for step in history.steps if step.kind == "reformed")
+    assert abs(step.time_ns - first.time_ns) < at(0.01)

@@ -318,9 +318,11 @@ def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> st
     name = format_node(state, nodeid)
     if isinstance(before.body, ev.ProcessBlocked):
         processes = before.body.processes
+        where = "" if before.node == nodeid else f" on {format_node(state, before.node)}"
+        if state.is_simulated and state.nodes[before.node].waits.keys().isdisjoint(processes):
+            return f"HA on {name} hasn't recovered since {processes[-1]}{where} was blocked, so "
         if processes in (("pve-ha-crm",), ("pve-ha-lrm",), ("watchdog-mux",)):
             return f"{processes[0]} is still paused, so "
-        where = "" if before.node == nodeid else f" on {format_node(state, before.node)}"
         return f"HA on {name} waits for {processes[-1]}{where} and can't renew its lock, so "
     node = state.nodes[nodeid] if state.is_simulated and isinstance(before.body, ev.LrmStateChanged) else None
     if node is not None and node.quorate and (cause := explain_late_update(node, state.time_ns)) in _OTHER_OBSTACLES:

@@ -18,10 +18,12 @@ from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
+    count_votes,
     find_unreachable_peers,
     get_qdevice_wait_ns,
     has_degraded_link,
     has_partial_cut,
+    is_connected_to_qdevice,
 )
 from totemviz.state.watchdog import (
     URGENT_NS,
@@ -116,6 +118,7 @@ class Forecast(NamedTuple):
         is_repair_close: Whether that is before the watchdog expires, but might not leave HA enough time to resume.
         slack_ns: How much later the reset comes if the CRM disarms its watchdog, so that the LRM's deadline applies.
         lead_ns: How long before the deadline the watchdog expires, after which the condition no longer helps, or 0.
+        needs_network: Whether the condition is a repair on the node, but cut links also keep the node from quorum.
     """
 
     outcome: Outcome
@@ -130,6 +133,7 @@ class Forecast(NamedTuple):
     is_repair_close: bool = False
     slack_ns: int = 0
     lead_ns: int = 0
+    needs_network: bool = False
 
     @property
     def latest_ns(self) -> int:
@@ -171,6 +175,12 @@ _CAUSES_WITHOUT_DISARMING = (
     *(FenceCause.PAUSED, FenceCause.FROZEN, FenceCause.CRM_PAUSED, FenceCause.MUX_PAUSED),
 )
 """The causes during which the CRM doesn't get to disarm its watchdog before the reset."""
+
+_LOCAL_CAUSES = (
+    *(FenceCause.HUNG_DISK, FenceCause.SLOW_DISK, FenceCause.PAUSED),
+    *(FenceCause.NO_COROSYNC, FenceCause.NO_PMXCFS),
+)
+"""The causes that keep the LRM from renewing its lock, whether or not the node has quorum."""
 
 _CAUSES_WITHOUT_COUNTDOWN = FenceCause.EXPIRED, FenceCause.FROZEN, FenceCause.MUX_PAUSED, FenceCause.CLOCK_JUMPED
 """The causes during which watchdog-mux isn't counting the seconds until an update is too late."""
@@ -228,6 +238,8 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     reset = Forecast(Outcome.FENCED, nodeid, watchdog.reset_ns, condition, is_inferred=watchdog.is_inferred)
     if cause not in _CAUSES_WITHOUT_DISARMING:
         reset = _allow_for_disarming(node, reset)
+    if cause in _LOCAL_CAUSES and reset.unless is not Condition.CRM_UPDATES:
+        reset = reset._replace(needs_network=_is_lrm_cut_off(state, node))
     repairs_ns: dict[Condition | None, int] = {
         Condition.PAUSE_ENDS: node.pause_end_ns,
         Condition.DISK_RESPONDS: -1 if node.disk_fault == "stuck" else node.stalled_until_ns,
@@ -242,6 +254,16 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     is_late = repair_ns >= max(0, reset.latest_ns - lead_ns)
     is_close = not is_late and repair_ns >= max(0, reset.due_ns - _get_repair_lead_ns(state, nodeid, repair_ns))
     return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, is_repair_close=is_close, lead_ns=lead_ns)
+
+
+def _is_lrm_cut_off(state: ClusterState, node: NodeSnapshot) -> bool:
+    """Return whether a simulated node's LRM uses the watchdog, and its links reach at most half of the votes."""
+    if not state.is_simulated or node.watchdog is None or node.watchdog.lrm_reset_ns < 0:
+        return False
+    reachable = state.nodes.keys() - find_unreachable_peers(state, node.info.nodeid)
+    has_qdevice = state.qdevice is not None and is_connected_to_qdevice(state, node.info.nodeid)
+    lacks_majority = 2 * count_votes(state, reachable) <= count_votes(state, state.nodes)
+    return lacks_majority and not has_qdevice and not (node.quorate and can_keep_quorum(state, node.info.nodeid))
 
 
 def _allow_for_disarming(node: NodeSnapshot, reset: Forecast) -> Forecast:

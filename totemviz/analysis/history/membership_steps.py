@@ -34,8 +34,8 @@ class MembershipSteps:
         self._departures = DepartureSteps(data)
         self._rejoin: tuple[totem.RingId, IncidentStep] | None = None
         """The ring ID and the step of the latest membership that gained a node."""
-        self._unchanged_ns: dict[int, int] = {}
-        """When each node formed its current membership, if the members are the same as in the previous one."""
+        self._unchanged: dict[int, ev.Event] = {}
+        """The event of each node's current membership, if the members are the same as in the previous one."""
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each recorded node was first seen in a membership with others."""
         self._logged_members: dict[int, tuple[int, ...]] = {}
@@ -96,15 +96,16 @@ class MembershipSteps:
 
     def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add a step if a node has formed a membership with the same peers twice in a row, at different times."""
-        previous_ns = self._unchanged_ns.pop(event.node, None)
+        previous = self._unchanged.pop(event.node, None)
         if body.left or body.joined or not body.members[1:]:
             return
-        self._unchanged_ns[event.node] = event.time_ns
-        if previous_ns is not None and SECOND < event.time_ns - previous_ns < RECURRENCE_WINDOW_NS:
-            roots = [cause.root for cause in self._chain.find_causes(event, can_add=False)[:1]]
+        self._unchanged[event.node] = event
+        if previous is not None and SECOND < event.time_ns - previous.time_ns < RECURRENCE_WINDOW_NS:
             latest = self._chain.find_recent(["reformed"], event.time_ns - RECURRENCE_WINDOW_NS)
-            if not latest:
-                self._chain.add("reformed", event, causes=roots)
+            if not latest:  # Like every repeated step, it has the time of the first occurrence.
+                roots = [cause.root for cause in self._chain.find_causes(previous, can_add=False)[:1]]
+                step = self._chain.by_event[event.id] = self._chain.add("reformed", previous, causes=roots)
+                step.repeats_ns.append(event.time_ns)
             elif event.time_ns - latest[0].last_ns > SECOND:
                 latest[0].repeats_ns.append(event.time_ns)
 
