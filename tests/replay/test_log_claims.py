@@ -20,6 +20,7 @@ from totemviz.session.session import Session
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import RingStatus, find_rings
 from totemviz.totem.effects import StateEntered
+from totemviz.trace.events import GuestStopped
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
@@ -802,3 +803,9 @@ def test_timeout_that_is_logged_after_a_pause_names_its_node() -> None:
         "00:37 pve2 corosync[6]: [TOTEM ] A processor failed, forming new configuration.",
     )
     assert [step.detail for step in read_history(*lines).steps if step.kind == "token_timeout"] == ["on pve2"]
+
+
+def test_guest_is_not_in_doubt_while_its_node_is_still_a_member() -> None:
+    run = export_run(ClusterOptions(nodes=4, fault=("kill node=2 process=pmxcfs at=17s",), seed=7377), 150)
+    (stop,) = (event for event in run.open_logs((1, 4)).timeline if isinstance(event.body, GuestStopped))
+    assert stop.time_ns > 80 * SECOND  # The node is reset at 83 s.

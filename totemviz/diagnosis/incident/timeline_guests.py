@@ -63,6 +63,10 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
         onset = episodes.find_onset(node, outage.since_ns - episodes.change_ns, outage.since_ns + episodes.change_ns)
         if onset is None and not outage.is_start_certain:  # The report only gives the earliest possible start.
             onset = episodes.find_onset(node, outage.since_ns, outage.evidence[0].time_ns)
+            # HA also misses a node whose pmxcfs has failed. Its guests keep running while it is still a member.
+            until_ns = outage.evidence[-1].time_ns
+            later = select_draft_events_between(episodes.onsets[node], outage.evidence[0].time_ns, until_ns)
+            onset = onset or next(iter(later), None)
         if outage.cause is OutageCause.CRASHED:
             kills = select_draft_events_between(
                 episodes.by_kind["guest_killed"],
