@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 from random import Random
+from typing import Any
 
 import pytest
 
 from tests.analysis.histories import DEMOS, index_world, list_arrows, run_demo, simulate, start_demo
 from tests.sim.runs import find_events, seconds
 from totemviz.analysis.history import History
-from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, STEP_TYPES
+from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, STEP_TYPES, StepRole
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.state_lanes import LaneSeverity
-from totemviz.analysis.history.step_graph import find_nearest_causes
+from totemviz.analysis.history.step_graph import find_nearest_causes, trace_ancestors
 from totemviz.analysis.history.time_series import RESOLUTION_NS, LevelSeries, LongestWaitSeries, PeakSeries
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec
+from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.totem.effects import HOLD_TIME_OVER, TokenReceived, TokenReleased
 from totemviz.trace import events as ev
@@ -349,3 +352,26 @@ def test_a_flapping_nic_is_a_cause_of_the_fencing_that_an_outage_alone_does_not_
     )
     assert "fenced" not in {step.kind for step in simulate(90, outage, **HA).steps}
     assert "NIC on C flaps > C watchdog expires" in list_arrows(simulate(90, outage, flap, **HA))
+
+
+def list_root_actions(kind: str, node: int, *faults: str, **options: Any) -> set[str]:
+    """Return the kinds of the actions that led to the first step of a kind on a node, in a run of 110 s."""
+    world = World(*build_scenario(ClusterOptions(fault=faults, seed=7339, **options)))
+    world.run_until(seconds(110))
+    step = next(step for step in index_world(world).steps if step.kind == kind and node in step.nodes)
+    return {cause.kind for cause in trace_ancestors(step) if cause.type.role is StepRole.ACTION}
+
+
+@pytest.mark.parametrize(
+    ("fault", "options"),
+    [("power_loss node=4 at=13s", {"nodes": 5}), ("qdevice_power power=off at=11s", {"nodes": 4, "qdevice": True})],
+)
+def test_a_vote_that_is_out_of_reach_anyway_is_not_a_cause_of_a_loss_of_quorum(fault, options) -> None:
+    faults = fault, "partition nodes=1,2 at=31s"
+    assert list_root_actions("quorum_lost", 1, *faults, **options) == {"partition"}
+    assert list_root_actions("quorum_lost", 3, *faults, **options) == {"partition", fault.split()[0]}
+
+
+def test_a_paused_member_is_a_cause_of_the_fencing_of_a_node_that_has_rejoined() -> None:
+    faults = "pause node=3 process=pmxcfs duration=90s at=12s", "fail_switch node=1 duration=20s at=25s"
+    assert list_root_actions("fenced", 1, *faults) == {"pause", "fail_switch"}

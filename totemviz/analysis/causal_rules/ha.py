@@ -152,7 +152,8 @@ class HaRules(MembershipRules, WriteRules):
         """Find the later faults that have kept a node from renewing its HA lock after the first fault had ended.
 
         Only the oldest obstacle at the LRM's last chance to renew the lock (one round before the expiry) counts. If
-        there is none, the node might still have been recovering from an outage, as with a flapping link.
+        there is none, the node might still have been recovering from an outage, as with a flapping link, or
+        have been waiting for a blocked pmxcfs on another member.
         """
         if not self._is_simulated:
             return
@@ -167,6 +168,9 @@ class HaRules(MembershipRules, WriteRules):
         oldest = oldest or self._find_recent_isolation(event.node, last_chance)
         lost = self._find_latest(ev.LrmStateChanged, [event.node], overdue, _OVERDUE_NS)
         yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
+        has_lost_lock = self._find_latest(ev.LrmStateChanged, [event.node], event, body.silent_s * SECOND) >= 0
+        if not oldest and has_lost_lock and (blocked := self._find_blocked_member(event.node, last_chance)) >= 0:
+            yield self._resolve_to_fault(blocked)
 
     def _resolve_to_fault(self, start_id: int) -> int:
         """Return the ID of the intervention or the reset behind an outage, an exit, or a block."""

@@ -323,9 +323,12 @@ class MembershipRules(NetworkRules):
         return max(dead) if 2 * len(dead) >= len(faults) else -1  # Otherwise, a majority is within reach.
 
     def _also_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Iterator[int]:
-        """Find the other missing votes behind a loss of quorum: the QDevice's, and those of nodes that left earlier."""
+        """Find the other missing votes behind a loss of quorum: the QDevice's, and those of nodes that left earlier.
+
+        A vote that a later cut has put out of reach anyway makes no difference.
+        """
         if not body.quorate and (voted := self._find_vote(event, body)) >= 0 and not self.timeline[voted].body.votes:
-            yield voted
+            yield from [voted] if self._find_outage((event.node, ev.WORLD), event) < voted else []
         if not body.quorate and self._is_simulated:
             missing = self._votes.keys() - body.members
             decisive = {node for node in missing if body.votes + self._votes[node] >= body.quorum}
@@ -340,7 +343,7 @@ class MembershipRules(NetworkRules):
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         for node in sorted(nodes):
             left = self._find_previous(totem.MembershipInstalled, (event.node, "left", node), event)
-            if started < left < installed:
+            if max(started, self._find_outage((event.node, node), event)) < left < installed:
                 keys = ((member, self.timeline[left].body.ring_id) for member in self.timeline[left].body.members)
                 reports = (self._find_previous(totem.MembershipInstalled, key, event) for key in keys)
                 yield min(report for report in reports if report >= 0)
