@@ -805,7 +805,14 @@ def test_timeout_that_is_logged_after_a_pause_names_its_node() -> None:
     assert [step.detail for step in read_history(*lines).steps if step.kind == "token_timeout"] == ["on pve2"]
 
 
-def test_guest_is_not_in_doubt_while_its_node_is_still_a_member() -> None:
-    run = export_run(ClusterOptions(nodes=4, fault=("kill node=2 process=pmxcfs at=17s",), seed=7377), 150)
-    (stop,) = (event for event in run.open_logs((1, 4)).timeline if isinstance(event.body, GuestStopped))
+def test_request_for_a_shutdown_is_not_reported_as_its_end() -> None:
+    request = "00:14 pve1 pve-ha-lrm[8]: got shutdown request with shutdown policy 'conditional'"
+    text = render(diagnose(request, "00:14 pve1 pve-ha-lrm[8]: shutdown LRM, stop all services"))
+    assert "pve1 began a clean shutdown" in text and "shut down cleanly" not in text
+
+
+@pytest.mark.parametrize(("nodes", "after_s"), [((1, 4), 150), ((1, 2, 3, 4), 100)])
+def test_guest_is_not_in_doubt_while_its_node_is_still_a_member(nodes: tuple[int, ...], after_s: int) -> None:
+    run = export_run(ClusterOptions(nodes=4, fault=("kill node=2 process=pmxcfs at=17s",), seed=7377), after_s)
+    (stop,) = (event for event in run.open_logs(nodes).timeline if isinstance(event.body, GuestStopped))
     assert stop.time_ns > 80 * SECOND  # The node is reset at 83 s.

@@ -63,10 +63,7 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
         onset = episodes.find_onset(node, outage.since_ns - episodes.change_ns, outage.since_ns + episodes.change_ns)
         if onset is None and not outage.is_start_certain:  # The report only gives the earliest possible start.
             onset = episodes.find_onset(node, outage.since_ns, outage.evidence[0].time_ns)
-            # HA also misses a node whose pmxcfs has failed. Its guests keep running while it is still a member.
-            until_ns = outage.evidence[-1].time_ns
-            later = select_draft_events_between(episodes.onsets[node], outage.evidence[0].time_ns, until_ns)
-            onset = onset or next(iter(later), None)
+            onset = onset or _find_later_onset(episodes, outage, node)
         if outage.cause is OutageCause.CRASHED:
             kills = select_draft_events_between(
                 episodes.by_kind["guest_killed"],
@@ -95,6 +92,15 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             starts = [events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))]
         for start in starts if outage.cause is OutageCause.NODE else ():
             start.cause = _find_cause_of_restart(events, outage, start, boots)
+
+
+def _find_later_onset(episodes: EpisodeBuilder, outage: GuestOutage, node: int) -> DraftEvent | None:
+    """Return the event that made a guest's node drop out after HA had given up on it, or None.
+
+    HA also misses a node whose pmxcfs has failed. Its guests keep running while it is still a member.
+    """
+    later = (onset for onset in episodes.onsets[node] if onset.time_ns >= outage.evidence[0].time_ns)
+    return next((onset for onset in later if outage.until_ns == NO_TIME or onset.time_ns <= outage.until_ns), None)
 
 
 def _find_cause_of_restart(

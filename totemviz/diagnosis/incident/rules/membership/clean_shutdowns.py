@@ -92,7 +92,8 @@ def _make_shutdown_finding(host: HostLog, stops: Sequence[LogEntry]) -> Finding:
     elif any(phrases.POWER_KEY.search(entry.text) for entry in stops):
         case = "power_key"
     elif not case and any(entry.template in catalog.NODE_SHUTS_DOWN for entry in stops):
-        case = "command"  # The whole node was stopped.
+        # The whole node was stopped. The LRM logs only the request, which can be minutes before the end.
+        case = "begun" if restart is None and all(entry.process == "pve-ha-lrm" for entry in stops) else "command"
     is_off = restart is None and any(
         entry.template in catalog.STOPPED_BY_SYSTEMD and phrases.POWERING_OFF.search(entry.text) for entry in stops
     )
