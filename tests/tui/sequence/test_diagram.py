@@ -246,6 +246,13 @@ def test_no_label_covers_the_mark_of_a_lost_packet(nodes):
         assert any("✕" in line for line in read_lines(draw(session, lost.id, (width, 18)))), width
 
 
+def test_no_label_covers_the_tip_of_a_packet_that_only_one_node_has_missed():
+    session = simulate(5.5, do.CutLinks(at=at(2), nodes=(2,)))
+    lines = read_lines(draw(session, len(session.timeline) - 1, (90, 24)))
+    joins = [line for line in lines if line.count("✕") == 1 and "proc" in line]
+    assert joins and all({*line} & {*"▶◀▷◁"} for line in joins)
+
+
 def test_a_merge_detect_message_is_drawn_to_the_nodes_of_other_rings() -> None:
     session = simulate(13, do.CutLinks(at=at(2), nodes=(3,)))
     builder = RowBuilder(ClusterState())

@@ -138,8 +138,11 @@ class NetworkLabels:
     def label_network(self, ring: RingGroup) -> Label:
         """Return the caption of a ring's network, which is about join messages, or `NO_LABEL` if none are sent."""
         state = self._state
-        if any(peer in ring.nodeids for nodeid in ring.nodeids for peer in list_unlinked_peers(state, nodeid)):
-            wordings = ["✕ knet link down, joins lost", "✕ knet link down", "✕ link down"]
+        pairs = ({nodeid, peer} for nodeid in ring.nodeids for peer in list_unlinked_peers(state, nodeid))
+        if unlinked := [pair for pair in pairs if pair <= {*ring.nodeids}]:
+            ends = [format_node(state, nodeid) for nodeid in sorted(set.intersection(*unlinked))]
+            which = {1: "links to {}", 2: "link {}–{}"}.get(len(ends), "links").format(*ends)
+            wordings = [f"✕ knet {which} down, joins lost", f"✕ {which} down", "✕ joins lost"]
             return create_label("joins_lost", Tone.PROBLEM, *wordings)
         nodes = (state.nodes[nodeid] for nodeid in ring.nodeids)
         if any(node.state == "GATHER" and "corosync" not in node.waits for node in nodes):
