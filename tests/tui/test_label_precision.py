@@ -194,3 +194,10 @@ def test_a_membership_that_forms_repeatedly_has_the_time_of_the_first_one() -> N
     first = next(e for e in history.timeline if e.time_ns > at(9) and isinstance(e.body, MembershipInstalled))
     (step,) = (step for step in history.steps if step.kind == "reformed")
     assert abs(step.time_ns - first.time_ns) < at(0.01)
+
+
+def test_the_deadline_for_a_disk_includes_the_time_to_rejoin_the_membership() -> None:
+    faults = do.InjectDiskFault(at=at(10), node=3, fault="stuck"), ISOLATION
+    history = histories.simulate(45, *faults, do.RestoreLinks(at=at(40)), ha=HA)
+    headline = render_headline(history.data.facts.state, history.end_ns)
+    assert "unless the disk responds and HA resumes within" in headline

@@ -94,11 +94,17 @@ def format_unless(
         when = "early"
     elif when != _IN_TIME and condition in (Condition.QUORUM_RETURNS, Condition.MEMBERSHIP_FORMS):
         condition = Condition.LOCK_IS_RENEWED  # The deadline is for the renewal, which the LRM tries only every 5 s.
-    elif when != _IN_TIME and condition in _DAEMON_REPAIRS:
+    elif when != _IN_TIME and (condition in _DAEMON_REPAIRS or _needs_rejoin(condition, forecasts)):
         if is_brief:
             return recovery
         when = f"and HA resumes {when}"
     return format_condition(state, condition, nodeids, when)
+
+
+def _needs_rejoin(condition: Condition, forecasts: Sequence[Forecast]) -> bool:
+    """Return whether the condition is about a disk, and HA can resume only several seconds after it."""
+    is_disk = condition in (Condition.DISK_RESPONDS, Condition.DISK_CATCHES_UP)
+    return is_disk and any(forecast.needs_rejoin for forecast in forecasts)
 
 
 def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:

@@ -119,6 +119,7 @@ class Forecast(NamedTuple):
         slack_ns: How much later the reset comes if the CRM disarms its watchdog, so that the LRM's deadline applies.
         lead_ns: How long before the deadline the watchdog expires, after which the condition no longer helps, or 0.
         needs_network: Whether the condition is a repair on the node, but cut links also keep the node from quorum.
+        needs_rejoin: Whether corosync is stalled too, so the node must rejoin the membership after the repair.
     """
 
     outcome: Outcome
@@ -134,6 +135,7 @@ class Forecast(NamedTuple):
     slack_ns: int = 0
     lead_ns: int = 0
     needs_network: bool = False
+    needs_rejoin: bool = False
 
     @property
     def latest_ns(self) -> int:
@@ -208,7 +210,7 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
     if any(causes) and state.is_simulated and has_partial_cut(state):
         causes.add(FenceCause.NO_MEMBERSHIP)
     forecasts = [
-        _forecast_reset(state, nodeid, dog, cause)
+        _forecast_reset(state, nodeid, dog, cause, now_ns)
         for nodeid, dog in watchdogs.items()
         if any(causes) and (cause := explain_late_update(state.nodes[nodeid], now_ns))
         if cause in causes and dog.reset_ns >= 0
@@ -233,13 +235,14 @@ def _is_ready_to_disarm(state: ClusterState, nodeid: int) -> bool:
     return state.is_simulated and state.nodes[nodeid].is_shutting_down and is_idle
 
 
-def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause: FenceCause) -> Forecast:
+def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause: FenceCause, now_ns: int) -> Forecast:
     node, condition = state.nodes[nodeid], _get_condition(state, nodeid, cause)
     reset = Forecast(Outcome.FENCED, nodeid, watchdog.reset_ns, condition, is_inferred=watchdog.is_inferred)
     if cause not in _CAUSES_WITHOUT_DISARMING:
         reset = _allow_for_disarming(node, reset)
     if cause in _LOCAL_CAUSES and reset.unless is not Condition.CRM_UPDATES:
-        reset = reset._replace(needs_network=_is_lrm_cut_off(state, node))
+        is_stalled = state.is_simulated and find_process_stall(node, "corosync", now_ns) is not None
+        reset = reset._replace(needs_network=_is_lrm_cut_off(state, node), needs_rejoin=is_stalled)
     repairs_ns: dict[Condition | None, int] = {
         Condition.PAUSE_ENDS: node.pause_end_ns,
         Condition.DISK_RESPONDS: -1 if node.disk_fault == "stuck" else node.stalled_until_ns,
