@@ -809,6 +809,8 @@ def test_request_for_a_shutdown_is_not_reported_as_its_end() -> None:
     request = "00:14 pve1 pve-ha-lrm[8]: got shutdown request with shutdown policy 'conditional'"
     text = render(diagnose(request, "00:14 pve1 pve-ha-lrm[8]: shutdown LRM, stop all services"))
     assert "pve1 began a clean shutdown" in text and "shut down cleanly" not in text
+    history = read_history(request, "00:14 pve1 pve-ha-lrm[8]: shutdown LRM, stop all services")
+    assert [history.describe(step) for step in history.steps] == [("pve1", "begins shutdown")]
 
 
 @pytest.mark.parametrize(("nodes", "after_s"), [((1, 4), 150), ((1, 2, 3, 4), 100)])

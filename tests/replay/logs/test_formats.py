@@ -130,6 +130,13 @@ def test_clock_skew_is_corrected_from_the_two_sides_of_a_split(tmp_path, wait_ms
     assert read_logs([path]).ahead_ns.get("pve2", 0) == ahead_s * SECOND
 
 
+def test_a_watchdog_warning_precedes_a_renewal_in_the_same_second_of_another_log(tmp_path):
+    paths = [tmp_path / "lrm", tmp_path / "mux"]
+    paths[0].write_text("Nov 06 08:33:44 pve4 pve-ha-lrm[5]: status change lost_agent_lock => active")
+    paths[1].write_text("Nov 06 08:33:44 pve4 watchdog-mux[4]: client (PID 5) watchdog is about to expire")
+    assert [entry.process for entry in read_logs(paths).entries] == ["watchdog-mux", "pve-ha-lrm"]
+
+
 def test_lines_without_a_date_take_the_date_of_other_lines(tmp_path):
     path = tmp_path / "both"
     path.write_text(

@@ -190,7 +190,8 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     card.inferred |= stops[0].process == PMXCFS  # Its line doesn't say that the stop was requested.
     is_host = finding.case in HOST_SHUTDOWN_CASES and "command" not in finding.values
     text = "{node} is shutting down cleanly" if is_host else "corosync on {node} is being stopped cleanly"
-    summary = "begins shutdown" if finding.earlier_ms else "shuts down"  # The report dates a long shutdown by its end.
+    # The report dates a long shutdown by its end.
+    summary = "begins shutdown" if finding.earlier_ms or finding.case == "begun" else "shuts down"
     words = {"subject": "{node}", "summary": summary} if is_host else {}
     card.body = replace(card.body, description=text, **words)  # The finding's own text would reveal how the stop ended.
     episodes.add_episode(finding, [card])

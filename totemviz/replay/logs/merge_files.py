@@ -356,8 +356,11 @@ def _delay_reactions(entries: list[LogEntry]) -> set[int]:
     """Move the lines of clients and of a reset to corosync's last line in that second, and return their `id`s.
 
     A timestamp in whole seconds is too early, so these lines would precede their causes if those are in another log.
+    They also follow a watchdog warning, because no warning comes after HA has resumed.
     """
-    last = {(entry.node, entry.time_ns // SECOND): entry for entry in entries if entry.process == COROSYNC}
+    warnings = [entry for entry in entries if entry.template in catalog.WATCHDOG_ABOUT_TO_EXPIRE]
+    causes = (*warnings, *(entry for entry in entries if entry.process == COROSYNC))
+    last = {(entry.node, entry.time_ns // SECOND): entry for entry in causes}
     delayed = set()
     for entry in entries:
         if entry.time_ns % SECOND == 0 and (entry.process in _CLIENTS or entry.template in catalog.WATCHDOG_FIRES):

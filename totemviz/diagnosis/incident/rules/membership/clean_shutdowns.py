@@ -30,7 +30,7 @@ from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.units import MS, SECOND
 
-HOST_SHUTDOWN_CASES = ("reboot", "power_key", "command")
+HOST_SHUTDOWN_CASES = ("reboot", "begun", "power_key", "command")
 
 
 @register_rule("node_left_in_order")
