@@ -201,3 +201,9 @@ def test_the_deadline_for_a_disk_includes_the_time_to_rejoin_the_membership() ->
     history = histories.simulate(45, *faults, do.RestoreLinks(at=at(40)), ha=HA)
     headline = render_headline(history.data.facts.state, history.end_ns)
     assert "unless the disk responds and HA resumes within" in headline
+
+
+def test_a_disk_repair_that_came_too_late_is_no_possible_cause_of_a_failover() -> None:
+    faults = do.InjectDiskFault(at=at(16), node=2, fault="full"), do.RepairDisk(at=at(45), node=2)
+    text = explain_last(simulate(190, *faults, ha=True, seed=7554), "guest_started")
+    assert "(meanwhile, you: repair the disk on B)" in text

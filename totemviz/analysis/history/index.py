@@ -215,17 +215,20 @@ class History(IncrementalIndex):
     def find_unrelated_repairs(self, event_id: int, cause_ids: Collection[int] = ()) -> set[int]:
         """Return the event IDs of the actions that end a fault, and so aren't possible causes of a problem.
 
-        The result is empty unless the event is a problem. It omits the known causes, including those in `cause_ids`.
+        If the event isn't a problem, only the disk repairs that didn't prevent a reset count. The result omits the
+        known causes, including those in `cause_ids`.
         Lowering the expected votes counts as a repair if the problem stems from a loss of quorum on the same node.
         """
         steps = self.data.chain.by_event
         step = steps.get(event_id)
-        if not (step and step.is_problem) and get_event_style(self.timeline[event_id]).tone != "problem":
-            return set()
         known = {*self.explain(event_id, ""), *map(steps.get, cause_ids)}
         repairs = {one for one in self.steps if one.type.role is StepRole.ACTION and one.is_recovery}
-        for loss in (one for one in known if one is not None and one.kind == "quorum_lost"):
-            repairs |= {one for one in self.steps if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
+        if not (step and step.is_problem) and get_event_style(self.timeline[event_id]).tone != "problem":
+            resets = [one for one in self.steps if one.kind == "fenced" and one.event_id < event_id]
+            repairs = {one for one in repairs if any(_is_followed_by_reset(one, reset) for reset in resets)}
+        else:
+            for loss in (one for one in known if one is not None and one.kind == "quorum_lost"):
+                repairs |= {one for one in self.steps if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
         repairs -= known
         return {action_id for action_id, one in steps.items() if one in repairs}
 
@@ -283,6 +286,10 @@ class History(IncrementalIndex):
         if style.inferred_verb and step.event_id >= 0 and self.timeline[step.event_id].inferred:
             verb = style.inferred_verb
         return subject or "cluster", (verb or style.verb).format_map(values).strip()
+
+
+def _is_followed_by_reset(repair: IncidentStep, reset: IncidentStep) -> bool:
+    return repair.kind == "repair_disk" and repair.order < reset.order and {*repair.nodes} <= {*reset.nodes}
 
 
 def _are_close(earlier: IncidentStep, later: IncidentStep) -> bool:
