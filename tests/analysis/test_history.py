@@ -375,3 +375,8 @@ def test_a_vote_that_is_out_of_reach_anyway_is_not_a_cause_of_a_loss_of_quorum(f
 def test_a_paused_member_is_a_cause_of_the_fencing_of_a_node_that_has_rejoined() -> None:
     faults = "pause node=3 process=pmxcfs duration=90s at=12s", "fail_switch node=1 duration=20s at=25s"
     assert list_root_actions("fenced", 1, *faults) == {"pause", "fail_switch"}
+
+
+def test_a_membership_change_during_the_startup_is_recorded_if_a_fault_has_caused_it() -> None:
+    history = simulate(8, do.CutLinks(at=seconds(0), nodes=(3,)), do.RestoreLinks(at=seconds(2)), seed=1)
+    assert Status.FORMING in {change.fact.status for change in history.data.facts.changes}

@@ -45,3 +45,7 @@ def test_capture_gap_is_not_blamed_on_a_node(tmp_path: Path) -> None:
 def test_the_duration_of_a_silence_is_rounded_to_one_that_is_possible(heard_ms, seconds):
     silence = NodeSilent((4,), "stalled", heard_ms * MS, 12_485 * MS, 20_900 * MS)
     assert silence.lasted_ns == round(seconds * SECOND)
+
+
+def test_rounding_does_not_decide_whether_a_silence_breaks_the_ring():
+    assert not NodeSilent((4,), "stalled", 9000 * MS, 10_000 * MS, 13_100 * MS).breaks_ring(3650)

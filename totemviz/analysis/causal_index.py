@@ -77,7 +77,7 @@ class CausalIndex(IncrementalIndex):
     def list_fed_events(self) -> frozenset[type]:
         """Return the body types of the events that the owner of a fed index must pass to it.
 
-        A simulation is in memory, so the index reads the events of its writes itself if a rule ever asks for one.
+        For a simulation, write events are omitted, because the index reads them from the timeline on demand.
         """
         return INDEXED_EVENTS - _WRITE_EVENTS if self._is_simulated else INDEXED_EVENTS
 

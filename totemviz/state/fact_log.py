@@ -264,9 +264,9 @@ class FactLog:
         return fact.status is Status.FORMING and all(node.state in FORMING_STATES for node in self.state.nodes.values())
 
     def _keeps_starting(self, now_ns: int) -> bool:
-        """Return whether all simulated nodes are starting without a QDevice, and none has found all of its peers."""
+        """Return whether an undisturbed cluster without a QDevice is starting, and no node has found all peers."""
         nodes = self.state.nodes
-        if self.state.qdevice is not None or self.get_fact(*MEMBERSHIP_KEY).status is not Status.STARTING:
+        if self.state.qdevice or self.state.links or self.get_fact(*MEMBERSHIP_KEY).status is not Status.STARTING:
             return False
         return all(
             len(node.members) < len(nodes) and node.is_starting(now_ns) and "corosync" not in node.waits

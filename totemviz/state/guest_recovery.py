@@ -277,7 +277,10 @@ def _find_quorate_partition(state: ClusterState, now_ns: int) -> list[NodeSnapsh
 
 
 def is_known_to_be_frozen(state: ClusterState, guest: GuestSnapshot) -> bool:
-    """Return whether a guest is in the freeze state. If its HA master has stopped, no other node might know that."""
+    """Return whether a guest is in the freeze state and an HA master is running.
+
+    If the master has stopped, the other nodes might not know the guest's state.
+    """
     has_master = any(node.crm_state in ("master", "lost_manager_lock") for node in state.nodes.values())
     return guest.state == "freeze" and has_master
 

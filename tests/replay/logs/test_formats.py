@@ -115,16 +115,16 @@ def test_clock_skew_is_corrected_from_shared_memberships(tmp_path):
 @pytest.mark.parametrize(
     ("wait_ms", "ring_id", "ahead_s"),
     [
-        pytest.param(2343, "2.11", 40, id="both sides waited equally long"),
-        pytest.param(42343, "2.11", 0, id="the node was paused"),
-        pytest.param(2343, "2.19", 0, id="the split is a later one"),
+        pytest.param(2343, "a.11", 40, id="both sides waited equally long"),
+        pytest.param(42343, "a.11", 0, id="the node was paused"),
+        pytest.param(2343, "a.19", 0, id="the split is a later one"),
     ],
 )
 def test_clock_skew_is_corrected_from_the_two_sides_of_a_split(tmp_path, wait_ms, ring_id, ahead_s):
     warning = "corosync[9]:   [TOTEM ] Token has not been received in {} ms"
     ring = "corosync[9]:   [TOTEM ] A new membership ({}) was formed. Members left: {}"
     lines = [f"08:33:0{second} pve{node} {text}" for node in (1, 3) for second, text in ((1, warning), (5, ring))]
-    lines = [line.format(2343) if "Token" in line else line.format("1.11", 2) for line in lines]
+    lines = [line.format(2343) if "Token" in line else line.format("1.11", 10) for line in lines]
     lines += [f"08:33:41 pve2 {warning.format(wait_ms)}", f"08:33:45 pve2 {ring.format(ring_id, '1 3')}"]
     (path := tmp_path / "syslog").write_text("\n".join(f"Nov 06 {line}" for line in sorted(lines)))
     assert read_logs([path]).ahead_ns.get("pve2", 0) == ahead_s * SECOND
@@ -132,9 +132,10 @@ def test_clock_skew_is_corrected_from_the_two_sides_of_a_split(tmp_path, wait_ms
 
 def test_a_watchdog_warning_precedes_a_renewal_in_the_same_second_of_another_log(tmp_path):
     paths = [tmp_path / "lrm", tmp_path / "mux"]
-    paths[0].write_text("Nov 06 08:33:44 pve4 pve-ha-lrm[5]: status change lost_agent_lock => active")
+    lines = f"corosync[3]:   {TEXT}", "pve-ha-lrm[5]: status change lost_agent_lock => active"
+    paths[0].write_text("\n".join(f"Nov 06 08:33:44 pve4 {line}" for line in lines))
     paths[1].write_text("Nov 06 08:33:44 pve4 watchdog-mux[4]: client (PID 5) watchdog is about to expire")
-    assert [entry.process for entry in read_logs(paths).entries] == ["watchdog-mux", "pve-ha-lrm"]
+    assert [entry.process for entry in read_logs(paths).entries] == ["corosync", "watchdog-mux", "pve-ha-lrm"]
 
 
 def test_lines_without_a_date_take_the_date_of_other_lines(tmp_path):

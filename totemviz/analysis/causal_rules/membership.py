@@ -325,7 +325,7 @@ class MembershipRules(NetworkRules):
     def _also_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Iterator[int]:
         """Find the other missing votes behind a loss of quorum: the QDevice's, and those of nodes that left earlier.
 
-        A vote that a later cut has put out of reach anyway makes no difference.
+        A missing vote is ignored if a later link failure would have made the vote unreachable anyway.
         """
         if not body.quorate and (voted := self._find_vote(event, body)) >= 0 and not self.timeline[voted].body.votes:
             yield from [voted] if self._find_outage((event.node, ev.WORLD), event) < voted else []

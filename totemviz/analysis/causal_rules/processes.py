@@ -91,18 +91,24 @@ class ProcessRules(CausalIndex):
         is_current = self._is_simulated and fault > self._find_previous(ev.DiskRepaired, event.node, event)
         has_just_started = self._is_simulated and isinstance(self.timeline[event.cause].body, ev.ProcessStarted)
         if has_just_started and body.reason != corosync.RING_ID_WRITE_FAILED:
-            return Cause(self._find_invalid_edit(event), "corosync can't start with this file")
+            return Cause(self._find_invalid_edit(event), "corosync can't start with this corosync.conf")
         return Cause(fault, "corosync can't store its ring ID") if is_current else None
 
     def _why_config_reloaded(self, event: Event, body: corosync.ConfigReloaded) -> Cause | None:
-        return Cause(self._find_invalid_edit(event), "the file is invalid") if body.problem else None
+        return Cause(self._find_invalid_edit(event), "corosync.conf is invalid") if body.problem else None
 
     def _find_invalid_edit(self, event: Event) -> int:
-        """Return the ID of the edit since which corosync on the event's node has refused corosync.conf, or -1."""
-        reloaded = self._find_previous(corosync.ConfigReloaded, event.node, event)
-        if reloaded >= 0 and self.timeline[reloaded].body.problem:
-            return self._find_invalid_edit(self.timeline[reloaded])
-        return self._find_previous(ev.Intervened, "edit_conf", event)
+        """Return the ID of the edit that made corosync on the event's node start rejecting corosync.conf, or -1.
+
+        If the reason for the rejection has changed since then, there were several invalid edits, and none is chosen.
+        """
+        problems = {event.body.problem} if isinstance(event.body, corosync.ConfigReloaded) else set()
+        while (reloaded := self._find_previous(corosync.ConfigReloaded, event.node, event)) >= 0:
+            if not (problem := self.timeline[reloaded].body.problem):
+                break
+            problems.add(problem)
+            event = self.timeline[reloaded]
+        return self._find_previous(ev.Intervened, "edit_conf", event) if len(problems) <= 1 else -1
 
     def _why_pmxcfs_exited(self, event: Event, body: pmxcfs.PmxcfsExited) -> Cause | None:
         return None if body.signal else self._find_stop_command("pmxcfs", event)

@@ -215,8 +215,8 @@ class History(IncrementalIndex):
     def find_unrelated_repairs(self, event_id: int, cause_ids: Collection[int] = ()) -> set[int]:
         """Return the event IDs of the actions that end a fault, and so aren't possible causes of a problem.
 
-        If the event isn't a problem, only the disk repairs that didn't prevent a reset count. The result omits the
-        known causes, including those in `cause_ids`.
+        If the event isn't a problem, only the disk repairs on nodes that were fenced afterward are returned. The result
+        omits the known causes, including those in `cause_ids`.
         Lowering the expected votes counts as a repair if the problem stems from a loss of quorum on the same node.
         """
         steps = self.data.chain.by_event

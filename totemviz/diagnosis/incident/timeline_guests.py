@@ -95,9 +95,9 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
 
 
 def _find_later_onset(episodes: EpisodeBuilder, outage: GuestOutage, node: int) -> DraftEvent | None:
-    """Return the event that made a guest's node drop out after HA had given up on it, or None.
+    """Return the event that removed a guest's node from the membership after HA reported it missing, or None.
 
-    HA also misses a node whose pmxcfs has failed. Its guests keep running while it is still a member.
+    If only pmxcfs fails, HA reports the node missing, but its guests keep running.
     """
     later = (onset for onset in episodes.onsets[node] if onset.time_ns >= outage.evidence[0].time_ns)
     return next((onset for onset in later if outage.until_ns == NO_TIME or onset.time_ns <= outage.until_ns), None)

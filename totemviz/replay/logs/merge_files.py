@@ -244,7 +244,7 @@ class _Split(NamedTuple):
     """A membership that a node formed after its token stopped.
 
     Attributes:
-        left: The IDs of the nodes that it removed, as logged.
+        left: The IDs of the nodes that it removed, in hexadecimal as in a ring ID.
         token_ns: When the node last had the token.
     """
 
@@ -262,20 +262,21 @@ def _iter_splits(entries: list[LogEntry]) -> Iterator[_Split]:
             token_ns = entry.time_ns - int(entry.values[0][:9]) * MS
         elif entry.template in catalog.NEW_RING:
             if NO_TIME not in (token_ns, entry.time_ns) and entry.values[1].startswith(" left:"):
-                yield _Split(entry.values[0], entry.values[1].split()[1:], token_ns, entry.time_ns)
+                left = [f"{int(word[:10]):x}" for word in entry.values[1].split() if word.isdecimal()]
+                yield _Split(entry.values[0], left, token_ns, entry.time_ns)
             token_ns = NO_TIME
 
 
 def _iter_skewed_splits(lines: dict[_ClockSource, list[LogEntry]]) -> Iterator[tuple[str, str]]:
-    """Yield the ring IDs of the two sides of each split that only a wrong clock can place at different times.
+    """Yield the ring IDs of two partitions whose timestamps reveal clock skew.
 
-    The sides share no membership afterward. However, one side can't still have had the old token after the other had
-    formed its own membership. If both took equally long to form, they formed at the same time.
+    A partition can't hold the old token after the other partition has formed a new membership. If both waited equally
+    long, their memberships formed at the same time.
     """
     by_seq: dict[str, list[_Split]] = defaultdict(list)
     for split in chain.from_iterable(map(_iter_splits, lines.values())):
         by_seq[split.ring_id.rpartition(".")[2]].append(split)
-    for one, other in chain.from_iterable(permutations(splits, 2) for splits in by_seq.values()):
+    for one, other in chain.from_iterable(permutations(splits[:MAX_LOGGED_NODES], 2) for splits in by_seq.values()):
         is_mutual = one.ring_id.partition(".")[0] in other.left and other.ring_id.partition(".")[0] in one.left
         takes_as_long = abs((one.time_ns - one.token_ns) - (other.time_ns - other.token_ns)) < _MIN_SKEW_NS
         if is_mutual and takes_as_long and other.token_ns - one.time_ns >= _MIN_SKEW_NS:
@@ -358,12 +359,14 @@ def _delay_reactions(entries: list[LogEntry]) -> set[int]:
     A timestamp in whole seconds is too early, so these lines would precede their causes if those are in another log.
     They also follow a watchdog warning, because no warning comes after HA has resumed.
     """
-    warnings = [entry for entry in entries if entry.template in catalog.WATCHDOG_ABOUT_TO_EXPIRE]
-    causes = (*warnings, *(entry for entry in entries if entry.process == COROSYNC))
-    last = {(entry.node, entry.time_ns // SECOND): entry for entry in causes}
+    last = {(entry.node, entry.time_ns // SECOND): entry for entry in entries if entry.process == COROSYNC}
+    warnings = (entry for entry in entries if entry.template in catalog.WATCHDOG_ABOUT_TO_EXPIRE)
+    warning_files = {(entry.node, entry.time_ns): entry.file for entry in warnings}
     delayed = set()
     for entry in entries:
         if entry.time_ns % SECOND == 0 and (entry.process in _CLIENTS or entry.template in catalog.WATCHDOG_FIRES):
+            if warning_files.get((entry.node, entry.time_ns), entry.file) != entry.file:
+                delayed.add(id(entry))
             cause = last.get((entry.node, entry.time_ns // SECOND), entry)
             if (cause.file, cause.channel) != (entry.file, entry.channel):
                 entry.shift(cause.time_ns - entry.time_ns)

@@ -164,7 +164,10 @@ def sample_lane(lane: Lane, edges_ns: list[int]) -> list[LaneSegment]:
 
 
 def _continues_countdown(earlier: LaneState, later: LaneState) -> bool:
-    """Return whether `later` is also true for the period of `earlier`. Updates can stop before one is overdue."""
+    """Return whether `later` can replace `earlier` as part of the same countdown.
+
+    An overdue state can't, because updates stop before they become overdue.
+    """
     is_overdue = later == LANE_TEMPLATES[Status.UPDATE_OVERDUE]
     return earlier in _BEFORE_COUNTDOWN and later.mark in _COUNTDOWN and not is_overdue
 
