@@ -1,5 +1,7 @@
 """Tests that the cards and lanes of logs say only what the lines prove about a state, a time, or a cause."""
 
+from pathlib import Path
+
 import pytest
 
 from tests.diagnosis.incident.test_claims import render
@@ -10,13 +12,15 @@ from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.causal_chain import explain_event, find_last_event
 from totemviz.analysis.history import History
-from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
+from totemviz.export.pcapng import iter_packet_blocks, write_capture
 from totemviz.narration.headline import render_headline
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.session.session import Session
+from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import RingStatus, find_rings
 from totemviz.totem.effects import StateEntered
@@ -818,3 +822,18 @@ def test_guest_is_not_in_doubt_while_its_node_is_still_a_member(nodes: tuple[int
     run = export_run(ClusterOptions(nodes=4, fault=("kill node=2 process=pmxcfs at=17s",), seed=7377), after_s)
     (stop,) = (event for event in run.open_logs(nodes).timeline if isinstance(event.body, GuestStopped))
     assert stop.time_ns > 80 * SECOND  # The node is reset at 83 s.
+
+
+def test_pause_that_is_only_likely_is_not_stated_on_its_card() -> None:
+    history = read_history(
+        "00:36 pve1 corosync[5]: [TOTEM ] A new membership (1.2c) was formed. Members joined: 2 3 left: 2 3"
+    )
+    assert ("pve1 corosync", "might have paused") in map(history.describe, history.steps)
+
+
+def test_packet_loss_in_a_capture_is_not_taken_for_a_pause(tmp_path: Path) -> None:
+    world = World(*build_scenario(ClusterOptions(fault=("loss target=2 percent=35 at=8s",), seed=7694)))
+    world.run_until(35 * SECOND)
+    write_capture(tmp_path / "all.pcapng", iter_packet_blocks(world.timeline, range(len(world.timeline))))
+    report = render(open_files(tmp_path / "all.pcapng").diagnosis)
+    assert "acket loss" in report and "paused" not in report

@@ -207,3 +207,9 @@ def test_a_disk_repair_that_came_too_late_is_no_possible_cause_of_a_failover() -
     faults = do.InjectDiskFault(at=at(16), node=2, fault="full"), do.RepairDisk(at=at(45), node=2)
     text = explain_last(simulate(190, *faults, ha=True, seed=7554), "guest_started")
     assert "(meanwhile, you: repair the disk on B)" in text
+
+
+def test_a_fault_after_the_expiry_of_a_watchdog_is_no_possible_cause_of_the_reset() -> None:
+    kills = do.KillProcess(at=at(14), node=2, process="pve-ha-lrm"), do.KillProcess(at=at(22), node=3)
+    text = explain_last(simulate(26, *kills, ha=True), "node_fenced")
+    assert "(meanwhile, you: kill" in text and "might have contributed" not in text

@@ -367,7 +367,7 @@ def explain_event(timeline: Timeline, event_id: int) -> list[str]:
     history.update()
     chain = build_causal_chain(history.graph, event_id)
     cause_ids = history.find_side_causes(step.event for step in chain.steps)
-    return list(format_chain(chain, Cursor(timeline), history.find_unrelated_repairs(event_id, cause_ids)))
+    return list(format_chain(chain, Cursor(timeline), history.find_unrelated_actions(event_id, cause_ids)))
 
 
 def format_chain(chain: CausalChain, cursor: Cursor, unrelated_ids: Collection[int] = ()) -> Iterator[str]:

@@ -105,6 +105,12 @@ class CausalGraph(HaRules):
             reasons = [self._prefer_own_repair(self._find_reconnection(event, node), event, [node])]
         return [reason for reason in reasons if reason >= 0]
 
+    def find_expiry(self, reset: Event) -> int:
+        """Return the ID of the `WatchdogExpired` event that made the reset of a node certain, or -1."""
+        self._catch_up()
+        expiry = self._find_previous(ev.WatchdogExpired, reset.node, reset)
+        return expiry if expiry > self._find_previous(ev.NodeBooted, reset.node, reset) else -1
+
     def list_interventions(self, after: Event, before: Event) -> list[Event]:
         """Return the interventions between two events, in time order."""
         self._catch_up()

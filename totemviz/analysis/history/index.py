@@ -212,25 +212,29 @@ class History(IncrementalIndex):
             step = IncidentStep("explained_event", event.time_ns, event_id, process=subject, detail=verb, causes=causes)
         return trace_ancestors(step, includes_ended=True)
 
-    def find_unrelated_repairs(self, event_id: int, cause_ids: Collection[int] = ()) -> set[int]:
-        """Return the event IDs of the actions that end a fault, and so aren't possible causes of a problem.
+    def find_unrelated_actions(self, event_id: int, cause_ids: Collection[int] = ()) -> set[int]:
+        """Return the event IDs of the actions that aren't possible causes of an event.
 
-        If the event isn't a problem, only the disk repairs on nodes that were fenced afterward are returned. The result
-        omits the known causes, including those in `cause_ids`.
-        Lowering the expected votes counts as a repair if the problem stems from a loss of quorum on the same node.
+        For a problem, these are the repairs. Lowering the expected votes counts as one if the problem stems from a loss
+        of quorum on the same node. For a reset, they include every action after the watchdog had expired. For any other
+        event, they are the disk repairs on nodes that were fenced afterward. The result omits the known causes,
+        including those in `cause_ids`.
         """
-        steps = self.data.chain.by_event
-        step = steps.get(event_id)
-        known = {*self.explain(event_id, ""), *map(steps.get, cause_ids)}
-        repairs = {one for one in self.steps if one.type.role is StepRole.ACTION and one.is_recovery}
+        steps, explanation = self.data.chain.by_event, self.explain(event_id, "")
+        step, known = steps.get(event_id), {*explanation, *map(steps.get, cause_ids)}
+        actions = [one for one in self.steps if one.type.role is StepRole.ACTION]
+        unrelated = {one for one in actions if one.is_recovery}
         if not (step and step.is_problem) and get_event_style(self.timeline[event_id]).tone != "problem":
             resets = [one for one in self.steps if one.kind == "fenced" and one.event_id < event_id]
-            repairs = {one for one in repairs if any(_is_followed_by_reset(one, reset) for reset in resets)}
+            unrelated = {one for one in unrelated if any(_is_followed_by_reset(one, reset) for reset in resets)}
         else:
             for loss in (one for one in known if one is not None and one.kind == "quorum_lost"):
-                repairs |= {one for one in self.steps if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
-        repairs -= known
-        return {action_id for action_id, one in steps.items() if one in repairs}
+                unrelated |= {one for one in actions if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
+        if step is not None and step.kind == "fenced":
+            expiry = self.graph.find_expiry(self.timeline[event_id])
+            unrelated |= {one for one in actions if one.event_id > expiry >= 0}
+        unrelated -= known
+        return {action_id for action_id, one in steps.items() if one in unrelated}
 
     def add_possible_causes(
         self, steps: list[IncidentStep], others: Iterable[Event], unrelated_ids: Collection[int] = ()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import chain, pairwise
 
 from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, register_host_rule, register_rule
 from totemviz.diagnosis.incident.rules.pmxcfs import find_sync_blocked_by_retransmits
@@ -109,6 +109,9 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
             ) or host.is_starting(ring.time_ns, SETTLING_S)
             stalls = host.select(TOKEN_DELAYED).find_within(ring.time_ns, INCIDENT_S, 0)
             known = known or any(stall.values[0] == STALLED for stall in stalls)  # A capture shows the pause.
+            # Packet loss can exclude a running node in the same way.
+            delays = (other.select(TOKEN_DELAYED).find_within(ring.time_ns, INCIDENT_S, 0) for other in history.hosts)
+            known = known or any(delay.values[0] == "lost" for delay in chain.from_iterable(delays))
             # The same pattern appears if a partition heals while the new memberships are still forming.
             known = known or host.select(*catalog.NO_ACTIVE_LINKS).has_any_within(
                 ring.time_ns, get_membership_change_s(history), -SAME_MOMENT_S

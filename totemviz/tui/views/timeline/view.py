@@ -144,7 +144,7 @@ class TimelineView(CanvasWidget, Navigable):
             return known
         chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
         cause_ids = history.find_side_causes(step.event for step in chain.steps)
-        unrelated_ids = history.find_unrelated_repairs(event_id, cause_ids | {step.event.id for step in chain.steps})
+        unrelated_ids = history.find_unrelated_actions(event_id, cause_ids | {step.event.id for step in chain.steps})
         lines = [
             TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
             for event, text in narrate_chain(chain, context.session.cursor, cause_ids, unrelated_ids)
