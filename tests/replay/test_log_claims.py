@@ -812,7 +812,7 @@ def test_timeout_that_is_logged_after_a_pause_names_its_node() -> None:
 def test_request_for_a_shutdown_is_not_reported_as_its_end() -> None:
     request = "00:14 pve1 pve-ha-lrm[8]: got shutdown request with shutdown policy 'conditional'"
     text = render(diagnose(request, "00:14 pve1 pve-ha-lrm[8]: shutdown LRM, stop all services"))
-    assert "pve1 began a clean shutdown" in text and "shut down cleanly" not in text
+    assert "pve1 began to shut down cleanly" in text and "pve1 shut down" not in text
     history = read_history(request, "00:14 pve1 pve-ha-lrm[8]: shutdown LRM, stop all services")
     assert [history.describe(step) for step in history.steps] == [("pve1", "begins shutdown")]
 
