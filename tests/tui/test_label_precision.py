@@ -13,7 +13,9 @@ from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.state_lanes import Lane
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.narration.headline import render_headline
+from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec
 from totemviz.state.facts import Component, FactKey, Status
@@ -213,3 +215,10 @@ def test_a_fault_after_the_expiry_of_a_watchdog_is_no_possible_cause_of_the_rese
     kills = do.KillProcess(at=at(14), node=2, process="pve-ha-lrm"), do.KillProcess(at=at(22), node=3)
     text = explain_last(simulate(26, *kills, ha=True), "node_fenced")
     assert "(meanwhile, you: kill" in text and "might have contributed" not in text
+
+
+def test_a_wait_for_an_offline_qdevice_is_reported() -> None:
+    faults = "qdevice_power power=off at=13s", "shutdown node=2 policy=migrate at=31s"
+    session = Simulation(*build_scenario(ClusterOptions(nodes=4, qdevice=True, fault=faults, seed=7650)))
+    session.advance(at(48.5))
+    assert "while they wait for the QDevice's vote" in render_headline(session.cursor.state, at(48.5))

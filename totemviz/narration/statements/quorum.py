@@ -10,6 +10,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import is_corosync_blocked
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_facts import read_qdevice
+from totemviz.state.fact_log import BRIEF_NS
 from totemviz.state.facts import Status
 from totemviz.state.forecasts import Forecast, forecast_fencing_after, forecast_quorum_loss
 from totemviz.state.node import NodeSnapshot
@@ -329,7 +330,13 @@ def report_awaited_qdevice_vote(state: ClusterState, now_ns: int) -> Iterator[St
     if not (state.is_simulated and state.has_pmxcfs) or state.qdevice is None:
         return
     vote = read_qdevice(state, now_ns)
-    asking = [state.nodes[nodeid] for nodeid in vote.nodes if vote.status is Status.AWAITING_VOTE]
+    hopeful = vote.nodes if vote.status is Status.AWAITING_VOTE else ()
+    # A node that has given up on the QNetd host can still wait seconds for corosync-qdevice to answer.
+    asking = [
+        node
+        for nodeid, node in state.nodes.items()
+        if nodeid in hopeful or (node.qdevice_vote == "asked" and now_ns - node.state_since_ns >= BRIEF_NS)
+    ]
     syncing = [node for node in asking if node.state == "OPERATIONAL" and node.quorum_ring_id != node.ring_id]
     if waiting := tuple(node.info.nodeid for node in syncing if node.quorate):
         yield QdeviceVoteAwaited(waiting)
