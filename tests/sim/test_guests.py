@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.runs import run_cluster
+from tests.sim.runs import find_events, run_cluster
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec, ScenarioError, load_scenario
 from totemviz.sim.world import World
-from totemviz.trace.events import SystemCallMade, ToolAnswered, WriteFinished, WriteStarted
+from totemviz.trace.events import HaStateChanged, SystemCallMade, ToolAnswered, WriteFinished, WriteStarted
 from totemviz.units import SECOND, Duration
 
 
@@ -214,6 +214,12 @@ def test_migration_waits_for_a_frozen_target():
     assert list_guest_nodes(run) == [1]
     run.run_until(30 * SECOND)
     assert list_guest_nodes(run) == [2]
+
+
+def test_the_running_ha_master_learns_of_an_added_node():
+    run = run_cluster(22, do.AddNode(at=at(8)), ha=HaSpec(nodes=(1, 2, 3)))
+    changes = [(event.node, body.name, body.new) for event, body in find_events(run.timeline, HaStateChanged)]
+    assert (1, "pve4", "online") in changes
 
 
 def test_guest_migrates_to_an_added_node():
