@@ -380,3 +380,13 @@ def test_a_paused_member_is_a_cause_of_the_fencing_of_a_node_that_has_rejoined()
 def test_a_membership_change_during_the_startup_is_recorded_if_a_fault_has_caused_it() -> None:
     history = simulate(8, do.CutLinks(at=seconds(0), nodes=(3,)), do.RestoreLinks(at=seconds(2)), seed=1)
     assert Status.FORMING in {change.fact.status for change in history.data.facts.changes}
+
+
+def test_a_node_is_not_removed_because_another_one_was_reset_at_the_same_time() -> None:
+    flap = "flap_link node=5 duration=50s interval=14s downtime=9s at=9s"
+    faults = flap, "loss nodes=2 percent=40 at=15s", "loss percent=0 at=63s"
+    world = World(*build_scenario(ClusterOptions(nodes=6, fault=faults, seed=7738)))
+    world.run_until(seconds(84))
+    removals = [step for step in index_world(world).steps if step.kind == "removed"][-2:]
+    resets = [[cause.nodes for cause in step.causes if cause.kind == "fenced"] for step in removals]
+    assert resets == [[[2]], [[5]]]

@@ -799,6 +799,12 @@ def test_gather_is_not_inferred_if_the_token_returns_or_the_timeout_is_logged() 
     assert not any(event.inferred for event in timeline if isinstance(event.body, StateEntered))
 
 
+def test_inferred_gather_is_described_without_a_reason() -> None:
+    timeline = replay(*UNLOGGED_GATHER)
+    gather = next(event for event in timeline if isinstance(event.body, StateEntered) and event.body.state == "GATHER")
+    assert "enters gather (inferred)" in explain_event(timeline, gather.id)[-1]
+
+
 def test_timeout_that_is_logged_after_a_pause_names_its_node() -> None:
     lines = (
         *UNLOGGED_GATHER,

@@ -222,3 +222,9 @@ def test_a_wait_for_an_offline_qdevice_is_reported() -> None:
     session = Simulation(*build_scenario(ClusterOptions(nodes=4, qdevice=True, fault=faults, seed=7650)))
     session.advance(at(48.5))
     assert "while they wait for the QDevice's vote" in render_headline(session.cursor.state, at(48.5))
+
+
+def test_a_link_that_is_down_because_of_packet_loss_is_reported() -> None:
+    session = Simulation(*build_scenario(ClusterOptions(nodes=5, fault=("loss nodes=4 percent=35 at=10s",), seed=7712)))
+    session.advance(at(25))
+    assert "35% packet loss. corosync on D has no active link to E." in render_headline(session.cursor.state, at(25))

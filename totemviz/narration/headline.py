@@ -242,8 +242,9 @@ def _order_ring_problems(
     first, *others = ring_problems
     bad_links = [] if isinstance(first, nodes.AllNodesDown) else [*ring.report_network_faults(state, now_ns)]
     is_forming = isinstance(first, _MEMBERSHIP_STATEMENTS)
-    if is_forming and not bad_links:
-        bad_links = [*nodes.report_lost_joins(state)]
+    # A link that knet considers down drops every join message, which the loss or the delay alone doesn't suggest.
+    if is_forming and all(isinstance(each, ring.LinksDegraded) for each in bad_links):
+        bad_links += nodes.report_lost_joins(state)
     is_urgent = any(not isinstance(each, watchdog.FencingPredicted) or each.is_urgent(state) for each in warnings)
     if not is_urgent and any(isinstance(each, ring.TokenTimeoutPending) for each in others):
         return [first, *bad_links, *others, *warnings, *losses]  # That timeout is only seconds away.

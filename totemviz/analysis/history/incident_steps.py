@@ -509,7 +509,7 @@ class StepChain:
 
         One membership can reflect several unrelated faults. A node's causes are its own reasons, and those `causes` of
         the membership that follow from them or from an earlier fault of this node. If its own reasons are unknown, as
-        in a recording, it gets all `causes`.
+        in a recording, it gets all `causes`. Otherwise, the reset of another node counts only if it is such a reason.
         """
         groups: dict[tuple[IncidentStep, ...], list[int]] = {}
         for node in nodes:
@@ -519,6 +519,7 @@ class StepChain:
                 cause
                 for cause in causes
                 if not own or any(origin in own or origin.nodes == [node] for origin in _collect_origins([cause]))
+                if not own or cause in own or cause.kind != "fenced" or node in cause.nodes
             )
             groups.setdefault(tuple(dict.fromkeys((*kept, *own))), []).append(node)
         return [(group, list(shared)) for shared, group in groups.items()]
