@@ -212,9 +212,9 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
                 reused_ids.add(entry.values[0])
     rings = {ring_id: times for ring_id, times in rings.items() if ring_id not in reused_ids}
     for one, other in _iter_skewed_splits(lines):
-        times_ns = product(rings.get(one, {}).values(), rings.get(other, {}).values())
+        pairs_ns = product(rings.get(one, {}).values(), rings.get(other, {}).values())
         # If two of the clocks agree, the shared memberships reveal the wrong one more precisely.
-        if min((abs(first_ns - second_ns) for first_ns, second_ns in times_ns), default=0) >= _MIN_SKEW_NS:
+        if min((abs(first_ns - second_ns) for first_ns, second_ns in pairs_ns), default=0) >= _MIN_SKEW_NS:
             rings[one] = rings[other] = rings[one] | rings[other]
     ahead = _estimate_offsets(lines, rings)
     agreeing = {
