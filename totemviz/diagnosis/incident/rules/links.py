@@ -117,7 +117,8 @@ class LinkHistory:
 
     def _is_about_to_join(self, peer: str, time_ns: int) -> bool:
         """Return whether a peer joins in the next membership. If this node's log lacks one, another log can show it."""
-        if own := self._host.rings.find_within(time_ns, 0, SETTLING_S):
+        own = self._host.rings.find_within(time_ns, 0, SETTLING_S)
+        if own and (own[0].joined or own[0].left):  # An excerpt can end before these lines.
             return peer in own[0].joined
         rings = (ring for other in self._others for ring in other.rings.find_within(time_ns, 0, SETTLING_S)[:1])
         return any(peer in ring.joined - ring.left and ring.size != 1 for ring in rings)
