@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Iterable
+
 import pytest
 
-from tests.analysis.histories import run_demo
+from tests.analysis.histories import run_demo, simulate
+from tests.sim.runs import make_lab_cluster
 from tests.tui.timeline.situations import read_capture, read_logs
 from totemviz.corosync.effects import QdeviceVoteRequested, QuorumChanged
+from totemviz.state import fact_log
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_facts import read_membership_facts, read_network_facts
-from totemviz.state.fact_log import SLOW_EVENTS, FactLog
+from totemviz.state.fact_log import SLOW_EVENTS, FactKey, FactLog
 from totemviz.state.facts import Component, Fact, Status, read_guest_fact, read_node_facts
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.membership_changes import MembershipChange
@@ -367,3 +372,29 @@ def test_a_wait_for_the_qdevice_is_not_routine_just_because_more_nodes_join_it()
         cluster.add(node, QdeviceVoteRequested(RingId(A, 9), (A, B)))
         cluster.wait(0.2)
     assert cluster.get(0, Component.QDEVICE) == Fact(Status.AWAITING_VOTE, (A, B))
+
+
+def list_changes(events: Iterable[ev.Event]) -> dict[FactKey, list[tuple[int, Fact]]]:
+    """Return the times and the facts that a new `FactLog` records for each key."""
+    log, changes = FactLog(), defaultdict(list)
+    for event in events:
+        if type(event.body) in SLOW_EVENTS:
+            log.add(event)
+    for change in log.changes:
+        changes[change.key].append((change.time_ns, change.fact))
+    return changes
+
+
+@pytest.mark.parametrize(
+    "get_history",
+    [lambda: run_demo(1), lambda: run_demo(5), lambda: simulate(3, cluster=make_lab_cluster(7))],
+    ids=["hung disk", "forced vote", "startup"],
+)
+def test_the_shortcuts_record_the_same_facts_as_a_full_read(get_history, monkeypatch):
+    events = list(get_history().timeline)
+    with_shortcuts = list_changes(events)
+    monkeypatch.setattr(fact_log, "_WATCHDOG_EVENTS", ())
+    monkeypatch.setattr(FactLog, "_can_change_node_facts", lambda *_: True)
+    monkeypatch.setattr(FactLog, "_keeps_forming", lambda *_: False)
+    monkeypatch.setattr(FactLog, "_keeps_starting", lambda *_: False)
+    assert with_shortcuts == list_changes(events)

@@ -168,7 +168,7 @@ def test_an_invalid_corosync_conf_is_reported_and_explains_a_failed_start() -> N
     assert "corosync on A, B and C rejected corosync.conf" in render_headline(simulate(7, edit).cursor.state)
     history = histories.simulate(12, edit, do.RestartService(at=at(10), node=2, process="corosync"))
     effects = [arrow.partition(" > ")[2] for arrow in histories.list_arrows(history) if arrow.startswith("edit")]
-    assert effects[1:] == ["A B C corosync reject the config", "B corosync exits"]
+    assert effects[1:] == ["A B C corosync reject corosync.conf", "B corosync exits"]
 
 
 def test_a_frozen_guest_is_not_said_to_wait_only_for_quorum() -> None:

@@ -178,8 +178,8 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
         return _read_captured_qdevice(state, voters)
     # A node that has already given up on an unreachable QNetd host asks for each membership, but expects no answer.
     connected = state.nodes if state.qdevice is None else state.qdevice.nodes
-    hopeful = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)
-    if waiting := tuple(node.info.nodeid for node in hopeful if node.qdevice_vote == "asked"):
+    expecting_answer = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)
+    if waiting := tuple(node.info.nodeid for node in expecting_answer if node.qdevice_vote == "asked"):
         return Fact(Status.AWAITING_VOTE, waiting)
     supported = tuple(node.info.nodeid for node in voters if node.qdevice_votes)
     if len(supported) == len(voters):

@@ -205,8 +205,8 @@ class FactLog:
         if type(body) is ev.Intervened and state.is_simulated and event.node == ev.WORLD:
             return  # Its effects on the links and the nodes have their own events.
         reader = _READERS_BY_EVENT.get(type(body)) if state.is_simulated else None
-        is_hidden = reader is read_membership_facts and (self._keeps_forming(body) or self._keeps_starting(time_ns))
-        if reader is not None and not is_hidden:
+        is_unchanged = reader is read_membership_facts and (self._keeps_forming(body) or self._keeps_starting(time_ns))
+        if reader is not None and not is_unchanged:
             self._readers[reader] = self.due_ns = time_ns
         if type(body) is ev.LinkChanged:  # The links decide whether a late watchdog update is reported.
             self._wake_up_nodes(time_ns)

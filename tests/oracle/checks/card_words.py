@@ -428,7 +428,7 @@ REPORTS: dict[str, Reporter] = {
     ),
     r"NODES (?P<process>\S+) starts": reported(ev.ProcessStarted, lambda body, words: body.process == words["process"]),
     "NODES corosync exits": reported(DaemonExited),
-    "NODES corosync rejects? the config": reported(ConfigReloaded, lambda body, _: body.problem),
+    "NODES corosync rejects? corosync.conf": reported(ConfigReloaded, lambda body, _: body.problem),
     "NODES pmxcfs crashes": reported(pmxcfs.PmxcfsExited, lambda body, _: body.signal),
     "NODES pmxcfs fails": reported(pmxcfs.DfsmModeChanged, lambda body, _: body.mode == "ERROR"),
     "NODES pmxcfs fails to sync": list_failed_syncs,

@@ -71,8 +71,9 @@ NOTES: dict[str, Callable[[Traffic, int, Any, int], bool]] = {
 
 def is_note_true(text: str, traffic: Traffic, packet: Any) -> bool:
     for words, is_true in NOTES.items():
-        if match := re.fullmatch(rf"(.+?) {words}(?: (\d+).*)?\.", text):
-            return all(is_true(traffic, nodeid, packet, int(match[2] or 0)) for nodeid in parse_nodes(match[1]))
+        if match := re.fullmatch(rf"(.+?) {words}( \d.*)?\.", text):
+            seqs = [int(number) for number in re.findall(r"\d+", match[2] or "0")]
+            return all(is_true(traffic, nodeid, packet, seq) for nodeid in parse_nodes(match[1]) for seq in seqs)
     return False
 
 

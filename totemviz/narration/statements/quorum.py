@@ -330,12 +330,12 @@ def report_awaited_qdevice_vote(state: ClusterState, now_ns: int) -> Iterator[St
     if not (state.is_simulated and state.has_pmxcfs) or state.qdevice is None:
         return
     vote = read_qdevice(state, now_ns)
-    hopeful = vote.nodes if vote.status is Status.AWAITING_VOTE else ()
+    awaiting = vote.nodes if vote.status is Status.AWAITING_VOTE else ()
     # A node that has given up on the QNetd host can still wait seconds for corosync-qdevice to answer.
     asking = [
         node
         for nodeid, node in state.nodes.items()
-        if nodeid in hopeful or (node.qdevice_vote == "asked" and now_ns - node.state_since_ns >= BRIEF_NS)
+        if nodeid in awaiting or (node.qdevice_vote == "asked" and now_ns - node.state_since_ns >= BRIEF_NS)
     ]
     syncing = [node for node in asking if node.state == "OPERATIONAL" and node.quorum_ring_id != node.ring_id]
     if waiting := tuple(node.info.nodeid for node in syncing if node.quorate):

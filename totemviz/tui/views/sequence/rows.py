@@ -292,7 +292,9 @@ class RowBuilder:
             find_message_at_stake(self._state, self._state.nodes),
         )
         if readings and message and readings.discarded_before < message.seq <= readings.discarded:
-            self._visit_notes[nodeid] = f"{format_node(self._state, nodeid)} discards {message.seq}.", Tone.TEXT
+            first = readings.discarded_before + 1 if readings.discarded_before >= 0 else message.seq
+            seqs = format_seqs(range(first, readings.discarded + 1))
+            self._visit_notes[nodeid] = f"{format_node(self._state, nodeid)} discards {seqs}.", Tone.TEXT
 
     def _note_gap(self, nodeid: int, body: totem.RetransmitChecked) -> None:
         """Remember what a node did about missing messages, for the row of the token that it passes on."""
