@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from random import Random
 from typing import Any, NamedTuple
 
@@ -212,6 +213,12 @@ class Actual(NamedTuple):
     def guests(self) -> list[str]:
         """The service IDs of the guests that run on the node."""
         return [guest for guest, nodeids in self.world.guests._running_on.items() if self.nodeid in nodeids]
+
+    @property
+    def must_be_fenced(self) -> bool:
+        """Whether the node's own copy of the HA status asks for it to be fenced."""
+        status = json.loads(self.host.processes.read_file("ha/manager_status") or b"{}")
+        return status.get("node_status", {}).get(self.host.info.name) == "fence"
 
     @property
     def is_lock_taken_away(self) -> bool:

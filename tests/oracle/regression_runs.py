@@ -573,6 +573,9 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
             has_qdevice=True,
         ),
     ),
+    "a node returns after the decision to fence it": (
+        make_run(92, (19, "Run any", 2, "action=restart_service process=corosync downtime=52s"), seed=7813),
+    ),
     "commands wait for a lock": (
         make_run(
             20,

@@ -222,6 +222,8 @@ def test_a_wait_for_an_offline_qdevice_is_reported() -> None:
     session = Simulation(*build_scenario(ClusterOptions(nodes=4, qdevice=True, fault=faults, seed=7650)))
     session.advance(at(48.5))
     assert "while they wait for the QDevice's vote" in render_headline(session.cursor.state, at(48.5))
+    session.advance(at(10))
+    assert "wait for the QDevice's vote" not in render_headline(session.cursor.state, at(58.5))
 
 
 def test_a_link_that_is_down_because_of_packet_loss_is_reported() -> None:

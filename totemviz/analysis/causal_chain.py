@@ -43,6 +43,7 @@ MAX_LISTED_ACTIONS = 3
 
 _OTHER_OBSTACLES: dict[FenceCause | None, str] = {
     FenceCause.DISCONNECTED: "its pmxcfs hasn't rejoined the CPG group",
+    FenceCause.FENCE_REQUESTED: "the HA master has already decided to fence it",
     FenceCause.NO_MEMBERSHIP: "is still forming a membership",
     FenceCause.SYNCING: "its pmxcfs is still synchronizing",
 }

@@ -8,7 +8,7 @@ from totemviz.analysis.causal_rules.ha import HA_DELAY_NS
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.corosync.effects import ConfigReloaded
-from totemviz.narration.headline import NarrationTopics, select_statements
+from totemviz.narration.headline import MERGE_DETECT, NarrationTopics, select_statements
 from totemviz.narration.statements import Statement, guests, nodes, quorum
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
@@ -61,9 +61,10 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     if latest_id < 0:
         return current_id
     latest = timeline[latest_id]
-    if isinstance(latest.body, ev.NodeFenced) and current.time_ns == latest.time_ns:
-        return latest_id  # If no node is left, the processes that the reset has ended remain the last events.
-    is_direct = current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and not isinstance(current.body, Log)
+    if isinstance(latest.body, ev.NodeFenced) and current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS:
+        return latest_id  # The headline reports the reset, and not the routine events that follow it.
+    is_background = isinstance(current.body, Log) or getattr(current.body, "kind", "") == MERGE_DETECT
+    is_direct = current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and not is_background
     if is_direct and _follows(history, current, latest_id):
         return current_id
     topic: ev.Event = timeline[_find_outcome(history, current, latest, earlier)]

@@ -123,7 +123,7 @@ def select_statements(
     is_fault = bool(step) and isinstance(state.last_event.body, ev.Intervened)  # Its effects follow in later events.
     if topics.writes and not state.write_step and not blockages and not is_fault:
         for pending in writes.report_pending_write(state, has_advice=topics.advice):
-            routine.insert(0 if isinstance(pending, writes.WriteBlocked) else 1, pending)
+            routine.insert(1 if isinstance(pending, writes.WritePending) else 0, pending)
     sync = mechanisms.report_file_sync(state, now_ns) if topics.sync and not blockages else ()
     is_flush = state.write_step is not None and state.write_step.stage is WriteStage.DURABLE
     # A refusal stays for several seconds, and a flush comes unasked. Neither may push a warning off the screen.

@@ -278,7 +278,7 @@ class _Network:
         if node.failed_nics:
             names = ", ".join(name for name in node.failed_nics if name != "?")  # A log might not name the NIC.
             return Fact(Status.NIC_HUNG if "hung" in node.failed_nics.values() else Status.NIC_DOWN, name=names)
-        if node.get_silence(self._now_ns) == "cut off" and node.silence == node.silence_at_nic_return:
+        if node.get_silence(self._now_ns) == "cut off" and node.silence == node.doubtful_silence:
             return UNKNOWN_FACT
         if (group := node.get_split_group(self._now_ns)) and state.nodes.keys() - group:
             return Fact(Status.LINKS_CUT, tuple(peer for peer in state.nodes if peer not in group))

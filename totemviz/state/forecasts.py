@@ -1,8 +1,9 @@
 """What is going to happen to the cluster, by when, and what could still prevent it.
 
 A forecast looks only at the current state, and doesn't run the simulation ahead. It therefore names a condition under
-which it no longer applies. Only a reset by an expired watchdog can have none. A forecast whose deadline has passed is
-withdrawn. The oracle in `tests/oracle` checks that each forecast comes true or that its condition occurs.
+which it no longer applies. Only a reset can have none, if the watchdog has expired or HA has decided to fence the
+node. A forecast whose deadline has passed is withdrawn. The oracle in `tests/oracle` checks that each forecast comes
+true or that its condition occurs.
 """
 
 from __future__ import annotations
@@ -167,6 +168,7 @@ _CONDITION_BY_CAUSE = {
     FenceCause.DISCONNECTED: Condition.LOCK_IS_RENEWED,
     FenceCause.SYNCING: Condition.LOCK_IS_RENEWED,
     FenceCause.NEXT_ROUND: Condition.LOCK_IS_RENEWED,
+    FenceCause.FENCE_REQUESTED: None,
     FenceCause.CRM_LATE: Condition.CRM_UPDATES,
     FenceCause.CLOCK_JUMPED: Condition.UPDATE_IS_IN_TIME,
     FenceCause.UNKNOWN: Condition.LOCK_IS_RENEWED,
@@ -329,7 +331,7 @@ def _get_condition(state: ClusterState, nodeid: int, cause: FenceCause) -> Condi
         return Condition.LOCK_IS_RENEWED  # The new membership won't help, because it has no quorum.
     if cause is FenceCause.NO_MEMBERSHIP and node.state == "OPERATIONAL":
         return Condition.LOCK_IS_RENEWED  # A renewal from the old membership can arrive before the votes are counted.
-    if cause is FenceCause.EXPIRED and node.is_shutting_down and not node.is_frozen:
+    if _CONDITION_BY_CAUSE[cause] is None and node.is_shutting_down and not node.is_frozen:
         return Condition.SHUTDOWN_COMPLETES
     if cause is FenceCause.NO_QUORUM and _is_ready_to_disarm(state, nodeid):
         return Condition.WATCHDOG_IS_DISARMED

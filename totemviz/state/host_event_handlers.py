@@ -521,8 +521,12 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
             outdated_facts.forget_missing_pmxcfs(node)
         if body.new == "master" and node.first_master_ns < 0:
             node.first_master_ns = event.time_ns
-    elif body.subject == "node" and {body.old, body.new} & {*_MEMBER_STATES}:
-        _record_node_state(state, event, body)
+    elif body.subject == "node":
+        for node in state.nodes.values() if state.is_simulated else ():
+            if node.info.name == body.name:
+                node.fence_requested_by = event.node if body.new == "fence" else 0
+        if {body.old, body.new} & {*_MEMBER_STATES}:
+            _record_node_state(state, event, body)
     elif body.subject == "stack":
         _record_stack_state(state, body)
 

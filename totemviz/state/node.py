@@ -223,6 +223,8 @@ class NodeSnapshot(msgspec.Struct):
     """When the HA master last saw a missing node online, which began the fence delay, or -1 if that isn't known."""
     is_in_ha_maintenance: bool = False
     """Whether the HA master lists the node as in maintenance mode, which it keeps doing if the node fails."""
+    fence_requested_by: int = 0
+    """The ID of the simulated HA master that has put the node into the `fence` state, or 0 if it isn't in it."""
     fenced_ns: int = -1
     clock_ahead_ns: int = 0
     clock_jumped_ns: int = -1
@@ -288,8 +290,8 @@ class NodeSnapshot(msgspec.Struct):
     is_rebooting: bool = False
     """Whether the simulated node was fenced or has shut down, and is going to boot again automatically."""
     booted_ns: int = -1
-    silence_at_nic_return: ev.NodeSilent | None = None
-    """The value of `silence` when a failed NIC last came back. It is unknown whether that silence has lasted."""
+    doubtful_silence: ev.NodeSilent | None = None
+    """The value of `silence` when a failed NIC came back or the log broke off. That silence might have ended since."""
     failed_nics: dict[str, str] = {}
     """The NICs that are `down` or `hung`, by name. Copies of the node share this dict too."""
     vanished_ns: int = -1
@@ -441,7 +443,7 @@ class NodeSnapshot(msgspec.Struct):
     def on_nic_changed(self, event: ev.Event, body: ev.NicChanged) -> None:
         """Record that a NIC has failed, or works again."""
         if self.failed_nics and body.change == "up":
-            self.silence_at_nic_return = self.silence
+            self.doubtful_silence = self.silence
         nics = self.failed_nics | {body.interface: body.change}
         self.failed_nics = {name: change for name, change in nics.items() if change != "up"}
 

@@ -119,7 +119,7 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
     if node.state not in ("", "DOWN", "SILENT") and not node.is_inferred:
         forget_witnessed(state, node, event.time_ns)
         forget_membership(state, node, event.time_ns)
-    node.quorate = None
+    node.quorate, node.doubtful_silence = None, node.silence
     if any(other.members and not other.is_inferred for other in state.nodes.values()):
         return
     # No log would show the return of a node that is silent or fenced.

@@ -70,6 +70,8 @@ class FenceCause(StrEnum):
         DISCONNECTED: pmxcfs has left its CPG group, or hasn't joined it yet.
         SYNCING: pmxcfs is still synchronizing /etc/pve with the other members.
         NEXT_ROUND: An earlier cause has ended, but HA hasn't updated the watchdog since.
+        FENCE_REQUESTED: The node is back, but the HA master has already decided to fence it. Its LRM then no longer
+            asks for its lock (`LRM.pm: work`).
         CRM_LATE: The LRM has updated the watchdog, but the CRM of the HA master hasn't finished its round.
         CLOCK_JUMPED: The clock was set forward, so the last update seems older than it is.
         UNKNOWN: None of the other causes applies.
@@ -89,6 +91,7 @@ class FenceCause(StrEnum):
     DISCONNECTED = "disconnected"
     SYNCING = "syncing"
     NEXT_ROUND = "next_round"
+    FENCE_REQUESTED = "fence_requested"
     CRM_LATE = "crm_late"
     CLOCK_JUMPED = "clock_jumped"
     UNKNOWN = "unknown"
@@ -167,7 +170,8 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     has_begun = reset_ns <= node.announced_reset_ns
     is_ready = node.quorate and node.dcdb_mode == "SYNCED" and not (is_inferred or node.disk_fault)
     if has_begun and cause is FenceCause.UNKNOWN and is_ready:
-        cause = FenceCause.NEXT_ROUND
+        is_refused = node.fence_requested_by in node.members and node.lrm_state == "lost_agent_lock"
+        cause = FenceCause.FENCE_REQUESTED if is_refused else FenceCause.NEXT_ROUND
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, _refine_cause(node, report, cause, now_ns), is_inferred)
     has_lost_lock = node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0

@@ -347,7 +347,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         or ("expired" in claim.node.watchdog_states and claim.sample.is_shutting_down(claim.node.nodeid))
     ),
     r"The watchdog will reset <nodes> in (?:[\d to]+|less than 1) s": lambda claim: (
-        "expired" in claim.node.watchdog_states
+        "expired" in claim.node.watchdog_states or claim.node.must_be_fenced
     ),
     "After its clock jump, <nodes> will be fenced unless HA updates the watchdog now": has_clock_jumped,
     "Nothing can prevent the reset now|Watchdogs expire after 60 s and reset the node about 10 s later": is_general,
@@ -413,6 +413,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "<nodes> <has> quorum, but HA there hasn't updated the watchdog yet": lambda claim: (
         True in claim.node.quorum_verdicts and is_update_late(claim)
     ),
+    "<nodes> rejoined too late, because the HA master had already decided to fence (?:it|them)": lambda claim: (
+        claim.node.must_be_fenced
+    ),
     "HA on <nodes> has stopped updating the watchdog": is_update_late,
     "The clocks? on <nodes> jumped ahead, so the last update of the watchdog can seem overdue": has_clock_jumped,
     "The clock on <nodes> jumped ahead, so the last update seemed to be more than 60 s old": did_clock_cause_expiry,
@@ -425,8 +428,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "<nodes> no longer has HA-managed guests, but its LRM disarms the watchdog only after 10 idle minutes": (
         is_lrm_idle_but_armed
     ),
-    "<nodes> (?:isn't renewing its HA lock|aren't renewing their HA locks) and might be fenced": lambda claim: (
-        is_not_updated(claim.node)
+    "<nodes> (?:isn't renewing|aren't renewing|can't renew) (?:its HA lock|their HA locks) and might be fenced": (
+        lambda claim: is_not_updated(claim.node)
     ),
     "The watchdogs? on <nodes> <is> broken, and the guests there are running without an HA lock": lambda claim: (
         "broken" in claim.node.watchdog_states

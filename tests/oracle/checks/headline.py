@@ -32,7 +32,7 @@ from totemviz.totem import effects as totem
 from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import GATHER, OPERATIONAL
 from totemviz.totem.wire import Token
-from totemviz.trace.events import HaCommandIgnored, NodeFenced
+from totemviz.trace.events import HaCommandIgnored, NodeFenced, WriteStarted
 from totemviz.tui.views.cluster.narration_bar import fit_sentences
 from totemviz.units import MS, SECOND
 
@@ -305,6 +305,10 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         truth[statement.node].get_active_send_queue() or truth[statement.node].packer.staged
     ),
     writes.WriteBlocked: lambda statement, truth: truth.host(statement.node).processes.threads["pmxcfs"].blocked,
+    writes.HaRequestWritten: lambda statement, truth: any(
+        event.node == statement.node and event.body.write > 0 and event.body.path == f"ha/{statement.file}"
+        for event in truth.sample.list_events(WriteStarted)
+    ),
     writes.WritePending: verify_write_pending,
     quorum.QdeviceVoteAwaited: lambda statement, truth: all(
         truth.host(node).daemon.votequorum._syncing for node in statement.nodes

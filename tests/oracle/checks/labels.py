@@ -440,6 +440,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "feed_clock": lambda shown: (
         "counting" in shown.node.watchdog_states and shown.node.host.processes.clock.step_ns > 0
     ),
+    "feed_refused": lambda shown: shown.node.must_be_fenced,
     "feed_expired": lambda shown: "expired" in shown.node.watchdog_states,
     "lock_renewed lock_overdue": shows_lock_age,
     "lock_free lock_lost": lambda shown: not shown.node.holds_ha_lock,

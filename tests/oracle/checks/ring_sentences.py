@@ -546,6 +546,7 @@ CHECKED_ELSEWHERE = (
     "The network works again, but the partitions haven't merged yet",
     "@ (?:is|are) shutting down|No node is running corosync|@ (?:has|have) no quorum",
     "@ will lose quorum (?:within|unless) .*|The watchdog will fence .*|The QDevice's vote keeps @ quorate",
+    "@ has written a request for HA to .*|The HA master normally reads that file every #",
     "corosync on @ rejected corosync.conf and kept its old settings",
     "@ can't change /etc/pve while (?:it waits|they wait) for the QDevice's vote",
     "The QDevice's vote keeps @ quorate only until that vote times out",

@@ -27,6 +27,8 @@ from totemviz.units import SECOND
 
 _GUEST_FAILURES = (ev.GuestStopped, ev.GuestStartFailed, ev.GuestNotFound)
 
+_LOCK_LOSSES = (ev.HaLockChanged, ev.LrmStateChanged)
+
 _NODE_COMMAND = ("ha_manager", "")
 """The index key of the `ha-manager` commands that name no guest, such as those for maintenance mode."""
 
@@ -94,8 +96,15 @@ class HaRules(MembershipRules, WriteRules):
     def _find_return_of_lock(self, event: Event) -> Cause | None:
         """Find the sync or quorum change that let a simulated LRM regain its lock. Fall back to the lock loss."""
         lost = self._find_previous(ev.LrmStateChanged, event.node, event)
-        change = max(self._find_last_sync(event), self._find_previous(corosync.QuorumChanged, event.node, event))
-        return Cause(max(lost, change), "the LRM tries again") if self._is_simulated else None
+        if not self._is_simulated:
+            return None
+        # If the node could already write a second earlier, a membership change since then has only delayed the LRM.
+        before = self.timeline[max(0, self.timeline.position_at(event.time_ns - SECOND))]
+        before = before if self._is_writable(event.node, before, lost) else event
+        change = max(
+            self._find_last_sync(before, event.node), self._find_previous(corosync.QuorumChanged, event.node, before)
+        )
+        return Cause(max(lost, change), "the LRM tries again")
 
     def _find_reason_for_refusal(self, event: Event) -> Cause:
         """Find why an LRM that has quorum and a running pmxcfs no longer gets its lock, or gives it up."""
@@ -163,10 +172,13 @@ class HaRules(MembershipRules, WriteRules):
             for time_ns in (overdue_ns, event.time_ns - ROUND_S * SECOND)
         )
         obstacles = [[self._find_downtime(daemon, event.node, last_chance)] for daemon in DAEMONS]
+        obstacles.append([self._find_pmxcfs_failure(event.node, last_chance)])
         obstacles.append(self._find_lack_of_majority(event.node, last_chance))
         oldest = min((each for each in obstacles if each and each[-1] >= 0), key=max, default=[])
         oldest = oldest or self._find_recent_isolation(event.node, last_chance)
-        lost = self._find_latest(ev.LrmStateChanged, [event.node], overdue, _OVERDUE_NS)
+        # The LRM can report the loss a round after the first renewal has failed.
+        losses = (self._find_latest(kind, [event.node], overdue, _OVERDUE_NS) for kind in _LOCK_LOSSES)
+        lost = min((loss for loss in losses if loss >= 0), default=-1)
         yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
         has_lost_lock = self._find_latest(ev.LrmStateChanged, [event.node], event, body.silent_s * SECOND) >= 0
         if not oldest and has_lost_lock and (blocked := self._find_blocked_member(event.node, last_chance)) >= 0:
@@ -185,10 +197,13 @@ class HaRules(MembershipRules, WriteRules):
         """Find a blocked or failed pmxcfs that had stopped the watchdog's updates long before the event `effect`."""
         node = self.timeline[effect].node
         overdue = self.timeline[self.timeline.position_at(max(0, updated_ns) + _OVERDUE_NS)]
-        failed = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "ERROR", node), overdue)
-        started = self._find_previous(ev.ProcessStarted, ("pmxcfs", node), overdue)
-        obstacle = max(failed if failed > started else -1, self._find_ongoing_block("pmxcfs", node, overdue))
+        obstacle = max(self._find_pmxcfs_failure(node, overdue), self._find_ongoing_block("pmxcfs", node, overdue))
         return Cause(obstacle, "so its HA lock is not renewed") if obstacle >= 0 and overdue.id < effect else None
+
+    def _find_pmxcfs_failure(self, node: int, before: Event) -> int:
+        """Return the ID of the event in which a node's current pmxcfs process failed without exiting, or -1."""
+        failed = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "ERROR", node), before)
+        return failed if failed > self._find_previous(ev.ProcessStarted, ("pmxcfs", node), before) else -1
 
     def _find_obstacle_to_writes(self, event: Event, window_ns: int) -> Cause | None:
         """Find a member that holds up a synchronization, or else the node's first GATHER in the last `window_ns`."""

@@ -23,13 +23,18 @@ MAX_HOPS_PER_WRITE = 100
 PROMPT_WRITE_NS = 10 * MS
 """A write that completes within this time counts as not delayed."""
 
+_NAME_ERRORS = (Errno.ENOENT, Errno.EEXIST)
+
 
 def is_prompt_write(event: Event) -> bool:
-    """Return whether an event is the end of a write that has succeeded without a delay."""
+    """Return whether an event is the end of a write that pmxcfs has processed without a delay.
+
+    The write can have failed, but only because a file is missing or already exists.
+    """
     body = event.body
     if not isinstance(body, ev.WriteFinished) or body.result is None:
         return False
-    return body.result >= 0 and body.took_ns < PROMPT_WRITE_NS
+    return (body.result >= 0 or -body.result in _NAME_ERRORS) and body.took_ns < PROMPT_WRITE_NS
 
 
 class WriteRules(NetworkRules, ProcessRules):
@@ -59,10 +64,8 @@ class WriteRules(NetworkRules, ProcessRules):
             ended = self._find_previous((ev.ProcessKilled, pmxcfs.PmxcfsExited), ("pmxcfs", event.node), event)
             stop = self._find_previous(ev.Intervened, ("stop_services", event.node), event)  # It unmounts first.
             return Cause(max(ended, stop), "pmxcfs isn't running")
-        if -body.result == Errno.EEXIST:
-            if (competing := self._find_competing_change(event, body)) >= 0:
-                return Cause(competing, "the name is already in use")
-            return Cause(self._find_previous(ev.WriteStarted, (event.node, body.write), event))
+        if -body.result in _NAME_ERRORS:
+            return self._find_change_of_name(event, body)
         if -body.result == Errno.EIO and (fault := self._find_database_fault(event)):
             return fault
         if -body.result == Errno.EBUSY and (left := self._find_exit_from_group(event)) >= 0:
@@ -129,6 +132,23 @@ class WriteRules(NetworkRules, ProcessRules):
         name = name.partition(".tmp.")[0] if change.operation == "rename" else name
         return self._find_previous(pmxcfs.ChangeApplied, (event.node, name), self.timeline[refused])
 
+    def _find_change_of_name(self, event: Event, body: ev.WriteFinished) -> Cause:
+        """Find the change that took or removed the name that a write needed, or else the start of the write."""
+        started = self._find_previous(ev.WriteStarted, (event.node, body.write), event)
+        if body.result == -Errno.EEXIST:
+            change = Cause(self._find_competing_change(event, body), "the name is already in use")
+        else:
+            path = self.timeline[started].body.path if started >= 0 else ""
+            change = Cause(self._find_removal_of_file(event, path), "the file no longer exists")
+        return change if change.event_id >= 0 else Cause(started)
+
+    def _find_removal_of_file(self, event: Event, path: str) -> int:
+        """Return the ID of the latest change before `event` that renamed or deleted a file, or -1."""
+        if (applied := self._find_previous(pmxcfs.ChangeApplied, basename(path), event)) < 0:
+            return -1
+        change = self.timeline[applied].body
+        return applied if change.operation in ("rename", "delete") and change.path == path else -1
+
     def _find_read_only_cause(self, event: Event) -> Cause | None:
         """Find the loss of quorum or the exit of corosync that made pmxcfs refuse a write."""
         lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
@@ -142,9 +162,22 @@ class WriteRules(NetworkRules, ProcessRules):
         has_just_regained = synced >= 0 and event.time_ns - self.timeline[latest].time_ns < SECOND
         return self._find_disconnection(event) or (no_quorum if has_just_regained else None)
 
-    def _find_last_sync(self, event: Event) -> int:
-        """Return the ID of the latest event in which pmxcfs on the event's node became synchronized, or -1."""
-        return self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", event.node), event)
+    def _find_last_sync(self, event: Event, node: int = 0) -> int:
+        """Return the ID of the latest earlier event in which pmxcfs on a node became synchronized, or -1.
+
+        The default is the node of `event`.
+        """
+        return self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", node or event.node), event)
+
+    def _is_writable(self, node: int, before: Event, since: int) -> bool:
+        """Return whether a node has quorum at `before`, and has stayed synchronized from some time after `since`."""
+        verdict = self._find_previous(corosync.QuorumChanged, node, before)
+        changes = (
+            self._find_previous(totem.StateEntered, ("gather", node), before),
+            self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "START_SYNC", node), before),
+        )
+        is_synchronized = self._find_last_sync(before, node) > max(since, *changes)
+        return is_synchronized and verdict >= 0 and self.timeline[verdict].body.quorate
 
     def _find_disconnection(self, event: Event) -> Cause | None:
         """Find the exit of corosync after which a simulated pmxcfs hasn't synchronized yet."""

@@ -221,7 +221,11 @@ class History(IncrementalIndex):
         including those in `cause_ids`.
         """
         steps, explanation = self.data.chain.by_event, self.explain(event_id, "")
-        step, known = steps.get(event_id), {*explanation, *map(steps.get, cause_ids)}
+        # A routine event is judged by the step that it follows from.
+        step, known = (
+            steps.get(event_id) or next(iter(explanation[-2:-1]), None),
+            {*explanation, *map(steps.get, cause_ids)},
+        )
         actions = [one for one in self.steps if one.type.role is StepRole.ACTION]
         unrelated = {one for one in actions if one.is_recovery}
         if not (step and step.is_problem) and get_event_style(self.timeline[event_id]).tone != "problem":
@@ -243,7 +247,7 @@ class History(IncrementalIndex):
 
         These are the actions among `others`, and the earlier actions of the same incident, except `unrelated_ids`.
         If the event is a node recovery, the earlier actions are omitted, because they explain only the problem.
-        A write that has succeeded without a delay has no possible causes, because they would seem to have delayed it.
+        A write that was processed without a delay has no possible causes, because they would seem to have delayed it.
         """
         *result, last = steps
         if last.event_id >= 0 and is_prompt_write(self.timeline[last.event_id]):

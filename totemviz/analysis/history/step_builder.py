@@ -408,9 +408,11 @@ class StepBuilder:
         since_ns = self._memberships.forget_process(event.node) if body.process == Component.COROSYNC else None
         if since_ns is not None and not self._chain.find_recent(EXIT_KINDS, since_ns, [event.node]):
             self._chain.add_on_node("corosync_restarted", event, [])
-        elif body.process == Component.COROSYNC and self._data.source is TimelineSource.LOG:
-            latest = self._chain.find_recent((*_SILENCE_KINDS, *EXIT_KINDS, "booted", "rejoined"), 0, [event.node])
-            if latest and latest[0].kind in _SILENCE_KINDS:  # Nothing else shows that the old process has ended.
+        elif body.process == Component.COROSYNC and not self._data.is_simulation:
+            is_log = self._data.source is TimelineSource.LOG
+            absences = _SILENCE_KINDS if is_log else (*_SILENCE_KINDS, "node_vanished", "quorum_lost")
+            latest = self._chain.find_recent((*absences, *EXIT_KINDS, "booted", "rejoined"), 0, [event.node])
+            if latest and latest[0].kind in absences:  # Nothing else shows that the old process has ended.
                 self._chain.add_on_node("corosync_restarted", event, [])
 
     def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:

@@ -14,6 +14,7 @@ from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.rules.quorum import QUORUM_GAINED_MESSAGES
 from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S
 from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.units import SECOND
@@ -245,3 +246,18 @@ def _group_by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:
     for finding in findings:
         groups[finding.kind].append(finding)
     return list(groups.values())
+
+
+def find_captured_restarts(diagnosis: Diagnosis, incident: IncidentChain) -> list[Finding]:
+    """Return the starts of corosync that a capture shows on the nodes that lost quorum in an incident.
+
+    A capture doesn't show a fencing, so such a start is the only sign that the node didn't simply reconnect.
+    """
+    losses = [finding for group in incident.groups for finding in group if finding.kind == "quorum_lost"]
+    return [
+        finding
+        for finding in diagnosis.events
+        if finding.kind == "node_restarted" and finding.first_entry and finding.first_entry.channel == CAPTURE_CHANNEL
+        if is_same_incident(finding, incident.first)
+        and any(loss.nodes == finding.nodes and loss.time_ns < finding.time_ns for loss in losses)
+    ]

@@ -17,6 +17,7 @@ from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutd
 from totemviz.diagnosis.incident.failure_chain import (
     IncidentChain,
     build_incident_chain,
+    find_captured_restarts,
     find_omitted_losses,
     find_recoveries,
 )
@@ -248,6 +249,8 @@ def _describe_incident(
     last_ns = max(onset.began_ns for step in steps for onset in _find_onsets(history, step))
     for _, group in groupby(stops, lambda stop: stop.began_ns > last_ns):
         steps += _split_by_onset(history, [*group])
+    if restarts := find_captured_restarts(diagnosis, chain):
+        steps += _split_by_onset(history, restarts)
     steps += find_recoveries(diagnosis, steps, final)
     # Sort a stop before failures in the same second, because the stop probably caused them.
     early = [stop for stop in stops if stop.began_ns <= last_ns]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from totemviz.ha.daemon_base import ROUND_S
+from totemviz.ha.file_formats import CRM_COMMANDS_PATH, RESOURCES_PATH
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import RoutineActivityStatement
 from totemviz.pmxcfs.linux_errno import Errno
@@ -132,6 +134,13 @@ class WriteBlocked(Statement, frozen=True):
     file: str
 
 
+class HaRequestWritten(RoutineActivityStatement, frozen=True):
+    """A statement that a client on the node with the ID `node` has just changed a `file` that the HA master reads."""
+
+    node: int
+    file: str
+
+
 class SendWindowFull(Statement, frozen=True):
     """A statement that flow control stopped a node from sending all of its messages during this token visit.
 
@@ -243,7 +252,7 @@ def _describe_failure(
 
 
 def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Iterator[Statement]:
-    """Yield a statement if the latest write is waiting for pmxcfs or for the token, or isn't on any disk yet.
+    """Yield a statement if the latest write is waiting for pmxcfs, the token, or HA, or isn't on any disk yet.
 
     With `has_advice`, the statement also tells the user how to see a completed write reach the disks.
     """
@@ -255,6 +264,9 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
         yield WritePending(_get_file_name(write), _name_write(write), write.node, True, change.version)
     elif write.finished_ns < 0 and change.queued_ns < 0 and "pmxcfs" in state.nodes[write.node].waits:
         yield WriteBlocked(write.node, _get_file_name(write))
+    elif write.finished_ns >= 0 and write.path in (CRM_COMMANDS_PATH, RESOURCES_PATH):
+        if state.time_ns - write.finished_ns < ROUND_S * SECOND:  # The request matters more than its way to the disks.
+            yield HaRequestWritten(write.node, _get_file_name(write))
     elif write.finished_ns >= 0 and not change.durable:
         nodes = (state.nodes[nodeid] for nodeid in _list_unflushed_nodes(state, write, change))
         working = (node for node in nodes if node.disk_fault != "io_error" and not node.is_disk_hung(state.time_ns))

@@ -74,6 +74,9 @@ _FEED_LABELS = {
     FenceCause.CLOCK_JUMPED: create_label("feed_clock", Tone.PROBLEM, "✕ the clock jumped ahead", "✕ clock jump"),
     FenceCause.FROZEN: create_label("feed_paused", Tone.PROBLEM, "✕ watchdog-mux is paused", "✕ node frozen"),
     FenceCause.MUX_PAUSED: create_label("feed_paused", Tone.PROBLEM, "✕ watchdog-mux is paused", "✕ mux paused"),
+    FenceCause.FENCE_REQUESTED: create_label(
+        "feed_refused", Tone.PROBLEM, "✕ too late to renew the lock", "✕ too late"
+    ),
     FenceCause.CRM_LATE: create_label("feed_waits", Tone.PROBLEM, "✕ the CRM is late", "✕ CRM is late"),
     FenceCause.CRM_PAUSED: create_label("feed_paused", Tone.PROBLEM, "✕ the CRM is paused", "✕ CRM paused"),
 }

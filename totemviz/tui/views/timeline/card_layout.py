@@ -203,6 +203,9 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     culprit = _find_root_action(problems[-1], cards) if problems else []
     # The last problem comes with its action, before the root of another chain can take its room.
     roots = (*culprit, problems[-1], root) if culprit and root not in culprit else (root,)
+    contributors = _list_contributing_actions(problems[-1], cards) if problems else []
+    if contributors:  # The root action alone would be blamed for the problem.
+        roots = (*roots, problems[-1], *contributors)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     # Without the action on its own node, a predicted reset would seem to follow from another fault.
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
@@ -243,6 +246,12 @@ def _find_root_action(card: StepCard, cards: list[StepCard]) -> list[StepCard]:
     """Return the card of the action that led to a problem, if another action could be mistaken for the cause."""
     actions = [other for other in cards if other.is_action and other.step.order < card.step.order]
     return [other for other in actions if other.step is card.step.root] if card.step.is_problem and actions[1:] else []
+
+
+def _list_contributing_actions(card: StepCard, cards: list[StepCard]) -> list[StepCard]:
+    """Return the cards of the faults that are known causes of a card, except for its root cause."""
+    causes = {*trace_ancestors(card.step)} - {card.step.root}
+    return [other for other in cards if other.is_action and other.step in causes and not other.step.is_recovery]
 
 
 def _ends_immediately(step: IncidentStep, loss: IncidentStep) -> bool:
@@ -466,13 +475,13 @@ def _has_other_chain(fold: StepCard, effect: StepCard, panel: Panel) -> bool:
 def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
     """Return the causes of a card, replacing each one in the preceding fold with its nearest visible ancestors.
 
-    A worst outcome is never skipped, even if it is folded. Otherwise, one node's fencing would stand in for another's.
+    An action or a worst outcome is never skipped, even if it is folded. Otherwise, one would stand in for another.
     Unless the card is a problem, the causes in the fold are left out, because naming them can cost an open card.
     """
     folded, landmarks = {part.step for part in row[index - 1].folded}, list[IncidentStep]()
     for card in row:
-        worst = (part.step for part in card.folded if part.step.kind in _WORST_OUTCOMES)
-        landmarks += worst if card.folded else [card.step]
+        kept = (part.step for part in card.folded if part.step.kind in _WORST_OUTCOMES or part.is_action)
+        landmarks += kept if card.folded else [card.step]
     effect, causes = row[index].step, []
     for cause in panel.causes.get(effect, ()):
         if cause not in folded:
