@@ -217,8 +217,12 @@ class Actual(NamedTuple):
     @property
     def must_be_fenced(self) -> bool:
         """Whether the node's own copy of the HA status asks for it to be fenced."""
+        return self.read_ha_state(self) == "fence"
+
+    def read_ha_state(self, node: Actual) -> str:
+        """Return the state that a node has in this node's copy of the HA status, or an empty string."""
         status = json.loads(self.host.processes.read_file("ha/manager_status") or b"{}")
-        return status.get("node_status", {}).get(self.host.info.name) == "fence"
+        return status.get("node_status", {}).get(node.host.info.name, "")
 
     @property
     def is_lock_taken_away(self) -> bool:

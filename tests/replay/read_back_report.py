@@ -150,6 +150,10 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
     summary = "" if explain_single_message(diagnosis)[0] else report.headline  # The catalog has its own tests.
     dated: list[tuple[str, float]] = []
     for sentence in filter(None, re.split(r"(?<=\.) ", summary)):
+        if repeats := re.fullmatch(r"(pve\d+) lost quorum (\d+) times before that fencing\.", sentence):
+            losses = [line for line in run.lines if line.node == repeats[1] and _QUORUM_LINE.search(line.log.text)]
+            yield from [f"summary: {sentence}"] if len(losses) < 2 * int(repeats[2]) - 1 else []
+            continue
         match = _OPENING.fullmatch(sentence.removesuffix("."))
         assert match is not None
         if times_s := _parse_times_s(run, match[1] or ""):

@@ -182,8 +182,9 @@ def test_watched_line_shows_the_change_in_any_format(old, new, lines):
     assert (line.select(old), line.select(new)) == lines
 
 
-def test_same_files_is_pending_while_an_online_node_has_no_pmxcfs():
-    kill = do.KillProcess(at=at(3), node=3, process="pmxcfs")
-    assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
-    state = Run(4, kill, do.CutPower(at=at(3.5), node=3)).state
+def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write():
+    kill, write = do.KillProcess(at=at(3), node=3, process="pmxcfs"), do.WriteFile(at=at(3.4), node=1)
+    assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES].status is Status.HOLDING
+    assert check_guarantees(Run(4, kill, write).state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
+    state = Run(4, kill, write, do.CutPower(at=at(3.5), node=3)).state
     assert check_guarantees(state)[Guarantee.SAME_FILES].status is Status.HOLDING

@@ -2,27 +2,37 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
 
 from tests.analysis.histories import index_world, list_arrows
 from tests.analysis.test_event_to_explain import ask_why
+from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_timeline_events import open_files
 from tests.replay.exported_runs import export_run
+from tests.replay.test_log_claims import read_history as read_logged_history
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, simulate
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
 from totemviz.analysis.history.step_graph import trace_ancestors
-from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.api.outcome import build_outcome
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.export.pcapng import iter_packet_blocks, write_capture
+from totemviz.narration.headline import render_headline
 from totemviz.session.input_loading import Inputs
+from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
+from totemviz.totem.effects import TokenReceived
+from totemviz.trace.timeline import Timeline
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 pytestmark = pytest.mark.slow
 
@@ -32,6 +42,11 @@ def list_known_causes(session: Simulation, kind: str) -> list[str]:
     history = index_world(session.world)
     step = [step for step in history.steps if step.kind == kind][-1]
     return [" ".join(history.describe(cause)) for cause in trace_ancestors(step)]
+
+
+def open_capture(timeline: Timeline, directory: Path) -> Inputs:
+    write_capture(directory / "all.pcapng", iter_packet_blocks(timeline, range(len(timeline))))
+    return open_files(directory / "all.pcapng")
 
 
 def read_history(inputs: Inputs) -> History:
@@ -95,8 +110,7 @@ def test_the_headline_follows_a_request_for_ha_instead_of_its_flush() -> None:
 
 def test_a_capture_reports_that_the_nodes_of_a_minority_have_restarted(tmp_path: Path) -> None:
     timeline = simulate(160, "partition nodes=2,5 at=17s", "heal at=130s", nodes=5, seed=7875).world.timeline
-    write_capture(tmp_path / "all.pcapng", iter_packet_blocks(timeline, range(len(timeline))))
-    inputs = open_files(tmp_path / "all.pcapng")
+    inputs = open_capture(timeline, tmp_path)
     summary = summarize_incident(inputs.diagnosis)
     assert "corosync started on node 2" in summary and "corosync started on node 5" in summary
     steps = read_history(inputs).steps
@@ -109,3 +123,90 @@ def test_a_node_is_not_shown_as_isolated_after_its_log_has_broken_off() -> None:
     changes = [change for change in history.data.facts.changes if change.key == FactKey(4, Component.NETWORK)]
     statuses = [change.fact.status for change in changes if change.time_ns < 50 * SECOND]
     assert statuses[-2:] == [Status.ISOLATED, Status.UNKNOWN]
+
+
+def test_the_loss_of_the_qdevice_is_traced_to_the_earlier_of_two_faults() -> None:
+    session = simulate(26, "qdevice_power at=10s", "partition nodes=1,2 at=22s", nodes=4, qdevice=True, seed=7927)
+    arrows = [arrow for arrow in list_arrows(index_world(session.world)) if arrow.endswith("QDevice lost")]
+    assert arrows and all(arrow.startswith("QNetd host") for arrow in arrows)
+
+
+@pytest.mark.parametrize("has_write", [False, True])
+def test_a_stopped_pmxcfs_is_out_of_sync_only_after_a_write(*, has_write: bool) -> None:
+    session = simulate(9, "stop_services node=1 at=5s", *["write node=2 at=7s"] * has_write, ha=False)
+    assert ("files not in sync" in read_cluster(session)) == has_write
+
+
+def test_a_forecast_names_the_network_even_if_the_pause_ends_in_time() -> None:
+    faults = "pause node=2 process=pmxcfs duration=40s at=10s", "fail_switch node=2 at=40s duration=30s"
+    assert "unless the pause ends and B reconnects in time" in read_headline(simulate(48, *faults, seed=7937))
+
+
+def test_a_node_stays_in_maintenance_after_a_reboot() -> None:
+    enable = "ha_manager node=1 command='crm-command node-maintenance enable pve2' at=10s"
+    assert "in maintenance mode" in read_cluster(simulate(150, enable, "shutdown node=2 reboot=true at=60s"))
+
+
+def test_a_write_that_a_majority_has_stored_is_not_at_risk_without_quorum() -> None:
+    faults = "shutdown node=1 policy=migrate at=10s", "disk_fault node=2 fault=stuck at=14s"
+    session = simulate(90, *faults, seed=7964)
+    assert "none of your writes are lost" in read_cluster(session)
+    assert "pve2" not in build_outcome(session).blocked_writes_s
+
+
+def test_a_token_on_a_link_that_is_down_is_not_said_to_be_on_its_way() -> None:
+    session = simulate(16, "delay source=2 target=3 delay=1800ms jitter=200ms at=14s", nodes=5, seed=7912)
+    session.advance(800 * MS)
+    assert "knet has marked its slow link as down" in read_headline(session)
+    assert "token late, link down" in read_cluster(session)
+
+
+QDEVICE_OUTAGE = ClusterOptions(
+    nodes=2, qdevice=True, seed=7978, fault=("qdevice_power at=15s", "fail_switch node=2 duration=20s at=60s")
+)
+
+
+def test_a_capture_does_not_know_when_nodes_with_a_qdevice_count_their_votes(tmp_path: Path) -> None:
+    world = World(*build_scenario(QDEVICE_OUTAGE))
+    world.run_until(100 * SECOND)
+    inputs = open_capture(world.timeline, tmp_path)
+    report = render(inputs.diagnosis)
+    assert re.search(r"At about \S+, nodes 1 and 2 lost quorum", report) and "tie-breaking vote" not in report
+    shown, actual = (
+        max(event.time_ns for event in timeline if isinstance(event.body, QuorumChanged))
+        for timeline in (inputs.timeline, world.timeline)
+    )
+    assert actual - SECOND < shown < actual + 5 * SECOND
+
+
+def test_failed_attempts_to_reach_the_qdevice_show_that_its_outage_continues() -> None:
+    session = Session(export_run(QDEVICE_OUTAGE, 90).open_logs((1, 2)).timeline)
+    session.cursor.move_to(len(session.timeline) - 1)
+    assert "pve1 and pve2 recently failed to reach the QDevice." in render_headline(session.cursor.state)
+
+
+def test_a_fencing_is_traced_to_the_first_outage_of_a_flapping_link() -> None:
+    options = ClusterOptions(
+        nodes=6, seed=7980, fault=("flap_link node=4 duration=50s interval=14s downtime=9s at=12s",)
+    )
+    summary = summarize_incident(export_run(options, 130).open_logs(range(1, 7)).diagnosis)
+    assert summary.startswith("At about 22:13:3") and "pve4 lost quorum 4 times before that fencing." in summary
+
+
+def test_the_silence_of_a_minority_does_not_hide_the_deliveries_of_the_majority(tmp_path: Path) -> None:
+    timeline = simulate(160, "partition nodes=2,5 at=17s", "heal at=150s", nodes=5, seed=7975).world.timeline
+    events = open_capture(timeline, tmp_path).timeline
+    visits = (event for event in events if isinstance(event.body, TokenReceived))
+    assert {event.node for event in visits if 100 * SECOND < event.time_ns < 110 * SECOND} == {1, 3, 4}
+
+
+def test_links_that_were_down_during_a_reboot_are_not_drawn_as_cut() -> None:
+    lines = (
+        "00:05 pve5 pmxcfs[1438]: [confdb] crit: cmap_dispatch failed: 2",
+        "00:06 pve2 corosync[7]: [KNET  ] host: host: 5 has no active links",
+        "01:47 pve5 kernel: Linux version 6.8.12-4-pve (build@proxmox)",
+        "01:48 pve5 pmxcfs[1569]: [quorum] crit: can't initialize service",
+    )
+    session = Session(read_logged_history(*lines).timeline)
+    session.cursor.move_to(len(session.timeline) - 1)
+    assert "✕" not in read_cluster(session)

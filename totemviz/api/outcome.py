@@ -99,7 +99,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
             that was more than a second. corosync updates the status only when a membership change is complete.
         stale_quorate: The nodes in `stale_quorum_s` whose status is still stale at the end.
         blocked_writes_s: The longest time for which a membership change blocked the writes of a node that had quorum
-            before, if that exceeds `longest_token_wait_s` by more than a second.
+            before, if that exceeds `longest_token_wait_s` by more than a second. It omits the nodes whose own pmxcfs
+            was blocked.
         partitions: The members of each membership at the end. There are several if the cluster is split.
         forming: The nodes that are still forming a membership or counting its votes at the end. Until they finish,
             their partition and their quorum are provisional.
@@ -232,6 +233,7 @@ def build_outcome(session: Simulation) -> Outcome:
     }
     delays = measure_membership_delays(session.cursor.state, session.timeline, quorum_changes, start_ns, now_ns)
     stale_s = _select_longer_s(delays, attrgetter("stale_quorum_ns"), SECOND)
+    waiting = {name: each for name, each in delays.items() if name not in list_affected("pmxcfs_blocked")}
     token_wait_ns = history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns)
     return Outcome(
         duration_s=now_ns / SECOND,
@@ -246,7 +248,7 @@ def build_outcome(session: Simulation) -> Outcome:
         without_quorum_s={name: outage_ns / SECOND for name, outage_ns in outages_ns.items() if outage_ns},
         stale_quorum_s=stale_s,
         stale_quorate=select(lambda node: node.info.name in stale_s and delays[node.info.name].is_quorum_stale),
-        blocked_writes_s=_select_longer_s(delays, attrgetter("longest_change_ns"), token_wait_ns + SECOND),
+        blocked_writes_s=_select_longer_s(waiting, attrgetter("longest_change_ns"), token_wait_ns + SECOND),
         partitions=tuple(
             tuple(name for name in current if nodes[name].members == members)
             for members in dict.fromkeys(nodes[name].members for name in current if nodes[name].members)

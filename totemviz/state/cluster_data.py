@@ -7,15 +7,13 @@ from totemviz.state.file_sync import RECENT_SYNC_NS, FileSync
 from totemviz.state.files import FileTracker
 from totemviz.state.guest import GuestSnapshot
 from totemviz.state.multicasts import MulticastTracker
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
 from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.state.writes import WriteProgress, WriteStageRecord, WriteTracker
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.trace import events as ev
 
-REMOVED, LEFT_CLEANLY = "removed", "left cleanly"
-"""The `state_text` values of a recorded node that left the membership. A removed node might be down or isolated."""
 START_FAILED_FINDING = "guest_start_failed"
 """The `finding` of the `ProblemReported` event for a logged failure to start a guest."""
 QDEVICE_LOST_FINDING = "qdevice_unreachable"

@@ -8,10 +8,9 @@ from typing import TypeAlias
 from msgspec.structs import replace
 
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.facts import UNKNOWN_FACT, Component, Fact, FactKey, Status, read_corosync, read_power_off
 from totemviz.state.link_impairments import measure_links
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import REMOVED, NodeSnapshot
 from totemviz.state.outdated_facts import SAME_MOMENT_NS
 from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_rings
 from totemviz.state.stall_detection import find_process_stall
@@ -267,9 +266,7 @@ class _Network:
         if not (self._state.is_simulated or self._state.is_from_logs):
             # A capture doesn't show why a silent node doesn't answer pings, and its links take time to recover.
             is_paused |= bool(node.get_silence(self._now_ns - RECONNECT_NS))
-        is_stopped = node.state == "DOWN" or node.state_text == LEFT_CLEANLY or node.is_stop_logged
-        is_stopped |= not node.state and node.booted_ns > node.corosync_started_ns
-        return not is_stopped and not is_paused and not node.is_starting(self._now_ns)
+        return not (node.might_be_stopped or is_paused or node.is_starting(self._now_ns))
 
     def read(self, node: NodeSnapshot) -> Fact:
         state, nodeid = self._state, node.info.nodeid

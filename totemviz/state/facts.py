@@ -12,9 +12,8 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.guest import STOPPED_STATES, GuestSnapshot
-from totemviz.state.node import UNJOINED_MODES, NodeSnapshot, ProcessWait
+from totemviz.state.node import LEFT_CLEANLY, UNJOINED_MODES, NodeSnapshot, ProcessWait
 from totemviz.state.votes import can_keep_reforming
 from totemviz.state.watchdog import PASSING_CAUSES, WatchdogState, explain_late_update, read_watchdog
 from totemviz.trace import events as ev

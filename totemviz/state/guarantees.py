@@ -87,7 +87,9 @@ def _check_files(state: ClusterData) -> Verdict:
     outliers = _find_outliers(state, sorted(replicas))
     if not outliers:  # A node that is behind can have the same contents, but in older versions.
         behind = _find_outliers(state, sorted(replicas), is_exact=True)
-        behind += tuple(nodeid for nodeid, node in state.nodes.items() if node.pmxcfs_exit and not node.is_powered_off)
+        stopped = (node for node in state.nodes.values() if node.pmxcfs_exit and not node.is_powered_off)
+        versions = {state.nodes[nodeid].version for nodeid in replicas}
+        behind += tuple(node.info.nodeid for node in stopped if versions != {node.version})
         return Verdict(Status.PENDING, behind) if behind else _HOLDING
     if diverged := [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]:
         return Verdict(Status.BROKEN, tuple(diverged))
@@ -130,9 +132,18 @@ def _check_writes(state: ClusterData) -> Verdict:
     at_risk = {
         write.node
         for write in files.stored.values()
-        if write.is_acknowledged and not write.holders & synced and not (quorate or state.nodes.keys()) <= write.holders
+        if write.is_acknowledged and not write.holders & synced
+        if not (quorate <= write.holders if quorate else _outlasts_any_merge(state, write))
     }
     return Verdict(Status.PENDING, tuple(sorted(at_risk))) if at_risk else _HOLDING
+
+
+def _outlasts_any_merge(state: ClusterData, write: StoredWrite) -> bool:
+    """Return whether the nodes without a write can neither have quorum nor lead a synchronization with its holders."""
+    holders = [node for nodeid, node in state.nodes.items() if nodeid in write.holders]
+    others = [node for nodeid, node in state.nodes.items() if nodeid not in write.holders]
+    is_majority = sum(node.info.votes for node in holders) > sum(node.info.votes for node in others)
+    return is_majority and all(other.version < holder.version for other in others for holder in holders)
 
 
 def _check_guests(state: ClusterData) -> Verdict:

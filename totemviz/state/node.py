@@ -21,6 +21,9 @@ from totemviz.units import MS, SECOND
 STARTUP_NS, MAX_STARTUP_NS = 5 * SECOND, 10 * SECOND
 """The limits of the time after the start of corosync in which it is normal to be alone and to have no quorum."""
 
+REMOVED, LEFT_CLEANLY = "removed", "left cleanly"
+"""The `state_text` values of a recorded node that left the membership. A removed node might be down or isolated."""
+
 JOINED_MODES, UNJOINED_MODES = ("START_SYNC", "UPDATE", "SYNCED"), ("START", "LEAVE", "DISCONNECTED")
 """The values of `dcdb_mode` while pmxcfs is in its CPG group, and while it is waiting to join the group."""
 
@@ -313,6 +316,12 @@ class NodeSnapshot(msgspec.Struct):
         if self.state in ("COMMIT", "RECOVERY"):
             return tuple(nodeid for nodeid in self.proc if nodeid not in self.failed)
         return self.members if self.state == "OPERATIONAL" else ()
+
+    @property
+    def might_be_stopped(self) -> bool:
+        """Whether corosync isn't running, or a recording shows a stop or a boot, but no later start of corosync."""
+        is_stopped = self.state == "DOWN" or self.state_text == LEFT_CLEANLY or self.is_stop_logged
+        return is_stopped or (not self.state and self.booted_ns > self.corosync_started_ns)
 
     @property
     def is_fenced(self) -> bool:

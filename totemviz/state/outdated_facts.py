@@ -12,9 +12,9 @@ from itertools import pairwise, permutations
 from msgspec.structs import replace
 
 from totemviz.corosync.effects import QuorumChanged, SyncCompleted
-from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED, ClusterData
+from totemviz.state.cluster_data import ClusterData
 from totemviz.state.guest import MIGRATING_STATES
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import SECOND

@@ -6,8 +6,8 @@ import msgspec
 
 from totemviz.corosync.effects import QuorumChanged, SyncCompleted
 from totemviz.state import kept_copies, outdated_facts
-from totemviz.state.cluster_data import LEFT_CLEANLY, ClusterData
-from totemviz.state.node import AruReadings, NodeSnapshot
+from totemviz.state.cluster_data import ClusterData
+from totemviz.state.node import LEFT_CLEANLY, AruReadings, NodeSnapshot
 from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.totem import effects as totem
 from totemviz.totem import wire

@@ -7,8 +7,7 @@ from enum import StrEnum
 import msgspec
 
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
 from totemviz.state.stall_detection import STALL_NS, find_process_stall, is_token_on_slow_link, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
 from totemviz.state.votes import has_degraded_link, is_cut_off

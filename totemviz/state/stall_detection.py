@@ -81,6 +81,14 @@ def is_token_on_slow_link(state: ClusterData, position: TokenPosition | None, no
     )
 
 
+def is_token_link_down(state: ClusterData, position: TokenPosition | None) -> bool:
+    """Return whether a token is in flight to a node on which knet has marked all links to the sender as down."""
+    if position is None or position.status != "flying":
+        return False
+    reports = (event.body for key, event in state.host_links.items() if key[:2] == (position.target, position.node))
+    return {getattr(report, "change", "") for report in reports} == {"down"}
+
+
 def is_lap_slow_but_in_time(state: ClusterData, node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether slow links are all that delays a simulated node's token, and a lap fits in its token timeout."""
     members = [state.nodes[nodeid] for nodeid in node.members] if state.is_simulated else []

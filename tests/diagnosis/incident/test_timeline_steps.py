@@ -12,7 +12,7 @@ from totemviz.analysis.history import History
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.replay.logs.to_timeline import merge_capture_with_logs
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import REMOVED
+from totemviz.state.node import REMOVED
 from totemviz.totem.effects import MembershipInstalled, RingId
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline

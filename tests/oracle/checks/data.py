@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from tests.oracle.actual import Actual
 from tests.oracle.sample import Sample, sometimes
 from totemviz.corosync.effects import SyncCompleted
+from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.state.deliveries import Message
 from totemviz.state.guarantees import Guarantee, Status
@@ -50,12 +51,16 @@ def have_same_files(sample: Sample, read: Callable[[TreeEntry], object] = lambda
     return len({frozenset((path, read(entry)) for path, entry in each.memdb.walk()) for each in running}) < 2
 
 
-def has_pmxcfs_exited(sample: Sample) -> bool:
-    """Return whether a node with power has no pmxcfs, although it has started one since its boot."""
+def is_stopped_pmxcfs_behind(sample: Sample) -> bool:
+    """Return whether pmxcfs has exited on a node with power, and the running ones don't all have its last version."""
     events = sample.list_events(ev.NodeBooted, ev.ProcessStarted)
     latest = {event.node: event.body for event in events if getattr(event.body, "process", "pmxcfs") == "pmxcfs"}
     started = (sample.actual[nodeid] for nodeid, body in latest.items() if isinstance(body, ev.ProcessStarted))
-    return any(node.is_powered and node.host.pmxcfs is None for node in started)
+    stopped = {node.nodeid for node in started if node.is_powered and node.host.pmxcfs is None}
+    changes = sample.list_events(TreeLoaded, ChangeApplied, ChangeCommitted) if stopped else ()
+    last_versions = {event.node: event.body.version for event in changes}
+    versions = {node.host.pmxcfs.memdb.version for node in sample.actual.values() if node.host.pmxcfs is not None}
+    return any(versions != {last_versions.get(nodeid)} for nodeid in stopped)
 
 
 def has_skipped_recovery(sample: Sample) -> bool:
@@ -112,7 +117,7 @@ def find_guests_started_twice(sample: Sample) -> set[str]:
 def check_guarantees_are_true(sample: Sample) -> Iterator[str]:
     statuses = {guarantee: verdict.status for guarantee, verdict in sample.scene.guarantees.items()}
     is_blocked = any(node.is_blocked("pmxcfs") for node in sample.actual.values())
-    is_holding = have_same_files(sample) and not has_pmxcfs_exited(sample)
+    is_holding = have_same_files(sample) and not is_stopped_pmxcfs_behind(sample)
     if not is_blocked and (statuses[Guarantee.SAME_FILES] is Status.HOLDING) != is_holding:
         yield f"“same files” is {statuses[Guarantee.SAME_FILES]}"
     quorate = {node.ring.ring_id for node in sample.actual.values() if node.ring and True in node.quorum_verdicts}

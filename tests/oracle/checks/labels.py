@@ -99,7 +99,8 @@ def is_isolated(shown: Shown) -> bool:
 
 
 def is_in_maintenance(shown: Shown) -> bool:
-    return shown.node.host.ha._daemons["pve-ha-lrm"].manager.state == "maintenance"
+    is_listed = any(peer.read_ha_state(shown.node) == "maintenance" for peer in shown.sample.actual.values())
+    return is_listed or shown.node.host.ha._daemons["pve-ha-lrm"].manager.state == "maintenance"
 
 
 def lists_guests(shown: Shown) -> bool:

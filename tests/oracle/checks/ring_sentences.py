@@ -517,7 +517,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "The shutdown of @ still hasn't finished after #": has_been_shutting_down,
     # The token
     "@ resends it at least every #": resends_token,
-    "(?:The token is late, .* slow link. )?If the token timeout expires in #, a new .* will form": (
+    "(?:The token is late, .* slow link(?: as down)?. )?If the token timeout expires in #, a new .* will form": (
         lambda sample, left: expires_in(
             sample.actual[find_statement(sample, ring.TokenTimeoutPending).node], TotemTimer.TOKEN_LOSS, left
         )

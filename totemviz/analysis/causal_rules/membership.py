@@ -349,8 +349,12 @@ class MembershipRules(NetworkRules):
                 yield min(report for report in reports if report >= 0)
 
     def _why_device_voted(self, event: Event, body: ev.QdeviceVoted) -> Cause | None:
-        """Attribute a lost connection to the cut that made it time out, even if the link has been restored since."""
+        """Attribute a lost connection to the first fault that made it time out, even if a link was restored since."""
         change = self.timeline[event.cause] if event.cause >= 0 and body.vote == "silent" else event
+        switched = self._find_previous(ev.Intervened, "qdevice_power", event) if body.vote == "silent" else -1
+        if switched >= 0 and self.timeline[switched].body.arguments.get("power", "off") == "off":
+            cut = self._find_outage((event.node, ev.WORLD), event)
+            return Cause(cut if 0 <= cut < switched else switched, "a heartbeat is lost")
         if not isinstance(link := change.body, ev.LinkChanged):
             return None
         fault = self._find_link_fault([(link.source, link.target)], event if loses_everything(link) else change)

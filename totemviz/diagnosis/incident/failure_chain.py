@@ -16,6 +16,7 @@ from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.membership_changes import RingChange
+from totemviz.replay.logs.node_history import TimeRelativeToEntry
 from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.units import SECOND
 
@@ -261,3 +262,12 @@ def find_captured_restarts(diagnosis: Diagnosis, incident: IncidentChain) -> lis
         if is_same_incident(finding, incident.first)
         and any(loss.nodes == finding.nodes and loss.time_ns < finding.time_ns for loss in losses)
     ]
+
+
+def count_quorum_losses_before_fencing(diagnosis: Diagnosis, fencing: Finding) -> int:
+    """Return how often a node lost quorum between the last update of its watchdog and its reset, or 0 if unknown."""
+    update = fencing.values.get("last_update")
+    if not isinstance(update, TimeRelativeToEntry):
+        return 0
+    losses = (each for each in diagnosis.events if (each.kind, each.nodes) == ("quorum_lost", fencing.nodes))
+    return sum(update.time_ns <= loss.time_ns <= fencing.began_ns for loss in losses)

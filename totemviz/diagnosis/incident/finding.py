@@ -115,7 +115,7 @@ class Finding(msgspec.Struct, eq=False, dict=True):
     @property
     def is_time_estimated(self) -> bool:
         """Whether no line states `began_ns`."""
-        return abs(self.earlier_ms) >= 1 and "is_time_logged" not in self.values
+        return (abs(self.earlier_ms) >= 1 and "is_time_logged" not in self.values) or "is_time_inferred" in self.values
 
     @property
     def might_be_earlier(self) -> bool:

@@ -12,7 +12,13 @@ from itertools import islice
 from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
-from totemviz.diagnosis.incident.time_windows import HA_ROUND_S, REACTION_S, WATCHDOG_S, get_window_s
+from totemviz.diagnosis.incident.time_windows import (
+    HA_ROUND_S,
+    REACTION_S,
+    WATCHDOG_S,
+    get_membership_change_s,
+    get_window_s,
+)
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.time_index import TimeIndexedList
@@ -169,13 +175,16 @@ class FindingGraph:
         return hosts == {effect.writer} or not any(node.isdecimal() for node in affected)
 
     def _iter_nearest_signs(self, signs: TimeIndexedList[_Sign], effect: Finding) -> Iterator[_Sign]:
-        """Yield the last sign of a possible cause before an effect and the first after it, if they are near enough."""
+        """Yield the signs of a possible cause that are nearest to an effect, if they are near enough."""
         cause = signs[0].finding
         if effect.is_current or cause.is_current or NO_TIME in (effect.time_ns, cause.time_ns):
             yield signs[-1]
             return
         names = (cause.type.get_duration(), effect.type.follows_within)
         reach_s = max(get_window_s(name, self._history) for name in names if name is not None)
+        if isinstance(update := effect.values.get("last_update"), TimeRelativeToEntry):
+            # Of repeated outages, the first one has stopped the updates of the watchdog.
+            yield from signs.find_within(update.time_ns, 0, HA_ROUND_S + get_membership_change_s(self._history))[:1]
         earlier = signs.find_last_before(effect.time_ns + 1)
         if earlier is not None and earlier.time_ns >= min(effect.time_ns, effect.began_ns) - reach_s * SECOND:
             yield earlier

@@ -17,6 +17,7 @@ from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutd
 from totemviz.diagnosis.incident.failure_chain import (
     IncidentChain,
     build_incident_chain,
+    count_quorum_losses_before_fencing,
     find_captured_restarts,
     find_omitted_losses,
     find_recoveries,
@@ -261,6 +262,9 @@ def _describe_incident(
     if is_series:
         sentences.append(_describe_in_sequence(diagnosis, recurrences[-1:]))
         sentences.append(f"That was the last of at least {len(recurrences) + 1} such failures.")
+    if (losses := count_quorum_losses_before_fencing(diagnosis, chain.worst)) > 1:
+        node = format_nodes(history, chain.worst.nodes)
+        sentences.append(finish_sentence(history, f"{node} lost quorum {losses} times before that fencing"))
     if might_have_caused(diagnosis.unexplained_lines, chain.first):
         sentences.append("This might be only a symptom, because totemviz can't account for the lines below.")
     elif not chain.is_explained:

@@ -113,7 +113,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         "pmxcfs_blocked": _add_blocked_pmxcfs,
         "node_unreachable": add_unreachable_node,
         "token_lost": partial(_add_stated, body_type=StateEntered),
-        "qdevice_unreachable": EpisodeBuilder.add_card,
+        "qdevice_unreachable": _add_qdevice_outage,
         "quorum_lost": _add_quorum_loss,
         "guest_failed": add_guest_failure,
         "write_lost": _add_lost_write,
@@ -445,6 +445,16 @@ def _is_silence_ruled_out(episodes: EpisodeBuilder, finding: Finding) -> bool:
 
 
 # Quorum
+
+
+def _add_qdevice_outage(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Add the loss of the QDevice, and each failed attempt to reconnect, which shows that the outage continues."""
+    episodes.add_card(finding)
+    for card in episodes.by_finding[finding][:1]:
+        for line in (line for line in finding.evidence if line.template in catalog.NO_QNETD):
+            time_ns, position = episodes.events.locate(line)
+            if time_ns > card.time_ns:
+                episodes.events.add_at(time_ns, position - 0.25, card.node, ev.QdeviceVoted("silent", 0)).cause = card
 
 
 def _add_quorum_loss(episodes: EpisodeBuilder, finding: Finding) -> None:

@@ -9,8 +9,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.quorum import report_lost_writes, suggest_nodes_to_start
 from totemviz.narration.statements.ring import find_peers_with_node_as_member, is_corosync_blocked, is_corosync_running
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
 from totemviz.state.rings import is_leave_pending, was_removed
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (

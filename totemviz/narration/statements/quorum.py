@@ -31,6 +31,9 @@ from totemviz.state.votes import (
 from totemviz.totem.effects import RingId
 from totemviz.units import SECOND
 
+QDEVICE_RETRY_NS = 10 * SECOND
+"""corosync-qdevice logs each failed attempt to reconnect, and by default, an attempt takes less time than this."""
+
 SHOW_LOST_WRITE_NS = 60 * SECOND
 """How long a lost write is reported."""
 
@@ -308,9 +311,13 @@ class QdeviceOffline(Statement, frozen=True):
 
 
 class QdeviceLossLogged(Statement, frozen=True):
-    """A statement that the logs of the nodes with the IDs `nodes` have reported the loss of the QDevice."""
+    """A statement that the logs of the nodes with the IDs `nodes` have reported the loss of the QDevice.
+
+    `is_recent` is true if each node did so within `QDEVICE_RETRY_NS`.
+    """
 
     nodes: tuple[int, ...]
+    is_recent: bool
 
 
 class QdeviceVoteMissing(Statement, frozen=True):
@@ -369,9 +376,9 @@ def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Sta
     """Yield a warning if the QDevice is offline or lost. Mention if the quorate nodes have no spare vote left."""
     if not state.is_simulated and (vote := read_qdevice(state, now_ns)).status is Status.VOTE_MISSING:
         yield QdeviceVoteMissing(vote.nodes)
-    lost = (node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent")
-    if logged := tuple(node.info.nodeid for node in lost if now_ns > node.qdevice_voted_ns):
-        yield QdeviceLossLogged(logged)
+    if lost := [node for node in state.nodes.values() if state.is_from_logs and node.qdevice_vote == "silent"]:
+        is_recent = all(now_ns - node.qdevice_voted_ns <= QDEVICE_RETRY_NS for node in lost)
+        yield QdeviceLossLogged(tuple(node.info.nodeid for node in lost), is_recent)
     quorate = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and state.qdevice is not None]
     disconnected = [(nodeid, node) for nodeid, node in quorate if not is_connected_to_qdevice(state, nodeid)]
     if disconnected and all(

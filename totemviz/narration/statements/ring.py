@@ -18,6 +18,7 @@ from totemviz.state.stall_detection import (
     STALL_NS,
     find_process_stall,
     is_lap_slow_but_in_time,
+    is_token_link_down,
     is_token_on_slow_link,
     measure_silence_ns,
     measure_token_wait_ns,
@@ -255,11 +256,13 @@ class TokenTimeoutPending(Statement, frozen=True):
             nodes, which can expire earlier.
         left_ns: The time until that timeout expires.
         is_on_slow_link: Whether the token is in flight on a link with a long delay.
+        is_link_down: Whether the receiver has marked that link as down, so it will discard the token.
     """
 
     node: int
     left_ns: int
     is_on_slow_link: bool = False
+    is_link_down: bool = False
 
 
 def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -272,7 +275,8 @@ def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement
         return
     if not state.is_simulated or any(ring.stalled_ns for ring in group_rings(state, now_ns)):
         is_on_slow_link = is_token_on_slow_link(state, state.token, now_ns)
-        yield TokenTimeoutPending(first.info.nodeid, first.token_deadline_ns - now_ns, is_on_slow_link)
+        left_ns = first.token_deadline_ns - now_ns
+        yield TokenTimeoutPending(first.info.nodeid, left_ns, is_on_slow_link, is_token_link_down(state, state.token))
 
 
 class TokenOverdue(Statement, frozen=True):

@@ -552,6 +552,8 @@ class EventBuilder:
             return True
         if delay.body.is_attributed and node in delay.body.nodes:
             return not delay.body.is_ongoing_at(time_ns - self.pending.epoch_ns)
+        if delay.body.is_attributed and self._observers[node].is_in_ring_without(message.ring_id, delay.body.nodes):
+            return True
         return time_ns >= delay.until_ns - 2 * TIMING_TOLERANCE_NS or delay.body.silence_kind == "kept"
 
     def _find_matching_sends(self, time_ns: int, key: _MessageKey) -> Iterator[_MessageInTransit]:

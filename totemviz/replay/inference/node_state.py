@@ -355,6 +355,11 @@ class NodeObserver:
         """Return whether the node is known to be an operational member of `ring`."""
         return self._state == OPERATIONAL and self._ring == ring
 
+    def is_in_ring_without(self, ring_id: RingId, nodes: tuple[int, ...]) -> bool:
+        """Return whether the node is operational in a ring, and none of `nodes` is a member of that ring."""
+        members = self._facts.get_members(ring_id) if (self._state, self._ring) == (OPERATIONAL, ring_id) else None
+        return members is not None and set(members).isdisjoint(nodes)
+
     def might_accept(self, message: wire.Token | wire.Mcast | wire.CommitToken, time_ns: int) -> bool:
         """Return whether the node's later packets suggest that it got a message that was on the wire at a Unix time.
 

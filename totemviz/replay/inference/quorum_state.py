@@ -224,7 +224,8 @@ class QuorumObserver:
             self._pending.add(cause, node, body, inferred=True)
             return
         time_ns = cause.time_ns
-        if self._qdevice_votes and not is_quorate and isinstance(cause.body, MembershipInstalled):
+        is_delayed = not (is_quorate and node in self._have_qdevice_vote)
+        if self._qdevice_votes and is_delayed and isinstance(cause.body, MembershipInstalled):
             time_ns = self._estimate_count_ns(node, membership.ring_id, time_ns)
         self._pending.add(time_ns, node, body, cause, inferred=True)
 

@@ -71,6 +71,13 @@ def _iter_stopped_votes(host: HostLog) -> Iterator[LogEntry]:
         had_vote = bool(flags & NodeFlag.QDEVICE_CAST_VOTE)
 
 
+def has_qdevice(host: HostLog) -> bool:
+    """Return whether a node's log or capture shows that the node uses a QDevice."""
+    flags = (round(parse_number(entry.values[3])) for entry in host.iter_entries(*catalog.NODE_VOTES))
+    is_mentioned = bool(host.select(*catalog.WAITING_FOR_QDEVICE, *QDEVICE_LOST_MESSAGES))
+    return is_mentioned or any(each & NodeFlag.QDEVICE_ALIVE for each in flags)
+
+
 def is_qdevice_connected(history: LogHistory) -> bool:
     """Return whether the QDevice is connected. If so, a node without its vote is on the losing side."""
     return any(device.state == "Connected" for device in history.get_outputs(QdeviceToolStatus))

@@ -16,6 +16,7 @@ from totemviz.diagnosis.incident.rules.membership.departures import find_clean_l
 from totemviz.diagnosis.incident.rules.qdevice import (
     find_qdevice_loss,
     find_rejection_by_qdevice,
+    has_qdevice,
     is_qdevice_connected,
     is_qdevice_outage_logged_throughout,
 )
@@ -30,6 +31,7 @@ from totemviz.diagnosis.incident.time_windows import (
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import (
+    CAPTURE_CHANNEL,
     ClusterMembersFile,
     HaManagerStatus,
     LinkStatus,
@@ -75,6 +77,8 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
             or _is_cluster_shutdown(history, host, entry)
         ):
             values = _count_remaining_nodes(history, host, entry) | _explain_qdevice_vote(history, host, entry)
+            if entry.channel == CAPTURE_CHANNEL and has_qdevice(host):  # Packets don't show when the votes are counted.
+                values["is_time_inferred"] = True
             is_brief = regained and entry.stamp and regained.stamp and regained.time_ns - entry.time_ns < SECOND
             yield make_finding([host.name], [entry], "", values, until=regained, is_brief=is_brief or None)
 

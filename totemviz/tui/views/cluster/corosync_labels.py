@@ -16,7 +16,13 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, is_unheard_in_gather
-from totemviz.state.stall_detection import STALL_NS, find_process_stall, measure_silence_ns, measure_token_wait_ns
+from totemviz.state.stall_detection import (
+    STALL_NS,
+    find_process_stall,
+    is_token_link_down,
+    measure_silence_ns,
+    measure_token_wait_ns,
+)
 from totemviz.state.token import TokenVisit
 from totemviz.trace.events import UNKNOWN
 from totemviz.tui.drawing.palette import Tone
@@ -297,7 +303,8 @@ def label_ring(
         yield create_label("ring_forming", Tone.MEMBERSHIP, "forming a new membership", "forming")
         return
     if ring.stalled_ns and ring.is_on_slow_link:
-        yield create_label("ring_slow", Tone.TOKEN, "token late, but on its way", "token late", "late")
+        long = "token late, link down" if is_token_link_down(state, ring.position) else "token late, but on its way"
+        yield create_label("ring_slow", Tone.TOKEN, long, "token late", "late")
     elif ring.stalled_ns:
         duration = format_countdown(ring.stalled_ns)
         yield create_label("ring_stalled", Tone.PROBLEM, f"token stopped for {duration}", "token stopped", "stopped")

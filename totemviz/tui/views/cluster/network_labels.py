@@ -12,10 +12,9 @@ from totemviz.narration.formatting import format_count, format_duration, format_
 from totemviz.narration.message_text import label_message
 from totemviz.sim.net.links import NetworkSpec
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import MulticastProgress
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import REMOVED, NodeSnapshot
 from totemviz.state.rings import RingGroup
 from totemviz.state.votes import (
     count_qdevice_votes,
@@ -193,7 +192,7 @@ class NetworkLabels:
             return bool(node.failed_nics), is_absent, sum(end in pair for pair in pairs)
 
         # knet has no link to a corosync that isn't running, however good the network is.
-        running = {end for end, node in nodes.items() if node.state != "DOWN" and node.state_text != LEFT_CLEANLY}
+        running = {end for end, node in nodes.items() if not node.might_be_stopped}
         ends = [pair for pair in sorted(self._cuts) if nodeid in pair and running >= set(pair)]
         # A link between two removed nodes would make only one of them look isolated.
         ends = [pair for pair in ends if any(nodes[end].state_text != REMOVED for end in pair)] or ends

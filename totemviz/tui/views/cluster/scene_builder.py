@@ -8,11 +8,10 @@ from itertools import islice
 from totemviz.analysis.history.state_lanes import SpecialLaneState
 from totemviz.narration.formatting import format_count, format_node, format_nodes
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.facts import Component, FactKey, Status, read_power_off
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
-from totemviz.state.node import NodeSnapshot
+from totemviz.state.node import LEFT_CLEANLY, NodeSnapshot
 from totemviz.state.order_table import list_order_blocks
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
 from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
@@ -240,10 +239,13 @@ class _SceneBuilder:
         masters = (peer for peer in peers if peer.crm_state == "master")
         master = max(masters, key=lambda peer: peer.crm_since_ns, default=None)
         is_master = Layer.GUESTS in self._layers and node is master
-        if node.lrm_state == "maintenance" and is_master:
+        # After a reboot, the LRM is idle, but the HA master still lists the node as in maintenance.
+        is_listed = self._state.is_simulated and node.is_in_ha_maintenance and node.lrm_state == "wait_for_agent_lock"
+        is_in_maintenance = is_listed or node.lrm_state == "maintenance"
+        if is_in_maintenance and is_master:
             wordings = "HA master, in maintenance", "master, maintenance", "master, maint.", "maint."
             return create_label("master_in_maintenance", Tone.TEXT, *wordings)
-        if node.lrm_state == "maintenance":
+        if is_in_maintenance:
             return create_label("maintenance", Tone.TEXT, "in maintenance mode", "maintenance", "maint.")
         if is_master:
             return create_label("ha_master", Tone.DIM, "HA master", "master")

@@ -23,6 +23,7 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     is_in_minority,
     is_split_unlike_links,
 )
+from totemviz.diagnosis.incident.rules.qdevice import has_qdevice
 from totemviz.diagnosis.incident.rules.ring_instability import (
     PAUSE_MESSAGES,
 )
@@ -106,7 +107,7 @@ def _make_partition_finding(
         is_tie = 2 * len(gone) >= len(history.ids) and all(  # A QDevice or a quorum option lets one half continue.
             side.select(*catalog.NOT_QUORATE).has_any_within(ring.time_ns, window_s, window_s) for side in sides
         )
-        is_tie &= not host.select(*catalog.WAITING_FOR_QDEVICE)
+        is_tie &= not has_qdevice(host)
         case = "halves_running" if alive else "halves"
         values = {"is_tie": is_tie or None, "might_be_down": might_be_down}
         return make_finding([], ring.entries, case, values, earlier_ms=since_ms, others=gone)
