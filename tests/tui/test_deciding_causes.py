@@ -210,3 +210,61 @@ def test_links_that_were_down_during_a_reboot_are_not_drawn_as_cut() -> None:
     session = Session(read_logged_history(*lines).timeline)
     session.cursor.move_to(len(session.timeline) - 1)
     assert "✕" not in read_cluster(session)
+
+
+def test_the_outage_that_keeps_a_node_from_the_qdevice_is_a_cause_of_its_fencing() -> None:
+    faults = "partition nodes=2 at=9s", "shutdown node=1 reboot=true at=22s", "heal nodes=2 at=39.5s"
+    session = simulate(81, *faults, "fail_switch node=2 duration=45s at=40s", nodes=2, qdevice=True, seed=57)
+    assert "switch port for B fails" in list_known_causes(session, "fenced")
+
+
+def test_a_write_that_outlasts_a_stalled_disk_and_a_power_loss() -> None:
+    faults = "stall_disk node=3 at=5s duration=100s", "write node=1 path=x at=8s", "write node=3 path=y at=12s"
+    outages = "power_loss node=1 at=15s", "power_loss node=2 at=15s", "restart node=1 at=25s"
+    session = simulate(110, *faults, *outages, ha=False, seed=8063)
+    assert "lost on this node" not in read_cluster(session)
+    arrows = list_arrows(index_world(session.world))
+    assert not any("cluster splits" in arrow for arrow in arrows)
+    assert any(arrow.startswith("C pmxcfs blocked > write on C takes") for arrow in arrows)
+
+
+def test_a_failure_of_pmxcfs_is_dated_by_the_member_list() -> None:
+    run = export_run(ClusterOptions(fault=("kill node=2 process=pmxcfs at=12s",), seed=8077), 165)
+    assert "about 2 min 14 s after pve2 had stopped responding" in summarize_incident(run.open_logs((1, 3)).diagnosis)
+
+
+def test_each_partition_in_logs_says_whether_it_has_quorum() -> None:
+    run = export_run(ClusterOptions(nodes=5, fault=("partition nodes=2,5 at=10s",), seed=8075), 30)
+    session = Session(run.open_logs(range(1, 6)).timeline)
+    session.cursor.move_to(len(session.timeline) - 1)
+    captions = next(line for line in read_cluster(session).splitlines() if "logical ring" in line)
+    assert "quorate" in captions and "no quorum" in captions
+
+
+def test_a_ring_has_no_verdict_while_its_members_disagree_about_quorum() -> None:
+    faults = "qdevice_power at=8s", "partition nodes=1,2 keep_qnetd=true at=25s", "qdevice_power power=on at=50s"
+    session = simulate(51, *faults, nodes=4, qdevice=True, seed=8027)
+    assert [node.quorate for node in session.cursor.state.nodes.values()] == [False, True, False, False]
+    assert read_cluster(session).count("no quorum: 2 of 5") == 1
+
+
+def test_a_reason_that_applies_to_only_one_guest_names_that_guest() -> None:
+    faults = "power_loss node=2 at=10s", "crash_guest node=3 can_start=nowhere at=20s"
+    assert "To start VM 120, the HA master waits until" in read_headline(simulate(120, *faults, seed=8034))
+
+
+def test_a_paused_member_that_blocks_a_synchronization_is_a_cause_of_fencing() -> None:
+    faults = "fail_switch duration=35s at=10s", "pause node=3 process=pmxcfs duration=50s at=30s"
+    assert "C pmxcfs paused" in list_known_causes(simulate(85, *faults, nodes=4, seed=8035), "fenced")
+
+
+def test_a_migration_that_its_source_cannot_finish_is_reported_as_failed() -> None:
+    faults = "migrate_guest node=1 vmid=110 target=3 duration=20s at=6s", "partition nodes=1 at=12s"
+    session = simulate(35, *faults, ha=False, seed=8060)
+    assert "A isolated" in list_known_causes(session, "migration_aborted")
+
+
+def test_a_command_that_fails_after_a_wait_is_reported() -> None:
+    create = "create_guest storage=ceph node="
+    commands = f"{create}1 vmid=500 duration=20s at=6s", f"{create}2 vmid=501 at=8s", "write node=3 at=9s"
+    assert "“qm create” failed on B" in read_headline(simulate(19, *commands, ha=False, seed=8058))

@@ -121,7 +121,7 @@ class ClusterData:
         """Whether a recording has shown a write that didn't reach the other nodes."""
         self.last_intervention: ev.Event | None = None
         self.refused_command: ev.Event | None = None
-        """The `ToolAnswered` event if the latest intervention was a command that failed, or else None."""
+        """The `ToolAnswered` event if a command has failed since the latest intervention, or else None."""
 
     @property
     def last_intervention_ns(self) -> int:

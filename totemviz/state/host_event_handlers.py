@@ -276,8 +276,8 @@ def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Interve
 
 
 def on_tool_answered(state: ClusterData, event: ev.Event, body: ev.ToolAnswered) -> None:
-    """Record that the command of the latest intervention has failed."""
-    if body.answer != "OK" and state.last_intervention is not None and event.cause == state.last_intervention.id:
+    """Record that a command of the user has failed."""
+    if body.answer != "OK" and state.last_intervention is not None:
         state.refused_command = event
 
 

@@ -71,6 +71,8 @@ class MembershipChanges:
             removed = failed
         elif rival_votes > own_votes:
             removed = members - self.departed
+        elif _have_settled_without(state, rivals, event):
+            removed = (members | failed - running) - self.departed
         elif state.is_simulated or _has_other_side(state, body, running):
             removed = (failed | members) - self.departed
         else:  # The recording doesn't show that the other half is still running.
@@ -122,6 +124,16 @@ class MembershipChanges:
         for nodeid in (*body.members, *body.left):
             seen_ns.setdefault(nodeid, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
         return newcomers if is_settled else ()
+
+
+def _have_settled_without(state: ClusterState, nodeids: set[int], event: ev.Event) -> bool:
+    """Return whether simulated nodes have long been in memberships without the event's node, so no split is new."""
+    since_ns = event.time_ns - SETTLED_MEMBERSHIP_NS
+    nodes = [state.nodes[nodeid] for nodeid in nodeids] if state.is_simulated else []
+    return bool(nodes) and all(
+        node.state == "OPERATIONAL" and node.state_since_ns < since_ns and event.node not in node.members
+        for node in nodes
+    )
 
 
 def _find_rivals(

@@ -540,7 +540,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA is waiting for the LRM on <nodes> to start <guests>": lambda claim: (
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
-    "HA tries to start <guests> again only if any retries are left": has_last_start_failed,
+    "HA's last attempt to start <guests> has failed": has_last_start_failed,
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
@@ -619,6 +619,7 @@ def check_ha_sentences_are_true(sample: Sample) -> Iterator[str]:
         text = statement.render(sample.state)
         text = re.sub(r"(?<= s), and (\w+ \d+) for ", r". \1 has been down for ", text)
         text = re.sub(r"( on (\w) [^.]*), which might be too long", r"\1. That might be too long for \2", text)
+        text = re.sub(r"^To start [^.]*?\d[^.]*?, (?=the |HA waits)(.)", lambda match: match[1].upper(), text)
         text = text.replace(", and HA isn't managing", ". HA isn't managing")
         for sentence in text.removesuffix(".").split(". "):
             if not (is_true := is_sentence_true(sentence, statement, sample)):

@@ -181,7 +181,8 @@ class HaRules(MembershipRules, WriteRules):
         lost = min((loss for loss in losses if loss >= 0), default=-1)
         yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
         has_lost_lock = self._find_latest(ev.LrmStateChanged, [event.node], event, body.silent_s * SECOND) >= 0
-        if not oldest and has_lost_lock and (blocked := self._find_blocked_member(event.node, last_chance)) >= 0:
+        blocked = self._find_blocked_member(event.node, last_chance, ROUND_S * SECOND)
+        if not oldest and has_lost_lock and blocked >= 0:
             yield self._resolve_to_fault(blocked)
 
     def _resolve_to_fault(self, start_id: int) -> int:
@@ -221,7 +222,7 @@ class HaRules(MembershipRules, WriteRules):
             return None
         return Cause(gathers[first], "the lock can't be renewed without a membership")
 
-    def _find_blocked_member(self, node: int, event: Event) -> int:
+    def _find_blocked_member(self, node: int, event: Event, min_age_ns: int = HA_DELAY_NS) -> int:
         """Return the ID of a lasting block of pmxcfs in a node's stable membership before `event`, or -1.
 
         After a change of the membership, no node completes a write until every pmxcfs has sent its state.
@@ -231,7 +232,7 @@ class HaRules(MembershipRules, WriteRules):
             return -1
         for member in self.timeline[installed].body.members:
             blocked = self._find_ongoing_block("pmxcfs", member, event)
-            if blocked >= 0 and event.time_ns - self.timeline[blocked].time_ns > HA_DELAY_NS:
+            if blocked >= 0 and event.time_ns - self.timeline[blocked].time_ns > min_age_ns:
                 return blocked
         return -1
 
@@ -637,8 +638,11 @@ class HaRules(MembershipRules, WriteRules):
             return Cause(blocked, "its view of /etc/pve is outdated")
         return Cause(request, "so HA starts it")
 
-    def _why_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Cause:
+    def _why_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Cause | None:
         """Attribute a failed migration to a failure of its target since the request, or to its lack of quorum."""
+        write = self.timeline[event.cause].body
+        if isinstance(write, ev.WriteFinished) and write.write > 0 and write.result != -Errno.EIO:
+            return None  # The source couldn't change the guest's configuration.
         ended = self._find_previous(EXIT_EVENTS, ("corosync", body.target), event)
         lost = self._find_previous(corosync.QuorumChanged, ("lost", body.target), event)
         has_ended = ended > min(lost, *self._also_guest_migration_failed(event, body))

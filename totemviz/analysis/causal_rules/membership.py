@@ -392,7 +392,11 @@ class MembershipRules(NetworkRules):
     def _find_lack_of_majority(self, node: int, before: Event) -> list[int]:
         """Return the IDs of the oldest absences that are enough to keep a node without quorum, in time order."""
         verdict = self._find_previous(corosync.QuorumChanged, node, before)
-        return [] if verdict < 0 or self.timeline[verdict].body.quorate else self._find_absent_majority(node, before)
+        if verdict < 0 or self.timeline[verdict].body.quorate:
+            return []
+        absences = self._find_absent_majority(node, before)
+        qnetd_outage = self._find_outage((node, ev.WORLD), before)  # The QDevice could make up for the absent peers.
+        return sorted({*absences, qnetd_outage} - {-1}) if absences else []
 
     def _find_recent_isolation(self, node: int, before: Event) -> list[int]:
         """Return the IDs of the outages that cut a node off from the majority within a round before an event."""

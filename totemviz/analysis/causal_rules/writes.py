@@ -74,15 +74,21 @@ class WriteRules(NetworkRules, ProcessRules):
             return self._find_read_only_cause(event)
         if -body.result == Errno.EBUSY and (disconnection := self._find_disconnection(event)):
             return disconnection
+        block = self._find_own_block(event, body) or self._find_blocked_peer(event, body)
+        return block or self._find_delay_in_ring(event, body)
+
+    def _find_own_block(self, event: Event, body: ev.WriteFinished) -> Cause | None:
+        """Find the block on a write's node that has covered the most of its wait, if that is more than half."""
         started_ns, resume = event.time_ns - body.took_ns, event
+        longest_ns, cause = body.took_ns // 2, None
         while (resumed := self._find_previous(ev.ProcessResumed, event.node, resume)) >= 0:
             resume = self.timeline[resumed]
             if resume.time_ns < started_ns:
                 break
-            if 2 * min(resume.body.blocked_ns, resume.time_ns - started_ns) > body.took_ns:
+            if (covered_ns := min(resume.body.blocked_ns, resume.time_ns - started_ns)) > longest_ns:
                 blocked = self._find_previous(ev.ProcessBlocked, (event.node, resume.body.processes), resume)
-                return Cause(blocked, "the write has to wait")
-        return self._find_blocked_peer(event, body) or self._find_delay_in_ring(event, body)
+                longest_ns, cause = covered_ns, Cause(blocked, "the write has to wait")
+        return cause
 
     def _why_tool_answered(self, event: Event, body: ev.ToolAnswered) -> Cause | None:
         """Attribute the error message of a command to the write that has failed just before it."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.ha.daemon_base import ROUND_S
-from totemviz.ha.file_formats import CRM_COMMANDS_PATH, RESOURCES_PATH
+from totemviz.ha.file_formats import CRM_COMMANDS_PATH, DATACENTER_PATH, RESOURCES_PATH
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import RoutineActivityStatement
 from totemviz.pmxcfs.linux_errno import Errno
@@ -267,6 +267,8 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
     elif write.finished_ns >= 0 and write.path in (CRM_COMMANDS_PATH, RESOURCES_PATH):
         if state.time_ns - write.finished_ns < ROUND_S * SECOND:  # The request matters more than its way to the disks.
             yield HaRequestWritten(write.node, _get_file_name(write))
+    elif write.path == DATACENTER_PATH and state.nodes[write.node].is_shutting_down:
+        return  # The write has only set the policy for this shutdown.
     elif write.finished_ns >= 0 and not change.durable:
         nodes = (state.nodes[nodeid] for nodeid in _list_unflushed_nodes(state, write, change))
         working = (node for node in nodes if node.disk_fault != "io_error" and not node.is_disk_hung(state.time_ns))

@@ -313,11 +313,15 @@ def label_ring(
     if (
         Layer.QUORUM in layers
         and witness.quorate is not None
-        and witness.quorum_ring_id == witness.ring_id
+        and (witness.quorum_ring_id == witness.ring_id or (is_split and state.is_from_logs))  # Only changes are logged.
         and (witness.members == ring.nodeids or not state.is_simulated)  # A member might have restarted unnoticed.
         and is_of_interest
+        # The QDevice's vote can reach the members of a ring seconds apart.
+        and not any(state.nodes[nodeid].quorate is (not witness.quorate) for nodeid in ring.nodeids)
     ):
         yield _label_votes(state, witness)
+    elif Layer.QUORUM in layers and is_split and state.is_from_logs:  # The ring would look like the working side.
+        yield create_label("quorum_unknown", Tone.DIM, "quorum unknown", "quorum?")
     if ring.stalled_ns:
         return
     if ring.token is None:
