@@ -107,7 +107,7 @@ def test_predicted_exclusions_come_true() -> None:
     ("duration_s", "other_faults", "expected"),
     [
         (30, (), "The watchdog on A is counting down, but the pause ends before the deadline."),
-        (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A recovers within 33 s."),
+        (30, (do.CutLinks(at=seconds(6), nodes=(1,)),), "unless A reconnects in time."),
         (54, (), "unless A recovers within 33 s. pmxcfs on A is paused for another 29 s, which might be too long."),
         (70, (), "unless the pause ends and HA resumes within 33 s."),
     ],

@@ -54,7 +54,7 @@ def test_headline_names_a_lost_qdevice() -> None:
     timeline = run.open_logs(run.nodes).timeline
     before, after = (render_headline(fold(timeline, seconds(at_s)), seconds(at_s)) for at_s in (15, 44))
     assert "QDevice" not in before
-    assert "pve1 and pve2 lost contact with the QDevice" in after
+    assert "pve1 and pve2 recently failed to reach the QDevice" in after
 
 
 def test_lane_predicts_no_fencing_in_a_split_brain() -> None:

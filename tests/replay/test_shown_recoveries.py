@@ -60,7 +60,7 @@ def test_fencing_is_not_blamed_on_a_loss_of_quorum_that_was_over() -> None:
 def test_lost_qdevice_is_reported_until_quorum_returns() -> None:
     run = simulate(2, 30, "fail_switch duration=20s at=10s", qdevice=True)
     timeline = run.open_logs(run.nodes).timeline
-    assert any("lost contact with the QDevice" in render_headline(fold(timeline, event.time_ns)) for event in timeline)
+    assert any("failed to reach the QDevice" in render_headline(fold(timeline, event.time_ns)) for event in timeline)
     assert "QDevice" not in render_headline(fold(timeline))
 
 

@@ -139,7 +139,7 @@ def test_a_stopped_pmxcfs_is_out_of_sync_only_after_a_write(*, has_write: bool) 
 
 def test_a_forecast_names_the_network_even_if_the_pause_ends_in_time() -> None:
     faults = "pause node=2 process=pmxcfs duration=40s at=10s", "fail_switch node=2 at=40s duration=30s"
-    assert "unless the pause ends and B reconnects in time" in read_headline(simulate(48, *faults, seed=7937))
+    assert "unless B reconnects in time" in read_headline(simulate(48, *faults, seed=7937))
 
 
 def test_a_node_stays_in_maintenance_after_a_reboot() -> None:

@@ -81,11 +81,14 @@ def format_unless(
     nodeids = [forecast.node for forecast in forecasts]
     when = _IN_TIME if now_ns is None else _format_time_to_act(forecasts, now_ns)
     recovery = f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
-    if len(forecasts) == 1 and forecasts[0].needs_network:  # The repair of the node isn't enough.
-        also = f"and {format_nodes(state, nodeids)} reconnects {_IN_TIME}"
-        return recovery if is_brief or now_ns is None else format_condition(state, condition, nodeids, also)
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
-    if any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts) and not conditions[1:]:
+    is_scheduled = any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts)
+    if len(forecasts) == 1 and forecasts[0].needs_network and not (is_brief or now_ns is None):
+        rejoin = f"{format_nodes(state, nodeids)} reconnects {_IN_TIME}"  # The repair of the node isn't enough.
+        return f"unless {rejoin}" if is_scheduled else format_condition(state, condition, nodeids, f"and {rejoin}")
+    if len(forecasts) == 1 and forecasts[0].needs_network:
+        return recovery
+    if is_scheduled and not conditions[1:]:
         # "Recovers" could be taken for the restart itself, which isn't enough.
         return format_condition(state, Condition.LOCK_IS_RENEWED, nodeids, when) if condition in _RESTARTS else recovery
     if conditions[1:] and _UNRELATED_TO_LOCKS.intersection(conditions):
