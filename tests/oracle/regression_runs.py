@@ -576,6 +576,16 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a node returns after the decision to fence it": (
         make_run(92, (19, "Run any", 2, "action=restart_service process=corosync downtime=52s"), seed=7813),
     ),
+    "the master decides to fence a node that has just rejoined": (
+        make_run(90, (19, "Run any", 5, "action=restart_service process=corosync downtime=48s"), nodes=8, seed=8114),
+    ),
+    "a configuration is moved while its guest is frozen": (
+        make_run(
+            55,
+            (10, "Run any", 3, "action=shutdown policy=freeze"),
+            (50, "Run any", 1, "action=rename path=nodes/pve3/qemu-server/130.conf to=nodes/pve1/qemu-server/130.conf"),
+        ),
+    ),
     "commands wait for a lock": (
         make_run(
             20,

@@ -27,9 +27,11 @@ from totemviz.narration.headline import render_headline
 from totemviz.session.input_loading import Inputs
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
-from totemviz.totem.effects import TokenReceived
+from totemviz.totem.effects import MembershipInstalled, TokenReceived
+from totemviz.trace.events import GuestStopped
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
@@ -92,7 +94,7 @@ def test_a_node_that_returns_after_the_decision_to_fence_it_cannot_save_itself(
     downtime_s: int, *, is_too_late: bool
 ) -> None:
     session = simulate(76, f"restart_service node=2 process=corosync downtime={downtime_s}s at=19s", seed=7813)
-    expected = "The watchdog will reset B in 14 s. B rejoined too late"
+    expected = "The watchdog will reset B in 14 s. The HA master has decided to fence B"
     assert read_headline(session).startswith(expected) == is_too_late
     assert ("too late to renew the lock" in read_cluster(session)) == is_too_late
 
@@ -268,3 +270,56 @@ def test_a_command_that_fails_after_a_wait_is_reported() -> None:
     create = "create_guest storage=ceph node="
     commands = f"{create}1 vmid=500 duration=20s at=6s", f"{create}2 vmid=501 at=8s", "write node=3 at=9s"
     assert "“qm create” failed on B" in read_headline(simulate(19, *commands, ha=False, seed=8058))
+
+
+def test_the_decision_to_fence_a_member_is_a_cause_of_its_reset() -> None:
+    session = simulate(89, "restart_service node=5 process=corosync downtime=48s at=19s", nodes=8, seed=8114)
+    assert "E marked for fencing" in list_known_causes(session, "fenced")
+    assert "of failed renewals, the LRM on E reports" in explain_last(session, "node_fenced")
+
+
+def test_healthy_nodes_that_the_master_has_missed_are_told_why_they_are_fenced() -> None:
+    faults = "pause node=3 process=host duration=150s at=10s", "flap_link duration=60s interval=15s downtime=9s"
+    session = simulate(100, faults[0], f"{faults[1]} node=1 at=30s", nodes=5, seed=8132)
+    assert "The HA master has decided to fence B, D and E" in read_headline(session)
+    assert "NIC on A flaps" in list_known_causes(session, "fence_requested")
+
+
+def test_a_disk_is_saturated_until_it_has_completed_a_request_from_the_time_of_the_load() -> None:
+    faults = (
+        "disk_load node=2 at=10s duration=40s",
+        "write node=1 count=10 at=12s",
+        "stall_disk node=2 at=30s duration=8s",
+    )
+    options = ClusterOptions(host_model=HostModel.ARTICLE, disk=("2=sd-card",), fault=faults, seed=8155)
+    world = World(*build_scenario(options))
+    world.run_until(54 * SECOND)
+    assert index_world(world).data.facts.get_fact(2, Component.DISK).status is Status.DISK_SATURATED
+
+
+def test_a_configuration_that_was_moved_manually_is_what_a_guest_waits_for() -> None:
+    move = "rename node=1 path=nodes/pve3/qemu-server/130.conf to=nodes/pve1/qemu-server/130.conf at=50s"
+    headline = read_headline(simulate(51, "shutdown node=3 policy=freeze at=10s", move))
+    assert "was moved to A, but HA still expects it on its old node" in headline
+
+
+def test_why_explains_the_guests_that_are_down_instead_of_an_offline_node() -> None:
+    session = simulate(200, "stall_disk node=2 at=10s duration=100s", "power_loss node=3 at=35s", seed=8126)
+    assert isinstance(ask_why(index_world(session.world), 200).last.body, GuestStopped)
+
+
+def test_a_second_token_warning_extends_the_plotted_wait() -> None:
+    faults = "partition_one_way source=2 target=3 at=12s", "heal at=45s"
+    history = read_history(export_run(ClusterOptions(nodes=4, fault=faults, seed=8181), 15).open_logs(range(1, 5)))
+    assert history.data.token_waits.get_peak(25 * SECOND, 33 * SECOND) > 5 * SECOND
+    assert not re.search("pve4 +host", get_text(draw_timeline(show(history), 160, 45).canvas))
+
+
+def test_a_partition_whose_quorum_is_not_logged_says_so() -> None:
+    run = export_run(ClusterOptions(fault=("restart_service node=2 process=corosync at=10s",), seed=8180), 10)
+    session, texts = Session(run.open_logs((1, 2, 3)).timeline), []
+    for event in session.timeline:
+        if isinstance(event.body, MembershipInstalled) and event.time_ns > 10 * SECOND:
+            session.cursor.move_to(event.id + 1)
+            texts.append(read_cluster(session))
+    assert any("quorum unknown" in text for text in texts)

@@ -84,6 +84,8 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
 def _prefer_headline(history: History, state: ClusterState, steps: list[IncidentStep], topic_id: int) -> int:
     """Return the ID of the event behind the headline's problem, or `topic_id` if that has the same root cause."""
     statements = select_statements(state, topics=NarrationTopics(single_steps=False, writes=False))
+    if statements and isinstance(statements[0], nodes.NodesOffline):  # The guests matter more than their node.
+        statements = [each for each in statements if isinstance(each, guests.GuestsDown)] or statements
     subjects = _list_subjects(history, statements[0], history.timeline[state.event_id], steps) if statements else []
     roots = {history.graph.trace_back(event_id)[-1][0].id: event_id for event_id in sorted(subjects)}
     actions = [event_id for root, event_id in roots.items() if isinstance(history.timeline[root].body, ev.Intervened)]

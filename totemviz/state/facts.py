@@ -287,7 +287,8 @@ def _read_disk(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
         return Fact(Status.DISK_STALLED)
     if node.disk_fault:
         return Fact(get_disk_fault_status(node.disk_fault))
-    if node.loaded_until_ns > now_ns:
+    has_backlog = any(wait.is_for_disk and wait.since_ns < node.loaded_until_ns for wait in node.waits.values())
+    if node.loaded_until_ns > now_ns or has_backlog:
         return Fact(Status.DISK_SATURATED)
     if node.disk != node.info.disk:
         return Fact(Status.DISK_REPLACED, name=node.disk)

@@ -50,6 +50,7 @@ class RecoveryObstacle(StrEnum):
         GIVEN_UP: The guest is in the error state.
         NO_QUORUM: No node has quorum and will keep it.
         CONFIG_LOST: The guest's configuration is no longer in /etc/pve.
+        CONFIG_MOVED: The user has moved the guest's configuration to another node, without telling HA.
         FROZEN: The guest is in the freeze state.
         SHUTDOWN: The guest's node is shutting down.
         DISK: pmxcfs on a node that HA needs waits for a hung disk, or has failed on one that is full or has errors.
@@ -78,6 +79,7 @@ class RecoveryObstacle(StrEnum):
     GIVEN_UP = "given_up"
     NO_QUORUM = "no_quorum"
     CONFIG_LOST = "config_lost"
+    CONFIG_MOVED = "config_moved"
     FROZEN = "frozen"
     SHUTDOWN = "shutdown"
     DISK = "disk"
@@ -196,6 +198,8 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
     if classify_guest(guest) not in ("waits", "starting") or home is None:
         return None
     members = _find_quorate_partition(state, now_ns) if state.is_simulated else []
+    if members and (target := _find_moved_config(state, guest, members[0].info.nodeid)):
+        return GuestWait(RecoveryObstacle.CONFIG_MOVED, target)
     if obstacle := _find_lasting_obstacle(state, guest, members):
         return GuestWait(obstacle, guest.home)
     if not members:
@@ -239,6 +243,17 @@ def was_master_reelected(state: ClusterState, since_ns: int, now_ns: int) -> boo
     """Return whether the HA master has taken over since the virtual time `since_ns`, and had been the master before."""
     master = find_master(_find_quorate_partition(state, now_ns))
     return master is not None and master.crm_since_ns >= since_ns and master.crm_since_ns > master.first_master_ns
+
+
+def _find_moved_config(state: ClusterState, guest: GuestSnapshot, witness: int) -> int:
+    """Return the ID of the node that has a guest's configuration although HA expects it elsewhere, or else 0."""
+    replica = state.files.replicas.get(witness)
+    if replica is None or guest.state not in ("started", "freeze", "fence"):
+        return 0
+    paths = {nodeid: get_guest_config_path(guest.name, node.info.name) for nodeid, node in state.nodes.items()}
+    owner = next((nodeid for nodeid, path in paths.items() if path in replica.entries), guest.home)
+    is_moved_by_user = any(write.path == paths[guest.home] for write in state.writes.values())
+    return owner if owner != guest.home and is_moved_by_user else 0
 
 
 def _find_lasting_obstacle(

@@ -210,6 +210,8 @@ class NodeSnapshot(msgspec.Struct):
     killed_ha_daemons: tuple[str, ...] = ()
     """The simulated HA daemons that were killed since the last boot, and haven't started again."""
     ha_lock: str = ""
+    ha_lock_lost_ns: int = -1
+    """When a renewal of the HA lock last failed after a success, or -1."""
     ha_lock_renewed_ns: int = -1
     """When the node's HA lock was last renewed, or -1 if it has no lock or the lock has expired."""
     lock_timers_ns: dict[str, int] = {}
@@ -599,6 +601,8 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:
         """Record that the LRM has acquired, lost, or given up its HA lock."""
+        if body.state == "lost" and self.ha_lock != "lost":
+            self.ha_lock_lost_ns = event.time_ns
         self.ha_lock = body.state
         if body.state == "held":
             self.ha_lock_renewed_ns = event.time_ns

@@ -169,9 +169,10 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     is_urgent = report.reset_ns - now_ns < URGENT_NS
     has_begun = reset_ns <= node.announced_reset_ns
     is_ready = node.quorate and node.dcdb_mode == "SYNCED" and not (is_inferred or node.disk_fault)
-    if has_begun and cause is FenceCause.UNKNOWN and is_ready:
-        is_refused = node.fence_requested_by in node.members and node.lrm_state == "lost_agent_lock"
-        cause = FenceCause.FENCE_REQUESTED if is_refused else FenceCause.NEXT_ROUND
+    if cause is FenceCause.UNKNOWN and is_ready:
+        if node.fence_requested_by in node.members and node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0:
+            return Watchdog(WatchdogState.COUNTING, reset_ns, FenceCause.FENCE_REQUESTED)
+        cause = FenceCause.NEXT_ROUND if has_begun else cause
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, _refine_cause(node, report, cause, now_ns), is_inferred)
     has_lost_lock = node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0

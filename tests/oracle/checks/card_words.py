@@ -488,6 +488,11 @@ REPORTS: dict[str, Reporter] = {
     "NODES HA lock regained too late": list_late_locks,
     "NODES HA lock lost": list_lock_losses,
     "NODES HA lock renewal delayed": list_lock_delays,
+    "NODES marked for fencing": lambda sample, _: [
+        Report(event.time_ns, (int(event.body.name.removeprefix("pve")),))
+        for event in sample.list_events(ev.HaStateChanged)
+        if (event.body.subject, event.body.new) == ("node", "fence")
+    ],
     "NODES watchdog warns": reported(ev.WatchdogWarned),
     "NODES watchdog expires": reported(ev.WatchdogExpired),
     "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),

@@ -413,7 +413,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "<nodes> <has> quorum, but HA there hasn't updated the watchdog yet": lambda claim: (
         True in claim.node.quorum_verdicts and is_update_late(claim)
     ),
-    "<nodes> rejoined too late, because the HA master had already decided to fence (?:it|them)": lambda claim: (
+    "The HA master has decided to fence <nodes>, so \\w+ LRMs? no longer renews? the HA locks?": lambda claim: (
         claim.node.must_be_fenced
     ),
     "HA on <nodes> has stopped updating the watchdog": is_update_late,
@@ -502,6 +502,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "Start <nodes>, or move the configuration to a quorate node that can access the disks": lambda claim: (
         not claim.node.is_powered
     ),
+    "The configuration of <guests> was moved to <nodes>, but HA still expects it on its old node": lambda claim: any(
+        node.host.processes.read_file(get_guest_config_path(claim.guest, claim.node.host.info.name))
+        for node in claim.quorate
+    ),
     "The configuration of <guests> is missing from /etc/pve": is_config_missing,
     r"HA has given up on <guests> \(state “error”\)": lambda claim: "error" in claim.ha_states,
     "To retry, set the state to disabled and then started": is_general,
@@ -540,7 +544,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA is waiting for the LRM on <nodes> to start <guests>": lambda claim: (
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
-    "HA's last attempt to start <guests> has failed": has_last_start_failed,
+    "HA retries only a limited number of times": has_last_start_failed,
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),

@@ -45,7 +45,10 @@ def list_disk_statuses(node: Actual) -> set[Status]:
         return {by_fault.get(fault, Status.DISK_SKIPS_SYNCS) for fault in node.disk_faults}
     if node.is_disk_busy:
         return {Status.DISK_SATURATED}
-    return {Status.DISK_RESPONDS if node.host.disk.profile.name == node.host.info.disk else Status.DISK_REPLACED}
+    device, is_waiting = node.host.disk.device, node.is_blocked("pmxcfs") or node.is_blocked("corosync")
+    backlog = {Status.DISK_SATURATED} if is_waiting and max(device.backup_until_ns, device.guests_until_ns) > 0 else ()
+    is_original = node.host.disk.profile.name == node.host.info.disk
+    return {Status.DISK_RESPONDS if is_original else Status.DISK_REPLACED, *backlog}
 
 
 def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
@@ -382,5 +385,6 @@ def check_drawn_lanes(sample: Sample) -> Iterator[str]:
             if drawn and not any(label in drawn[-1] for label in labels):
                 yield f"the {name} lane of {key.owner} ends in “{drawn[-1]}” instead of {labels} at {width}x{height}"
     text = "\n".join(map(canvas.get_text, range(canvas.height)))
-    if "will be fenced" in text and not any("expired" in node.watchdog_states for node in sample.actual.values()):
+    nodes = sample.actual.values()
+    if "will be fenced" in text and not any("expired" in each.watchdog_states or each.must_be_fenced for each in nodes):
         yield from () if "unless" in text else [f"a card predicts a reset without its condition at {width}x{height}"]

@@ -180,10 +180,19 @@ class HaRules(MembershipRules, WriteRules):
         losses = (self._find_latest(kind, [event.node], overdue, _OVERDUE_NS) for kind in _LOCK_LOSSES)
         lost = min((loss for loss in losses if loss >= 0), default=-1)
         yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
+        yield self._find_fencing_of_member(event, body.silent_s * SECOND)
         has_lost_lock = self._find_latest(ev.LrmStateChanged, [event.node], event, body.silent_s * SECOND) >= 0
         blocked = self._find_blocked_member(event.node, last_chance, ROUND_S * SECOND)
         if not oldest and has_lost_lock and blocked >= 0:
             yield self._resolve_to_fault(blocked)
+
+    def _find_fencing_of_member(self, event: Event, window_ns: int) -> int:
+        """Return the ID of a recent decision to fence the event's node although it was a member again, or -1."""
+        keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == event.node]
+        if (decision := self._find_latest(ev.HaStateChanged, keys, event, window_ns)) < 0:
+            return -1
+        installed = self._find_membership(self.timeline[decision], lambda _: True)
+        return decision if installed >= 0 and event.node in self.timeline[installed].body.members else -1
 
     def _resolve_to_fault(self, start_id: int) -> int:
         """Return the ID of the intervention or the reset behind an outage, an exit, or a block."""
@@ -200,11 +209,6 @@ class HaRules(MembershipRules, WriteRules):
         overdue = self.timeline[self.timeline.position_at(max(0, updated_ns) + _OVERDUE_NS)]
         obstacle = max(self._find_pmxcfs_failure(node, overdue), self._find_ongoing_block("pmxcfs", node, overdue))
         return Cause(obstacle, "so its HA lock is not renewed") if obstacle >= 0 and overdue.id < effect else None
-
-    def _find_pmxcfs_failure(self, node: int, before: Event) -> int:
-        """Return the ID of the event in which a node's current pmxcfs process failed without exiting, or -1."""
-        failed = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "ERROR", node), before)
-        return failed if failed > self._find_previous(ev.ProcessStarted, ("pmxcfs", node), before) else -1
 
     def _find_obstacle_to_writes(self, event: Event, window_ns: int) -> Cause | None:
         """Find a member that holds up a synchronization, or else the node's first GATHER in the last `window_ns`."""
@@ -445,7 +449,9 @@ class HaRules(MembershipRules, WriteRules):
         ended = self._find_previous(EXIT_EVENTS, ("corosync", nodeid), event)
         if not has_left and ended > latest:
             return Cause(self._resolve_to_reset(ended), "the HA master no longer sees the node")
-        return Cause(latest, "the HA master no longer sees the node") if has_left else None
+        # If the node is back, it has returned too late or too briefly for the master to notice.
+        left = latest if has_left else self._find_membership(event, lambda change: nodeid in change.left)
+        return Cause(left, "the HA master no longer sees the node") if left >= 0 else None
 
     def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
         if body.old == "fence":

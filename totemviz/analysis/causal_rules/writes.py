@@ -234,6 +234,11 @@ class WriteRules(NetworkRules, ProcessRules):
         is_over = fault < self._find_previous(ev.DiskRepaired, event.node, event) < started
         return Cause(fault, "a write to config.db has failed") if fault >= 0 and not is_over else None
 
+    def _find_pmxcfs_failure(self, node: int, before: Event) -> int:
+        """Return the ID of the event in which a node's current pmxcfs process failed without exiting, or -1."""
+        failed = self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "ERROR", node), before)
+        return failed if failed > self._find_previous(ev.ProcessStarted, ("pmxcfs", node), before) else -1
+
     def _find_exit_from_group(self, event: Event) -> int:
         """Return the ID of the event in which a simulated pmxcfs left its CPG group, or -1 if it is a member again."""
         keys = [("dcdb", mode, event.node) for mode in ("LEAVE", "ERROR")]

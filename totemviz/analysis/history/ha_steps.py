@@ -120,12 +120,20 @@ class HaSteps:
             self._add_master_change(event)
         elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
             self._chain.add("guest_given_up", event).add_guest(event, body.name)
+        elif (body.subject, body.new) == ("node", "fence") and self._data.is_simulation:
+            self._add_fencing_of_member(event, body.name)
         elif body.is_maintenance and not self._data.is_simulation:  # A simulation shows the command.
             self._add_maintenance(event, body)
         elif body.new in MIGRATING_STATES and self._is_relocation(event, body):  # A live migration has its own step.
             self._chain.add("guest_relocated", event).add_guest(event, body.name)
         elif body.old in MIGRATING_STATES and self._data.facts.state.guests[body.name].migration_failed_ns >= 0:
             self._chain.add("migration_failed", event).add_guest(event, body.name)
+
+    def _add_fencing_of_member(self, event: ev.Event, name: str) -> None:
+        """Add the decision to fence a node if the node is a member again, because nothing else explains its reset."""
+        nodes = self._data.facts.state.nodes
+        if members := [nodeid for nodeid in nodes[event.node].members if nodes[nodeid].info.name == name]:
+            self._chain.add("fence_requested", event, members)
 
     def _add_master_change(self, event: ev.Event) -> None:
         """Add a step for a new HA master after a failure, because no guest is recovered until it has taken over."""

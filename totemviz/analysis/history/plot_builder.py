@@ -50,6 +50,8 @@ class PlotBuilder:
         """The start and the end of each node's latest logged pause that was longer than the token timeout."""
         self._newcomers: set[int] = set()
         """The nodes that have been alone since their corosync started. Their timeouts don't affect the other nodes."""
+        self._warned_ns: dict[int, int] = {}
+        """When each node last logged a token warning."""
         self._unconfirmed_ns: dict[int, int] = {}
         """When a captured token was last sent to each node, until the capture shows that the node has had it."""
         self._highest_seqs: dict[totem.RingId, int] = {}
@@ -139,11 +141,16 @@ class PlotBuilder:
             waits.restart(node, sent_ns)
 
     def _on_line_logged(self, event: ev.Event, body: totem.Log) -> None:
-        """Record the wait that a token warning states. A warning after the timeout can be due to a pause instead."""
+        """Record the wait that a token warning states.
+
+        A warning after the timeout can be due to a pause instead, unless the node has warned about that wait before.
+        """
         if event.inferred or not (waited_ns := body.token_wait_ns):
             return
+        is_repeated = self._warned_ns.get(event.node, -1) > event.time_ns - waited_ns
+        self._warned_ns[event.node] = event.time_ns
         timeout_ns = self._data.get_timeout_ns("token", event.time_ns)
-        if waited_ns <= timeout_ns or not timeout_ns:
+        if waited_ns <= timeout_ns or not timeout_ns or is_repeated:
             self._data.token_waits.add_wait(event.time_ns - waited_ns, event.time_ns)
             if body.does_wait_continue:
                 self._data.token_waits.open_waits[event.node] = event.time_ns - waited_ns

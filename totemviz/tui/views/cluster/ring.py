@@ -27,6 +27,7 @@ _TERMS = {
     "token_requests": "rtr",
     "commit_token": "commit token",
     "votes": "quorum",
+    "quorum_unknown": "quorum",
     "window": "window",
     "ring": "ring",
     "ring_forming": "membership",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, field, replace
-from itertools import groupby, product
+from itertools import groupby, pairwise, product
 from math import inf
 from string import digits
 from typing import Any, NamedTuple, TypeAlias
@@ -375,8 +375,12 @@ def _is_host_row_redundant(rows: list[LaneRow]) -> bool:
 
 def _is_noteworthy(row: LaneRow, has_log: bool) -> bool:
     """Return whether a row has a problem, or shows a host whose log breaks off and later continues."""
-    severities = [severity for severity, _ in groupby(span.state.severity for span in row.spans)]
-    return row.has_problem or (has_log and row.name == Component.HOST and LaneSeverity.UNKNOWN in severities[1:-1])
+    if row.has_problem or not (has_log and row.name == Component.HOST):
+        return row.has_problem
+    firsts = [next(spans) for _, spans in groupby(row.spans, lambda span: span.state.severity)]
+    # A node that logs nothing during one wait for the token hasn't been away.
+    gaps = (pair for pair in pairwise(firsts[1:]) if pair[0].state.severity is LaneSeverity.UNKNOWN)
+    return any(following.since_ns - gap.since_ns >= _ROUND_NS for gap, following in gaps)
 
 
 def _list_gaps(row: LaneRow | None) -> tuple[tuple[int, int], ...]:
