@@ -278,7 +278,7 @@ def test_the_decision_to_fence_a_member_is_a_cause_of_its_reset() -> None:
     assert "of failed renewals, the LRM on E reports" in explain_last(session, "node_fenced")
 
 
-def test_healthy_nodes_that_the_master_has_missed_are_told_why_they_are_fenced() -> None:
+def test_healthy_nodes_that_the_master_has_missed_show_why_they_are_fenced() -> None:
     faults = "pause node=3 process=host duration=150s at=10s", "flap_link duration=60s interval=15s downtime=9s"
     session = simulate(100, faults[0], f"{faults[1]} node=1 at=30s", nodes=5, seed=8132)
     assert "The HA master has decided to fence B, D and E" in read_headline(session)

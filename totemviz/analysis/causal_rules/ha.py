@@ -15,6 +15,7 @@ from totemviz.analysis.causal_rules.writes import WriteRules
 from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.file_formats import CRM_COMMANDS_PATH
+from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.ha.watchdog_mux import RESET_AFTER_UPDATE_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
@@ -180,19 +181,20 @@ class HaRules(MembershipRules, WriteRules):
         losses = (self._find_latest(kind, [event.node], overdue, _OVERDUE_NS) for kind in _LOCK_LOSSES)
         lost = min((loss for loss in losses if loss >= 0), default=-1)
         yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
-        yield self._find_fencing_of_member(event, body.silent_s * SECOND)
+        keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == event.node]
+        decision = self._find_latest(ev.HaStateChanged, keys, event, body.silent_s * SECOND)
+        if decision >= 0 and self.is_working_member(event.node, self.timeline[decision]):
+            yield decision
         has_lost_lock = self._find_latest(ev.LrmStateChanged, [event.node], event, body.silent_s * SECOND) >= 0
         blocked = self._find_blocked_member(event.node, last_chance, ROUND_S * SECOND)
         if not oldest and has_lost_lock and blocked >= 0:
             yield self._resolve_to_fault(blocked)
 
-    def _find_fencing_of_member(self, event: Event, window_ns: int) -> int:
-        """Return the ID of a recent decision to fence the event's node although it was a member again, or -1."""
-        keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == event.node]
-        if (decision := self._find_latest(ev.HaStateChanged, keys, event, window_ns)) < 0:
-            return -1
-        installed = self._find_membership(self.timeline[decision], lambda _: True)
-        return decision if installed >= 0 and event.node in self.timeline[installed].body.members else -1
+    def is_working_member(self, node: int, event: Event) -> bool:
+        """Return whether a node is in the membership of the event's node, and its pmxcfs is running normally."""
+        installed = self._find_membership(event, lambda _: True)
+        obstacles = self._find_downtime("pmxcfs", node, event), self._find_pmxcfs_failure(node, event)
+        return installed >= 0 and node in self.timeline[installed].body.members and max(obstacles) < 0
 
     def _resolve_to_fault(self, start_id: int) -> int:
         """Return the ID of the intervention or the reset behind an outage, an exit, or a block."""
@@ -450,7 +452,13 @@ class HaRules(MembershipRules, WriteRules):
         if not has_left and ended > latest:
             return Cause(self._resolve_to_reset(ended), "the HA master no longer sees the node")
         # If the node is back, it has returned too late or too briefly for the master to notice.
-        left = latest if has_left else self._find_membership(event, lambda change: nodeid in change.left)
+        left = (
+            latest
+            if has_left
+            else self._find_latest(
+                totem.MembershipInstalled, [(event.node, "left", nodeid)], event, FENCE_DELAY_S * SECOND + HA_DELAY_NS
+            )
+        )
         return Cause(left, "the HA master no longer sees the node") if left >= 0 else None
 
     def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:

@@ -130,10 +130,12 @@ class HaSteps:
             self._chain.add("migration_failed", event).add_guest(event, body.name)
 
     def _add_fencing_of_member(self, event: ev.Event, name: str) -> None:
-        """Add the decision to fence a node if the node is a member again, because nothing else explains its reset."""
-        nodes = self._data.facts.state.nodes
-        if members := [nodeid for nodeid in nodes[event.node].members if nodes[nodeid].info.name == name]:
-            self._chain.add("fence_requested", event, members)
+        """Add the decision to fence a node that works again, because nothing else explains its reset."""
+        graph, nodes = self._data.graph, self._data.facts.state.nodes
+        for nodeid, node in nodes.items():
+            if node.info.name == name and graph.is_working_member(nodeid, event):
+                is_explained = graph.find_causes(event)[0].relation != BECAUSE
+                self._chain.add("fence_requested", event, [nodeid], causes=None if is_explained else [])
 
     def _add_master_change(self, event: ev.Event) -> None:
         """Add a step for a new HA master after a failure, because no guest is recovered until it has taken over."""

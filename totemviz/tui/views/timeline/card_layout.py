@@ -205,7 +205,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     culprit = _find_root_action(problems[-1], cards) if problems else []
     # The last problem comes with its action, before the root of another chain can take its room.
     roots = (*culprit, problems[-1], root) if culprit and root not in culprit else (root,)
-    contributors = _list_contributing_actions(problems[-1], cards) if problems else []
+    contributors = _list_contributing_actions(worst[-1], cards) if worst else []
     if contributors:  # The root action alone would be blamed for the problem.
         roots = (*roots, problems[-1], *contributors)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
