@@ -150,9 +150,8 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
     summary = "" if explain_single_message(diagnosis)[0] else report.headline  # The catalog has its own tests.
     dated: list[tuple[str, float]] = []
     for sentence in filter(None, re.split(r"(?<=\.) ", summary)):
-        if repeats := re.fullmatch(r"(pve\d+) lost quorum (\d+) times before that fencing\.", sentence):
-            losses = [line for line in run.lines if line.node == repeats[1] and _QUORUM_LINE.search(line.log.text)]
-            yield from [f"summary: {sentence}"] if len(losses) < 2 * int(repeats[2]) - 1 else []
+        if repeats := re.fullmatch(r"During the countdown .*, pve(\d+) lost quorum (\d+) times\.", sentence):
+            yield from [] if _has_lost_quorum_in_countdown(run, *map(int, repeats.groups())) else [sentence]
             continue
         match = _OPENING.fullmatch(sentence.removesuffix("."))
         assert match is not None
@@ -176,6 +175,13 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
             for stuck in re.finditer(condition.replace("N", f"({_NODE_LIST})"), advice):
                 if any(_shows_recovery(run, node, *recovery) for node in _parse_nodes(stuck[1])):
                     yield f"advice after a recovery: {stuck[0]}"
+
+
+def _has_lost_quorum_in_countdown(run: ExportedRun, node: int, count: int) -> bool:
+    """Return whether a node lost quorum `count` times in the 71 seconds before one of its resets."""
+    losses_s = [start_s for start_s, _ in run.periods.get((node, "quorum no_quorum"), ())]
+    resets_s = (start_s for start_s, _ in run.periods.get((node, "node_fenced"), ()))
+    return any(sum(0 <= reset_s - loss_s <= 71 for loss_s in losses_s) == count for reset_s in resets_s)
 
 
 def _find_wrong_ideas_of_quorum(run: ExportedRun, hosts: set[str], clauses: list[tuple[str, float]]) -> Iterator[str]:

@@ -105,7 +105,7 @@ def test_no_renewal_is_reported_as_missed_before_one_is_due() -> None:
 
 def test_the_headline_follows_a_request_for_ha_instead_of_its_flush() -> None:
     session = simulate(12, "ha_manager node=1 command='set vm:120 --state stopped' at=10s")
-    assert read_headline(session).startswith("A has written a request for HA to resources.cfg.")
+    assert read_headline(session).startswith("A has saved an HA request in resources.cfg.")
     session.advance(12 * SECOND)
     assert "resources.cfg" not in read_headline(session)
 
@@ -159,7 +159,7 @@ def test_a_write_that_a_majority_has_stored_is_not_at_risk_without_quorum() -> N
 def test_a_token_on_a_link_that_is_down_is_not_said_to_be_on_its_way() -> None:
     session = simulate(16, "delay source=2 target=3 delay=1800ms jitter=200ms at=14s", nodes=5, seed=7912)
     session.advance(800 * MS)
-    assert "knet has marked its slow link as down" in read_headline(session)
+    assert "a slow link that knet has marked as down" in read_headline(session)
     assert "token late, link down" in read_cluster(session)
 
 
@@ -192,7 +192,7 @@ def test_a_fencing_is_traced_to_the_first_outage_of_a_flapping_link() -> None:
         nodes=6, seed=7980, fault=("flap_link node=4 duration=50s interval=14s downtime=9s at=12s",)
     )
     summary = summarize_incident(export_run(options, 130).open_logs(range(1, 7)).diagnosis)
-    assert summary.startswith("At about 22:13:3") and "pve4 lost quorum 4 times before that fencing." in summary
+    assert summary.startswith("At about 22:13:3") and "of its watchdog, pve4 lost quorum 4 times." in summary
 
 
 def test_the_silence_of_a_minority_does_not_hide_the_deliveries_of_the_majority(tmp_path: Path) -> None:
@@ -300,7 +300,7 @@ def test_a_disk_is_saturated_until_it_has_completed_a_request_from_the_time_of_t
 def test_a_configuration_that_was_moved_manually_is_what_a_guest_waits_for() -> None:
     move = "rename node=1 path=nodes/pve3/qemu-server/130.conf to=nodes/pve1/qemu-server/130.conf at=50s"
     headline = read_headline(simulate(51, "shutdown node=3 policy=freeze at=10s", move))
-    assert "was moved to A, but HA still expects it on its old node" in headline
+    assert "was moved to A, but HA still expects the guest on its old node" in headline
 
 
 def test_why_explains_the_guests_that_are_down_instead_of_an_offline_node() -> None:
@@ -323,3 +323,19 @@ def test_a_partition_whose_quorum_is_not_logged_says_so() -> None:
             session.cursor.move_to(event.id + 1)
             texts.append(read_cluster(session))
     assert any("quorum unknown" in text for text in texts)
+
+
+def test_a_migration_that_fails_on_its_source_is_not_blamed_on_an_earlier_restart_of_its_target() -> None:
+    faults = "restart_service node=2 process=corosync at=5s", "disk_fault node=1 fault=io_error at=20s"
+    session = simulate(23, *faults, "migrate_guest node=1 vmid=110 target=2 at=21s", ha=False)
+    assert "restart corosync" not in explain_last(session, "guest_migration_failed").splitlines()[0]
+
+
+def test_isolating_a_qdevice_that_had_rejected_a_node_is_not_a_cause_of_its_fencing() -> None:
+    faults = "partition nodes=4 keep_qnetd=true at=20s", "partition nodes=qnetd at=45s"
+    causes = list_known_causes(simulate(92, *faults, nodes=4, qdevice=True), "fenced")
+    assert not any("QDevice isolated" in cause or "QNetd" in cause for cause in causes)
+
+
+def test_the_deletion_of_an_ha_file_is_not_a_request() -> None:
+    assert "HA request" not in read_headline(simulate(12, "delete node=1 path=ha/resources.cfg at=10s"))

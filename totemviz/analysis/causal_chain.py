@@ -304,9 +304,11 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         return f"{format_node(state, event.node)} couldn't renew its HA lock without the missing nodes, so "
     if isinstance(before.body, ev.DiskFaulted) and getattr(event.body, "mode", "") == "LEAVE":
         return "a write to config.db has failed, so "
-    if getattr(event.body, "new", "") == "lost_agent_lock" and state.nodes[event.node].ha_lock == "lost":
-        retried_ns = event.time_ns - state.nodes[event.node].ha_lock_lost_ns  # The card has the first failure's time.
-        return f"after {format_duration(retried_ns)} of failed renewals, " if retried_ns >= SECOND else ""
+    if getattr(event.body, "new", "") == "lost_agent_lock" and state.is_simulated:
+        # The card shows the time of the first failed renewal, so the text explains the gap.
+        failed_ns = state.nodes[event.node].ha_lock_lost_ns
+        has_retried = 0 <= failed_ns <= event.time_ns - SECOND
+        return f"after {format_duration(event.time_ns - failed_ns)} of failed renewals, " if has_retried else ""
     if isinstance(event.body, DaemonExited) and event.body.old_conf:
         return f"another node has a newer corosync.conf than {format_node(state, event.node)}, so "
     if isinstance(event.body, QuorumChanged) and not event.body.quorate and state.is_simulated:

@@ -139,9 +139,11 @@ def _check_writes(state: ClusterData) -> Verdict:
 
 
 def _outlasts_any_merge(state: ClusterData, write: StoredWrite) -> bool:
-    """Return whether the nodes without a write can neither have quorum nor lead a synchronization with its holders."""
+    """Return whether the nodes that have a write hold most of the votes, and have newer versions than the others."""
     holders = [node for nodeid, node in state.nodes.items() if nodeid in write.holders]
     others = [node for nodeid, node in state.nodes.items() if nodeid not in write.holders]
+    if others and state.qdevice is not None:
+        return False  # With the QDevice's votes, even a single node can have quorum.
     is_majority = sum(node.info.votes for node in holders) > sum(node.info.votes for node in others)
     return is_majority and all(other.version < holder.version for other in others for holder in holders)
 

@@ -248,11 +248,13 @@ def was_master_reelected(state: ClusterState, since_ns: int, now_ns: int) -> boo
 def _find_moved_config(state: ClusterState, guest: GuestSnapshot, witness: int) -> int:
     """Return the ID of the node that has a guest's configuration although HA expects it elsewhere, or else 0."""
     replica = state.files.replicas.get(witness)
-    if replica is None or guest.state not in ("started", "freeze", "fence"):
+    if replica is None or guest.state not in ("started", "freeze", "fence", "recovery"):
         return 0
     paths = {nodeid: get_guest_config_path(guest.name, node.info.name) for nodeid, node in state.nodes.items()}
     owner = next((nodeid for nodeid, path in paths.items() if path in replica.entries), guest.home)
-    is_moved_by_user = any(write.path == paths[guest.home] for write in state.writes.values())
+    is_moved_by_user = any(
+        (write.operation, write.path) == ("rename", paths[guest.home]) for write in state.writes.values()
+    )
     return owner if owner != guest.home and is_moved_by_user else 0
 
 

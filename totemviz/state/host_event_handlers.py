@@ -276,7 +276,7 @@ def _record_network_outage(state: ClusterData, event: ev.Event, body: ev.Interve
 
 
 def on_tool_answered(state: ClusterData, event: ev.Event, body: ev.ToolAnswered) -> None:
-    """Record that a command of the user has failed."""
+    """Record that a user's command has failed."""
     if body.answer != "OK" and state.last_intervention is not None:
         state.refused_command = event
 

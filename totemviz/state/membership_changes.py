@@ -127,7 +127,7 @@ class MembershipChanges:
 
 
 def _have_settled_without(state: ClusterState, nodeids: set[int], event: ev.Event) -> bool:
-    """Return whether simulated nodes have long been in memberships without the event's node, so no split is new."""
+    """Return whether simulated nodes have stable memberships without the event's node, so a split isn't new."""
     since_ns = event.time_ns - SETTLED_MEMBERSHIP_NS
     nodes = [state.nodes[nodeid] for nodeid in nodeids] if state.is_simulated else []
     return bool(nodes) and all(

@@ -211,7 +211,7 @@ class NodeSnapshot(msgspec.Struct):
     """The simulated HA daemons that were killed since the last boot, and haven't started again."""
     ha_lock: str = ""
     ha_lock_lost_ns: int = -1
-    """When a renewal of the HA lock last failed after a success, or -1."""
+    """When the renewals of the HA lock began to fail, or -1 if the last one succeeded."""
     ha_lock_renewed_ns: int = -1
     """When the node's HA lock was last renewed, or -1 if it has no lock or the lock has expired."""
     lock_timers_ns: dict[str, int] = {}
@@ -229,7 +229,7 @@ class NodeSnapshot(msgspec.Struct):
     is_in_ha_maintenance: bool = False
     """Whether the HA master lists the node as in maintenance mode, which it keeps doing if the node fails."""
     fence_requested_by: int = 0
-    """The ID of the simulated HA master that has put the node into the `fence` state, or 0 if it isn't in it."""
+    """The ID of the simulated HA master that has put the node into the `fence` state, or 0 in any other state."""
     fenced_ns: int = -1
     clock_ahead_ns: int = 0
     clock_jumped_ns: int = -1
@@ -296,7 +296,7 @@ class NodeSnapshot(msgspec.Struct):
     """Whether the simulated node was fenced or has shut down, and is going to boot again automatically."""
     booted_ns: int = -1
     doubtful_silence: ev.NodeSilent | None = None
-    """The value of `silence` when a failed NIC came back or the log broke off. That silence might have ended since."""
+    """The value of `silence` when a failed NIC came back or the log was interrupted. It might have ended since."""
     failed_nics: dict[str, str] = {}
     """The NICs that are `down` or `hung`, by name. Copies of the node share this dict too."""
     vanished_ns: int = -1
@@ -601,8 +601,8 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:
         """Record that the LRM has acquired, lost, or given up its HA lock."""
-        if body.state == "lost" and self.ha_lock != "lost":
-            self.ha_lock_lost_ns = event.time_ns
+        if (body.state, self.ha_lock) != ("lost", "lost"):
+            self.ha_lock_lost_ns = event.time_ns if body.state == "lost" else -1
         self.ha_lock = body.state
         if body.state == "held":
             self.ha_lock_renewed_ns = event.time_ns

@@ -70,7 +70,7 @@ class WriteChecklist(NamedTuple):
 def create_checklist(state: ClusterData, write: WriteProgress, nodeid: int) -> WriteChecklist:
     """Return the progress of a simulated write on the node with the ID `nodeid`."""
     node, changes = state.nodes[nodeid], write.changes[-MAX_CHECKLIST_MESSAGES:]
-    # A node that has lost the creation of a file can get it back, and then apply the rest of the write.
+    # A synchronization can restore a file that the node has lost, so only the latest change counts.
     latest = [change for change in changes if change.is_lost_on(nodeid) or nodeid in change.applied][-1:]
     return WriteChecklist(
         tuple(mark_message(state, write, change, nodeid) for change in changes),

@@ -1,4 +1,4 @@
-"""The bodies of the events that only recordings have: silences that they imply, and gaps in what they show.
+"""The bodies of the events that occur only in recordings: inferred silences and gaps in the data.
 
 `totemviz.trace.events` registers them and makes them available with all other events.
 """

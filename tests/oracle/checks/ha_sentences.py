@@ -413,7 +413,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "<nodes> <has> quorum, but HA there hasn't updated the watchdog yet": lambda claim: (
         True in claim.node.quorum_verdicts and is_update_late(claim)
     ),
-    "The HA master has decided to fence <nodes>, so \\w+ LRMs? no longer renews? the HA locks?": lambda claim: (
+    "The HA master has decided to fence <nodes>, so the LRMs? there no longer renews? \\w+ HA locks?": lambda claim: (
         claim.node.must_be_fenced
     ),
     "HA on <nodes> has stopped updating the watchdog": is_update_late,
@@ -502,7 +502,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "Start <nodes>, or move the configuration to a quorate node that can access the disks": lambda claim: (
         not claim.node.is_powered
     ),
-    "The configuration of <guests> was moved to <nodes>, but HA still expects it on its old node": lambda claim: any(
+    "The configuration of <guests> was moved to <nodes>, but HA still expects the guest on .*": lambda claim: any(
         node.host.processes.read_file(get_guest_config_path(claim.guest, claim.node.host.info.name))
         for node in claim.quorate
     ),
@@ -544,7 +544,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA is waiting for the LRM on <nodes> to start <guests>": lambda claim: (
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
-    "HA retries only a limited number of times": has_last_start_failed,
+    "HA tries to start <guests> only a limited number of times": has_last_start_failed,
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
@@ -623,7 +623,7 @@ def check_ha_sentences_are_true(sample: Sample) -> Iterator[str]:
         text = statement.render(sample.state)
         text = re.sub(r"(?<= s), and (\w+ \d+) for ", r". \1 has been down for ", text)
         text = re.sub(r"( on (\w) [^.]*), which might be too long", r"\1. That might be too long for \2", text)
-        text = re.sub(r"^To start [^.]*?\d[^.]*?, (?=the |HA waits)(.)", lambda match: match[1].upper(), text)
+        text = re.sub(r"^(?:To start|For) [^.]*?\d[^.]*?, (?=the |HA waits)(.)", lambda match: match[1].upper(), text)
         text = text.replace(", and HA isn't managing", ". HA isn't managing")
         for sentence in text.removesuffix(".").split(". "):
             if not (is_true := is_sentence_true(sentence, statement, sample)):

@@ -45,8 +45,10 @@ def list_disk_statuses(node: Actual) -> set[Status]:
         return {by_fault.get(fault, Status.DISK_SKIPS_SYNCS) for fault in node.disk_faults}
     if node.is_disk_busy:
         return {Status.DISK_SATURATED}
-    device, is_waiting = node.host.disk.device, node.is_blocked("pmxcfs") or node.is_blocked("corosync")
-    backlog = {Status.DISK_SATURATED} if is_waiting and max(device.backup_until_ns, device.guests_until_ns) > 0 else ()
+    device = node.host.disk.device
+    blocked_ns = max(map(node.measure_block_ns, ("pmxcfs", "corosync")))
+    has_backlog = node.world.now_ns - blocked_ns < max(device.backup_until_ns, device.guests_until_ns)
+    backlog = {Status.DISK_SATURATED} if has_backlog else ()
     is_original = node.host.disk.profile.name == node.host.info.disk
     return {Status.DISK_RESPONDS if is_original else Status.DISK_REPLACED, *backlog}
 

@@ -517,7 +517,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "The shutdown of @ still hasn't finished after #": has_been_shutting_down,
     # The token
     "@ resends it at least every #": resends_token,
-    "(?:The token is late, .* slow link(?: as down)?. )?If the token timeout expires in #, a new .* will form": (
+    "(?:The token is (?:late|delayed).* slow link.*. )?If the token timeout expires in #, a new .* will form": (
         lambda sample, left: expires_in(
             sample.actual[find_statement(sample, ring.TokenTimeoutPending).node], TotemTimer.TOKEN_LOSS, left
         )
@@ -546,7 +546,7 @@ CHECKED_ELSEWHERE = (
     "The network works again, but the partitions haven't merged yet",
     "@ (?:is|are) shutting down|No node is running corosync|@ (?:has|have) no quorum",
     "@ will lose quorum (?:within|unless) .*|The watchdog will fence .*|The QDevice's vote keeps @ quorate",
-    "@ has written a request for HA to .*|The HA master normally reads that file every #",
+    "@ has saved an HA request in .*|The HA master normally reads that file every #",
     "corosync on @ rejected corosync.conf and kept its old settings",
     "@ can't change /etc/pve while (?:it waits|they wait) for the QDevice's vote",
     "The QDevice's vote keeps @ quorate only until that vote times out",

@@ -99,7 +99,7 @@ class HaRules(MembershipRules, WriteRules):
         lost = self._find_previous(ev.LrmStateChanged, event.node, event)
         if not self._is_simulated:
             return None
-        # If the node could already write a second earlier, a membership change since then has only delayed the LRM.
+        # If the node was already writable one second earlier, a later membership change only delayed the LRM.
         before = self.timeline[max(0, self.timeline.position_at(event.time_ns - SECOND))]
         before = before if self._is_writable(event.node, before, lost) else event
         change = max(
@@ -191,7 +191,7 @@ class HaRules(MembershipRules, WriteRules):
             yield self._resolve_to_fault(blocked)
 
     def is_working_member(self, node: int, event: Event) -> bool:
-        """Return whether a node is in the membership of the event's node, and its pmxcfs is running normally."""
+        """Return whether a node has a working pmxcfs and is in the same membership as the event's node."""
         installed = self._find_membership(event, lambda _: True)
         obstacles = self._find_downtime("pmxcfs", node, event), self._find_pmxcfs_failure(node, event)
         return installed >= 0 and node in self.timeline[installed].body.members and max(obstacles) < 0
@@ -654,13 +654,13 @@ class HaRules(MembershipRules, WriteRules):
 
     def _why_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Cause | None:
         """Attribute a failed migration to a failure of its target since the request, or to its lack of quorum."""
-        write = self.timeline[event.cause].body
-        if isinstance(write, ev.WriteFinished) and write.write > 0 and write.result != -Errno.EIO:
-            return None  # The source couldn't change the guest's configuration.
+        request = next(self._also_guest_migration_failed(event, body))
         ended = self._find_previous(EXIT_EVENTS, ("corosync", body.target), event)
+        if ended > request or ended == self._find_downtime("corosync", body.target, event) >= 0:
+            return Cause(self._resolve_to_reset(ended), "the target can't take the guest")
         lost = self._find_previous(corosync.QuorumChanged, ("lost", body.target), event)
-        has_ended = ended > min(lost, *self._also_guest_migration_failed(event, body))
-        return Cause(self._resolve_to_reset(ended) if has_ended else lost, "the target can't take the guest")
+        is_relevant = lost > request or lost == self._find_previous(corosync.QuorumChanged, body.target, event)
+        return Cause(lost, "the target can't take the guest") if is_relevant else None
 
     def _also_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Iterator[int]:
         """Find the request for a migration."""

@@ -351,8 +351,7 @@ class MembershipRules(NetworkRules):
     def _why_device_voted(self, event: Event, body: ev.QdeviceVoted) -> Cause | None:
         """Attribute a lost connection to the first fault that made it time out, even if a link was restored since."""
         change = self.timeline[event.cause] if event.cause >= 0 and body.vote == "silent" else event
-        switched = self._find_previous(ev.Intervened, "qdevice_power", event) if body.vote == "silent" else -1
-        if switched >= 0 and self.timeline[switched].body.arguments.get("power", "off") == "off":
+        if body.vote == "silent" and (switched := self._find_qnetd_power_off(event)) >= 0:
             cut = self._find_outage((event.node, ev.WORLD), event)
             return Cause(cut if 0 <= cut < switched else switched, "a heartbeat is lost")
         if not isinstance(link := change.body, ev.LinkChanged):
@@ -360,6 +359,16 @@ class MembershipRules(NetworkRules):
         fault = self._find_link_fault([(link.source, link.target)], event if loses_everything(link) else change)
         is_dead = fault >= 0 and loses_everything(self.timeline[fault].body)
         return Cause(fault, "a heartbeat is lost") if is_dead else None
+
+    def _find_qnetd_power_off(self, before: Event) -> int:
+        """Return the ID of the intervention that turned off the QNetd host, or -1 if the host is on."""
+        first = -1
+        while (switched := self._find_previous(ev.Intervened, "qdevice_power", before)) >= 0:
+            before = self.timeline[switched]
+            if before.body.arguments.get("power", "off") != "off":
+                break
+            first = switched
+        return first
 
     def _why_sync_completed(self, event: Event, body: corosync.QuorumChanged | corosync.SyncCompleted) -> Cause:
         return Cause(
@@ -395,8 +404,10 @@ class MembershipRules(NetworkRules):
         if verdict < 0 or self.timeline[verdict].body.quorate:
             return []
         absences = self._find_absent_majority(node, before)
-        qnetd_outage = self._find_outage((node, ev.WORLD), before)  # The QDevice could make up for the absent peers.
-        return sorted({*absences, qnetd_outage} - {-1}) if absences else []
+        # Even if the peers were already absent, a fault that cuts all links also takes away the QDevice's vote.
+        outages = [self._find_outage((node, peer), before) for peer in (ev.WORLD, *self._votes.keys() - {node})]
+        is_one_fault = min(outages) >= 0 and len({self.timeline[outage].cause for outage in outages}) == 1
+        return sorted({*absences, outages[0]}) if absences and is_one_fault else absences
 
     def _find_recent_isolation(self, node: int, before: Event) -> list[int]:
         """Return the IDs of the outages that cut a node off from the majority within a round before an event."""

@@ -29,7 +29,7 @@ _NAME_ERRORS = (Errno.ENOENT, Errno.EEXIST)
 def is_prompt_write(event: Event) -> bool:
     """Return whether an event is the end of a write that pmxcfs has processed without a delay.
 
-    The write can have failed, but only because a file is missing or already exists.
+    This includes a write that failed because a file is missing or already exists.
     """
     body = event.body
     if not isinstance(body, ev.WriteFinished) or body.result is None:
@@ -78,7 +78,7 @@ class WriteRules(NetworkRules, ProcessRules):
         return block or self._find_delay_in_ring(event, body)
 
     def _find_own_block(self, event: Event, body: ev.WriteFinished) -> Cause | None:
-        """Find the block on a write's node that has covered the most of its wait, if that is more than half."""
+        """Find the longest block on a write's node, if it accounts for more than half of the wait."""
         started_ns, resume = event.time_ns - body.took_ns, event
         longest_ns, cause = body.took_ns // 2, None
         while (resumed := self._find_previous(ev.ProcessResumed, event.node, resume)) >= 0:
@@ -139,7 +139,7 @@ class WriteRules(NetworkRules, ProcessRules):
         return self._find_previous(pmxcfs.ChangeApplied, (event.node, name), self.timeline[refused])
 
     def _find_change_of_name(self, event: Event, body: ev.WriteFinished) -> Cause:
-        """Find the change that took or removed the name that a write needed, or else the start of the write."""
+        """Find the change that created or removed the file that made a write fail, or else the start of the write."""
         started = self._find_previous(ev.WriteStarted, (event.node, body.write), event)
         if body.result == -Errno.EEXIST:
             change = Cause(self._find_competing_change(event, body), "the name is already in use")
@@ -176,7 +176,7 @@ class WriteRules(NetworkRules, ProcessRules):
         return self._find_previous(pmxcfs.DfsmModeChanged, ("dcdb", "SYNCED", node or event.node), event)
 
     def _is_writable(self, node: int, before: Event, since: int) -> bool:
-        """Return whether a node has quorum at `before`, and has stayed synchronized from some time after `since`."""
+        """Return whether a node is quorate at `before`, and has synchronized after `since` and stayed in sync."""
         verdict = self._find_previous(corosync.QuorumChanged, node, before)
         changes = (
             self._find_previous(totem.StateEntered, ("gather", node), before),

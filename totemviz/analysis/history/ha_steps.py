@@ -130,7 +130,7 @@ class HaSteps:
             self._chain.add("migration_failed", event).add_guest(event, body.name)
 
     def _add_fencing_of_member(self, event: ev.Event, name: str) -> None:
-        """Add the decision to fence a node that works again, because nothing else explains its reset."""
+        """Add a step if the master decides to fence a node that has recovered. Nothing else explains that reset."""
         graph, nodes = self._data.graph, self._data.facts.state.nodes
         for nodeid, node in nodes.items():
             if node.info.name == name and graph.is_working_member(nodeid, event):

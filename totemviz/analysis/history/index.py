@@ -221,7 +221,7 @@ class History(IncrementalIndex):
         including those in `cause_ids`.
         """
         steps, explanation = self.data.chain.by_event, self.explain(event_id, "")
-        # A routine event is judged by the step that it follows from.
+        # If the event has no step of its own, use the step that caused it.
         step, known = (
             steps.get(event_id) or next(iter(explanation[-2:-1]), None),
             {*explanation, *map(steps.get, cause_ids)},

@@ -183,7 +183,7 @@ class FindingGraph:
         names = (cause.type.get_duration(), effect.type.follows_within)
         reach_s = max(get_window_s(name, self._history) for name in names if name is not None)
         if isinstance(update := effect.values.get("last_update"), TimeRelativeToEntry):
-            # Of repeated outages, the first one has stopped the updates of the watchdog.
+            # If there were several outages, the first one stopped the updates of the watchdog.
             yield from signs.find_within(update.time_ns, 0, HA_ROUND_S + get_membership_change_s(self._history))[:1]
         earlier = signs.find_last_before(effect.time_ns + 1)
         if earlier is not None and earlier.time_ns >= min(effect.time_ns, effect.began_ns) - reach_s * SECOND:

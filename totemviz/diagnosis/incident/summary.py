@@ -29,6 +29,7 @@ from totemviz.diagnosis.incident.templates import (
     format_date,
     format_duration_ms,
     format_nodes,
+    format_occurrence_count,
     format_time,
     get_finding_templates,
     mark_estimate,
@@ -262,9 +263,9 @@ def _describe_incident(
     if is_series:
         sentences.append(_describe_in_sequence(diagnosis, recurrences[-1:]))
         sentences.append(f"That was the last of at least {len(recurrences) + 1} such failures.")
-    if (losses := count_quorum_losses_before_fencing(diagnosis, chain.worst)) > 1:
+    if not recurrences and (losses := count_quorum_losses_before_fencing(diagnosis, chain.worst)) > 1:
         node = format_nodes(history, chain.worst.nodes)
-        sentences.append(finish_sentence(history, f"{node} lost quorum {losses} times before that fencing"))
+        sentences.append(f"During the countdown of its watchdog, {node} lost quorum {format_occurrence_count(losses)}.")
     if might_have_caused(diagnosis.unexplained_lines, chain.first):
         sentences.append("This might be only a symptom, because totemviz can't account for the lines below.")
     elif not chain.is_explained:

@@ -264,8 +264,8 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
         yield WritePending(_get_file_name(write), _name_write(write), write.node, True, change.version)
     elif write.finished_ns < 0 and change.queued_ns < 0 and "pmxcfs" in state.nodes[write.node].waits:
         yield WriteBlocked(write.node, _get_file_name(write))
-    elif write.finished_ns >= 0 and write.path in (CRM_COMMANDS_PATH, RESOURCES_PATH):
-        if state.time_ns - write.finished_ns < ROUND_S * SECOND:  # The request matters more than its way to the disks.
+    elif write.finished_ns >= 0 and _is_ha_request(state, write):
+        if state.time_ns - write.finished_ns < ROUND_S * SECOND:  # The request matters more than the pending flush.
             yield HaRequestWritten(write.node, _get_file_name(write))
     elif write.path == DATACENTER_PATH and state.nodes[write.node].is_shutting_down:
         return  # The write has only set the policy for this shutdown.
@@ -277,6 +277,12 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
             within_s = max(_DIRTY_EXPIRE_S - age_s, 0) + _FLUSHER_INTERVAL_S
             file, subject = _get_file_name(write), _name_write(write)
             yield WritePending(file, subject, write.node, False, change.version, has_advice, within_s)
+
+
+def _is_ha_request(state: ClusterState, write: WriteProgress) -> bool:
+    """Return whether a write has changed a file from which an HA master reads its requests."""
+    has_master = any(node.crm_state == "master" for node in state.nodes.values())
+    return has_master and write.operation == "write" and write.path in (CRM_COMMANDS_PATH, RESOURCES_PATH)
 
 
 def _find_surviving_seq(state: ClusterState, write: WriteProgress) -> int | None:

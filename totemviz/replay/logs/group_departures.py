@@ -110,11 +110,14 @@ def find_group_members(host: HostLog, line: LogEntry, within_s: float) -> set[in
     return next(filter(None, reversed(lists)), set())
 
 
-def find_last_shrinking(host: HostLog, time_ns: int, within_s: float) -> LogEntry | None:
-    """Return the last line, at most `within_s` before a local time, in which pmxcfs on a host lists fewer members."""
+def find_only_departure(host: HostLog, time_ns: int, within_s: float) -> LogEntry | None:
+    """Return the line in which pmxcfs on a host lists fewer members, at most `within_s` before a local time.
+
+    Return None if there are several such lines, because the caller might not know the ID of its node.
+    """
     lines = (entry for (_, before), (entry, after) in pairwise(_iter_member_lists(host)) if after < before)
     recent = [entry for entry in lines if 0 <= time_ns - entry.time_ns <= within_s * SECOND]
-    return recent[-1] if recent else None
+    return recent[0] if len(recent) == 1 else None
 
 
 def _parse_members(entry: LogEntry, group: str = "dcdb") -> set[int]:

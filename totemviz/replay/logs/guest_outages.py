@@ -17,7 +17,7 @@ from totemviz.ha.cluster_fs import LOCK_LIFETIME_S
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.group_departures import find_last_shrinking
+from totemviz.replay.logs.group_departures import find_only_departure
 from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import MASTER_TAKEOVER_S, HostLog, LogHistory, parse_number
@@ -500,7 +500,7 @@ def _estimate_contact_from_ha_ns(history: LogHistory, host: HostLog, ids: Iterab
     # The wait for a QDevice can delay the master by a round.
     window_s = MASTER_TAKEOVER_S if is_new_master else 2 * HA_DETECTION_DELAY_S
     removals = [ring for ring in host.rings.find_within(missed_ns, window_s, 0) if ring.gone - history.names.keys()]
-    if not removals and host.rings and (departure := find_last_shrinking(host, missed_ns, window_s)):
+    if not removals and host.rings and (departure := find_only_departure(host, missed_ns, window_s)):
         return departure.time_ns  # Only pmxcfs has failed, which the other nodes notice immediately.
     if not removals:
         changes = host.select(*catalog.HA_NODE_STATE).find_within(missed_ns, 1, 1)

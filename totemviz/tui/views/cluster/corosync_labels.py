@@ -320,7 +320,7 @@ def label_ring(
         and not any(state.nodes[nodeid].quorate is (not witness.quorate) for nodeid in ring.nodeids)
     ):
         yield _label_votes(state, witness)
-    elif Layer.QUORUM in layers and is_split and state.is_from_logs:  # The ring would look like the working side.
+    elif Layer.QUORUM in layers and is_split and state.is_from_logs:  # Otherwise, it would look quorate.
         yield create_label("quorum_unknown", Tone.DIM, "quorum unknown", "quorum?")
     if ring.stalled_ns:
         return

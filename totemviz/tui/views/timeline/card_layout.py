@@ -206,7 +206,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     # The last problem comes with its action, before the root of another chain can take its room.
     roots = (*culprit, problems[-1], root) if culprit and root not in culprit else (root,)
     contributors = _list_contributing_actions(worst[-1], cards) if worst else []
-    if contributors:  # The root action alone would be blamed for the problem.
+    if contributors:  # Otherwise, only the root action would be blamed.
         roots = (*roots, problems[-1], *contributors)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     # Without the action on its own node, a predicted reset would seem to follow from another fault.
@@ -477,7 +477,7 @@ def _has_other_chain(fold: StepCard, effect: StepCard, panel: Panel) -> bool:
 def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
     """Return the causes of a card, replacing each one in the preceding fold with its nearest visible ancestors.
 
-    An action or a worst outcome is never skipped, even if it is folded. Otherwise, one would stand in for another.
+    An action or a worst outcome is never skipped, even if it is folded. Otherwise, another would seem to be the cause.
     Unless the card is a problem, the causes in the fold are left out, because naming them can cost an open card.
     """
     folded, landmarks = {part.step for part in row[index - 1].folded}, list[IncidentStep]()

@@ -378,7 +378,7 @@ def _is_noteworthy(row: LaneRow, has_log: bool) -> bool:
     if row.has_problem or not (has_log and row.name == Component.HOST):
         return row.has_problem
     firsts = [next(spans) for _, spans in groupby(row.spans, lambda span: span.state.severity)]
-    # A node that logs nothing during one wait for the token hasn't been away.
+    # A gap that is shorter than one HA round doesn't mean that the node was offline.
     gaps = (pair for pair in pairwise(firsts[1:]) if pair[0].state.severity is LaneSeverity.UNKNOWN)
     return any(following.since_ns - gap.since_ns >= _ROUND_NS for gap, following in gaps)
 
