@@ -13,7 +13,7 @@ from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_timeline_events import open_files
 from tests.replay.exported_runs import export_run
 from tests.replay.test_log_claims import read_history as read_logged_history
-from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, simulate
+from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.history import History
@@ -31,7 +31,7 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.totem.effects import MembershipInstalled, TokenReceived
-from totemviz.trace.events import GuestStopped
+from totemviz.trace.events import DatagramDropped, GuestStopped
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
@@ -339,3 +339,39 @@ def test_isolating_a_qdevice_that_had_rejected_a_node_is_not_a_cause_of_its_fenc
 
 def test_the_deletion_of_an_ha_file_is_not_a_request() -> None:
     assert "HA request" not in read_headline(simulate(12, "delete node=1 path=ha/resources.cfg at=10s"))
+
+
+def test_the_time_for_which_a_node_has_held_the_token_is_not_a_stall() -> None:
+    session = simulate(12, "add_node at=10s", "power_loss node=2 at=10.5s", seed=8252)
+    drops = (event for event in session.timeline if isinstance(event.body, DatagramDropped))
+    lost_ns = next(event.time_ns for event in drops if event.body.kind == "orf_token" and event.time_ns > 10 * SECOND)
+    stalled_s = float(re.findall(r"token stopped for ([\d.]+) s", read_cluster(session))[0])
+    assert stalled_s == pytest.approx(12 - lost_ns / SECOND, abs=0.1)
+    session.advance(5 * SECOND)
+    assert "will exclude" not in read_headline(session)
+
+
+def test_a_qdevice_that_would_reject_the_remaining_node_is_not_suggested() -> None:
+    faults = "add_node at=10s", "disk_fault node=3 fault=io_error at=10.5s", "power_loss node=1 at=20s"
+    headline = read_headline(simulate(50, *faults, "qdevice_power at=35s", nodes=2, qdevice=True, ha=False))
+    assert "To restore quorum, start A." in headline
+
+
+def test_an_added_node_that_never_joins_does_not_start_a_new_token() -> None:
+    session = simulate(30, "add_node at=10s", "disk_fault node=3 fault=io_error at=10.5s", nodes=2, qdevice=True)
+    assert "its own token" not in read_timeline(session)
+
+
+def test_a_forced_quorum_is_a_possible_cause_of_a_fencing_after_the_merge() -> None:
+    faults = "partition nodes=1,2 at=10s", "expected_votes node=1 votes=2 at=25s", "heal at=190s"
+    history = index_world(simulate(280, *faults, nodes=5, seed=8239).world)
+    event_id = ask_why(history, 280).last.id
+    steps = history.add_possible_causes(history.explain(event_id, ""), (), history.find_unrelated_actions(event_id))
+    assert any("pvecm expected" in " ".join(history.describe(step)) for step in steps)
+
+
+def test_the_side_that_keeps_a_decisive_qdevice_removes_the_others() -> None:
+    session = simulate(160, "partition nodes=1,2,3,4 at=21s", nodes=5, qdevice=True, seed=8213)
+    outcome = build_outcome(session)
+    assert "pve5" not in outcome.removed and "pve5" in outcome.kept_quorum
+    assert not any(step.kind == "rejoined" for step in index_world(session.world).steps)

@@ -20,7 +20,6 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event, is_milestone
 from totemviz.narration.formatting import (
-    RETRANSMIT_TIMEOUT,
     format_collapsed_steps,
     format_duration,
     format_node,
@@ -30,6 +29,7 @@ from totemviz.pmxcfs.effects import ChangeCommitted, LockExpired
 from totemviz.state.cluster import ClusterState
 from totemviz.state.watchdog import FenceCause, explain_late_update
 from totemviz.totem import effects as totem
+from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND

@@ -12,11 +12,11 @@ from enum import StrEnum
 from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.conditions import Condition
 from totemviz.debugger.delivery_index import CompletedDeliveryIndex
-from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
 from totemviz.state.writes import WriteProgress
 from totemviz.totem import effects as totem
+from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.totem.states import GATHER, OPERATIONAL, RECOVERY, GatherReason
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.totem import effects as totem
+from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.trace import events as ev
 
 _IDLE_DATAGRAMS = ("orf_token", "memb_merge_detect")

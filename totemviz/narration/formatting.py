@@ -246,9 +246,6 @@ _LABELS: dict[str, dict[str, str]] = tomllib.loads(Path(__file__).with_suffix(".
 GATHER_REASONS, PACKET_LABELS = _LABELS["gather_reasons"], _LABELS["packets"]
 DISK_FAULT_LABELS, PURPOSE_LABELS = _LABELS["disk_faults"], _LABELS["purposes"]
 
-RETRANSMIT_TIMEOUT = "retransmit timeout"
-"""The `TokenReleased.reason` of a token that is sent again because there was no sign that it arrived."""
-
 
 def format_collapsed_steps(steps: int) -> str:
     """Return the label for a number of hidden events in a chain of causes, such as `12 routine steps`."""

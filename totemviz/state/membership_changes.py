@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import count_votes
+from totemviz.state.votes import count_qdevice_votes, count_votes, find_unreachable_peers
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -67,6 +68,9 @@ class MembershipChanges:
         rivals = _find_rivals(state, event.node, members, failed, running)
         own_votes, rival_votes = count_votes(state, members), count_votes(state, rivals)
         is_majority = 2 * own_votes > count_votes(state, state.nodes)
+        if voters := _find_nodes_with_decisive_qdevice(state, members, running - members):
+            is_majority = voters == members
+            own_votes, rival_votes = (1, 0) if is_majority else (0, 1)
         if is_majority or rival_votes < own_votes:
             removed = failed
         elif rival_votes > own_votes:
@@ -124,6 +128,20 @@ class MembershipChanges:
         for nodeid in (*body.members, *body.left):
             seen_ns.setdefault(nodeid, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
         return newcomers if is_settled else ()
+
+
+def _find_nodes_with_decisive_qdevice(state: ClusterState, side: set[int], others: set[int]) -> set[int]:
+    """Return `side` or `others` if only that set can reach a simulated QDevice with several votes, or else no nodes.
+
+    With the `lms` algorithm, the QDevice has enough votes to give quorum to a single node.
+    """
+    if (
+        not (state.is_simulated and others and state.qdevice and state.qdevice.powered)
+        or count_qdevice_votes(state) < 2
+    ):
+        return set()
+    reaching = {nodeid for nodeid in side | others if QDEVICE_NODEID not in find_unreachable_peers(state, nodeid)}
+    return next((nodes for nodes in (side, others) if reaching and reaching <= nodes), set())
 
 
 def _have_settled_without(state: ClusterState, nodeids: set[int], event: ev.Event) -> bool:

@@ -308,6 +308,8 @@ class NodeSnapshot(msgspec.Struct):
     last_token: totem.TokenReceived | totem.TokenPassed | None = None
     """The token as this node last received or passed it in its current membership, at `last_token_ns`."""
     last_token_ns: int = -1
+    hold_ended_ns: int = -1
+    """When the simulated node last sent on a token that it had been holding, or -1."""
 
     @property
     def ring_members(self) -> tuple[int, ...]:
@@ -598,6 +600,11 @@ class NodeSnapshot(msgspec.Struct):
         self.watchdog, self.is_watchdog_inferred = body, event.inferred
         if body.state != "expired":
             self.expiry_reason = ""
+
+    def on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
+        """Record the end of a hold. Resending a lost token doesn't count."""
+        if body.reason != totem.RETRANSMIT_TIMEOUT and not event.inferred:
+            self.hold_ended_ns = event.time_ns
 
     def on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:
         """Record that the LRM has acquired, lost, or given up its HA lock."""

@@ -189,6 +189,8 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
         return group
     nodes = [state.nodes[nodeid] for nodeid in nodeids]
     stalled_ns = min(filter(None, (measure_token_wait_ns(state, node, now_ns) for node in nodes)), default=0)
+    if stalled_ns:  # The timeouts also run while the token is held, which is no stall.
+        stalled_ns = min(stalled_ns, max(1, now_ns - max(node.hold_ended_ns for node in nodes)))
     position = state.token if state.token.node in nodeids else None
     if position is None and witness.ring_id is not None:
         position = state.tokens.get(witness.ring_id)

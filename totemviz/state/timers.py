@@ -19,7 +19,7 @@ from totemviz.trace.timeline import Timeline
 from totemviz.units import MS
 
 MAX_LOOKBACK_EVENTS = 4_000
-RETRANSMIT_TIMEOUT, HOLD_CANCELED = "retransmit timeout", "hold canceled"
+HOLD_CANCELED = "hold canceled"
 
 
 class RunningTimer(NamedTuple):
@@ -126,7 +126,7 @@ def _find_token_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: 
         if isinstance(body, totem.TokenPassed):
             return max(event.time_ns, canceled_ns), event.time_ns if body.held and not released else -1
         if isinstance(body, totem.TokenReleased):
-            if body.reason == RETRANSMIT_TIMEOUT:
+            if body.reason == totem.RETRANSMIT_TIMEOUT:
                 return max(event.time_ns, canceled_ns), -1
             # The end of a hold doesn't affect the retransmit timer. Canceling a hold restarts that timer, and leaves
             # the hold timer running (a corosync quirk).

@@ -298,6 +298,9 @@ class TokenIgnored(Observation, frozen=True, gc=False, tag="token_ignored"):
     freed: int = 0
 
 
+RETRANSMIT_TIMEOUT = "retransmit timeout"
+"""The `TokenReleased.reason` of a token that is sent again because there was no sign that it arrived."""
+
 HOLD_TIME_OVER = "hold time over"
 """The `reason` of a `TokenReleased` that starts the next lap of an idle ring."""
 

@@ -13,11 +13,12 @@ from typing import Any, NamedTuple, TypeAlias
 
 from tests.oracle.sample import Sample, sometimes
 from totemviz.corosync.effects import ConfigReloaded, DaemonExited, QuorumChanged
-from totemviz.narration.formatting import RETRANSMIT_TIMEOUT, format_duration
+from totemviz.narration.formatting import format_duration
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.files import StoredWrite
 from totemviz.totem import effects as totem
+from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.totem.states import TOKEN_LOSS_REASONS
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.canvas import Canvas

@@ -13,8 +13,8 @@ from totemviz.analysis.causal_index import (
 )
 from totemviz.analysis.causal_rules.cause import Cause
 from totemviz.corosync import effects as corosync
-from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.totem import effects as totem
+from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.totem.wire import Mcast, Token
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event

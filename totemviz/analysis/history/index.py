@@ -232,6 +232,9 @@ class History(IncrementalIndex):
             resets = [one for one in self.steps if one.kind == "fenced" and one.event_id < event_id]
             unrelated = {one for one in unrelated if any(_is_followed_by_reset(one, reset) for reset in resets)}
         else:
+            # After a merge, the changes that a forced quorum allowed can cause new problems.
+            merged_ns = max((one.time_ns for one in known if one is not None and one.kind == "rejoined"), default=-1)
+            actions = [one for one in actions if not (one.can_restore_quorum and one.time_ns < merged_ns)]
             for loss in (one for one in known if one is not None and one.kind == "quorum_lost"):
                 unrelated |= {one for one in actions if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
         if step is not None and step.kind == "fenced":

@@ -9,12 +9,12 @@ from totemviz.analysis.history.history_data import Handlers, HistoryData, Timeli
 from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS, SPREAD_WINDOW_NS, IncidentStep
 from totemviz.analysis.history.repeated_multicasts import RepeatedMulticasts
 from totemviz.corosync.effects import DaemonExited
-from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, OFFLINE_STATUSES, Component, Status
 from totemviz.state.node import STARTUP_NS
 from totemviz.state.rings import find_rings
 from totemviz.totem import effects as totem
+from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.totem.states import TOKEN_LOSS_REASONS, GatherReason
 from totemviz.trace import events as ev
 from totemviz.units import SECOND

@@ -236,7 +236,9 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
         if peer.state == "DOWN" and not (peer.is_returning or peer.is_boot_stalled or peer.has_outdated_conf)
         if not ("corosync" in peer.restarting or peer.is_disk_hung(now_ns) or peer.disk_fault in ("full", "io_error"))
     }
-    if state.qdevice is not None and not state.qdevice.powered:
+    # With `ffsplit`, which has one vote, QNetd rejects less than half of the nodes.
+    can_get_vote = count_qdevice_votes(state) > 1 or 2 * len(state.nodes[nodeid].members) >= len(state.nodes)
+    if state.qdevice is not None and not state.qdevice.powered and can_get_vote:
         votes[QDEVICE_NODEID] = count_qdevice_votes(state)
     unreachable = find_unreachable_peers(state, nodeid)
     votes = {peer_id: count for peer_id, count in votes.items() if peer_id not in unreachable}

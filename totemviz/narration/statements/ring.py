@@ -175,6 +175,7 @@ def _is_exclusion_contested(state: ClusterState, nodeid: int, gathering: tuple[i
     return any(
         {*rival.failed, *_find_unanswered(state, rival)} != {*node.failed, *_find_unanswered(state, node)}
         or rival.consensus_deadline_ns < node.consensus_deadline_ns - SECOND
+        or rival.info.nodeid not in (nodeid, *node.members)  # The joins of a newcomer can restart the timer.
         for rival in rivals
         if now_ns <= rival.consensus_deadline_ns <= node.consensus_deadline_ns
     )

@@ -21,13 +21,13 @@ from collections.abc import Callable
 import msgspec
 
 from totemviz.corosync.effects import DaemonExited
-from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.replay.inference.pending_events import PendingEvent, PendingEventBuffer
 from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.totem import wire
 from totemviz.totem.config import RING_SEQ_STEP
 from totemviz.totem.effects import (
     HOLD_TIME_OVER,
+    RETRANSMIT_TIMEOUT,
     MembershipInstalled,
     Observation,
     RingId,

@@ -159,7 +159,9 @@ class CorosyncLabels:
     def _label_operational(self) -> tuple[Label, Label]:
         node, position = self._node, self._ring.position
         if waited_ns := measure_token_wait_ns(self._state, node, self._now_ns):
-            status = create_label("no_token", Tone.TEXT, f"no token for {format_countdown(waited_ns)}", "no token")
+            # The timeout also runs while the node holds the token.
+            absent = format_countdown(min(waited_ns, self._now_ns - node.hold_ended_ns))
+            status = create_label("no_token", Tone.TEXT, f"no token for {absent}", "no token")
             if "token_timeout" in self._state.missing_rules or self._state.are_timeouts_assumed:
                 return status, NO_LABEL
             self.timeout_share = min(1.0, waited_ns / max(1, node.token_deadline_ns - node.token_armed_ns))

@@ -14,7 +14,6 @@ import msgspec
 from totemviz.corosync import effects as corosync
 from totemviz.narration.formatting import (
     PACKET_LABELS,
-    RETRANSMIT_TIMEOUT,
     format_duration,
     format_node,
     format_nodes,
@@ -29,6 +28,7 @@ from totemviz.state.token import is_duplicate_token
 from totemviz.state.watched_line import read_watched_value
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
+from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.trace.message_contents import Purpose

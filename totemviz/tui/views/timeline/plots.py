@@ -141,6 +141,9 @@ def _annotate(surface: RunCanvas, y: int, allowed: list[bool], labels: Sequence[
     return bool(text)
 
 
+_DEPARTURES = ("removed", "left", "split")
+
+
 class _Wait(StrEnum):
     """How the wait for the token in a column is to be judged."""
 
@@ -395,6 +398,9 @@ class TokenPlot:
         if not surface.data.is_capture_interrupted:
             _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
         reduced = [severity is LaneSeverity.WARNING for severity in severities]
-        _annotate(surface, y, reduced, ["the new membership has its own token", "a new token circulates"], Tone.DIM)
+        # A node that was added but hasn't joined also makes the membership incomplete.
+        is_new = not surface.data.is_simulation or any(step.kind in _DEPARTURES for step in surface.data.chain.steps)
+        new_labels = ["the new membership has its own token", "a new token circulates"]
+        _annotate(surface, y, reduced, new_labels if is_new else labels[-2:], Tone.DIM)
         split = [severity is LaneSeverity.FAULT for severity in severities]
         _annotate(surface, y, split, ["a token circulates, but no node has quorum"], Tone.DIM)
