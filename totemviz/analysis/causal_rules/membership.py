@@ -364,10 +364,9 @@ class MembershipRules(NetworkRules):
         """Return the ID of the intervention that turned off the QNetd host, or -1 if the host is on."""
         first = -1
         while (switched := self._find_previous(ev.Intervened, "qdevice_power", before)) >= 0:
-            before = self.timeline[switched]
-            if before.body.arguments.get("power", "off") != "off":
+            if self.timeline[switched].body.arguments.get("power", "off") != "off":
                 break
-            first = switched
+            first, before = switched, self.timeline[switched]
         return first
 
     def _why_sync_completed(self, event: Event, body: corosync.QuorumChanged | corosync.SyncCompleted) -> Cause:
