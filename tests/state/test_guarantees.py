@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from tests import invariants
 from tests.invariants.order import TotalOrder
 from totemviz.narration.statements.quorum import WritesLost, report_lost_writes
+from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf, load_scenario
 from totemviz.sim.world import World
@@ -74,8 +75,11 @@ class Run:
         real = self.read_real_files()
         # A node that lacks a write is behind, even if that write changed only the version of a file.
         entries = [list(host.pmxcfs.memdb.walk()) for host in self.world.hosts.values() if host.pmxcfs is not None]
-        is_unserved = any(host.pmxcfs is None and host.processes.powered for host in self.world.hosts.values())
-        are_same = all(tree == entries[0] for tree in entries) and not is_unserved
+        hosts, changes = self.world.hosts, (TreeLoaded, ChangeApplied, ChangeCommitted)
+        last = {event.node: event.body.version for event in self.world.timeline if isinstance(event.body, changes)}
+        versions = {host.pmxcfs.memdb.version for host in hosts.values() if host.pmxcfs is not None}
+        stopped = (nodeid for nodeid, host in hosts.items() if host.pmxcfs is None and host.processes.powered)
+        are_same = all(tree == entries[0] for tree in entries) and all(versions == {last[each]} for each in stopped)
         assert (self.verdicts[FILES].status is Status.HOLDING) == are_same
         if self.verdicts[FILES].status is Status.BROKEN:
             assert any(tree != other for tree in real.values() for other in real.values())

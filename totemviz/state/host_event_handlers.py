@@ -522,11 +522,7 @@ def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateCha
         if body.new == "master" and node.first_master_ns < 0:
             node.first_master_ns = event.time_ns
     elif body.subject == "node":
-        for node in state.nodes.values() if state.is_simulated else ():
-            if node.info.name == body.name:
-                node.fence_requested_by = event.node if body.new == "fence" else 0
-        if {body.old, body.new} & {*_MEMBER_STATES}:
-            _record_node_state(state, event, body)
+        _record_node_state(state, event, body)
     elif body.subject == "stack":
         _record_stack_state(state, body)
 
@@ -550,6 +546,11 @@ def _apply_guest_request(state: ClusterData, guest: GuestSnapshot, now_ns: int) 
 
 def _record_node_state(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:
     """Record when the HA master marks a node as missing. For a new master, this includes nodes not in its status."""
+    for node in state.nodes.values() if state.is_simulated else ():
+        if node.info.name == body.name:
+            node.fence_requested_by = event.node if body.new == "fence" else 0
+    if {body.old, body.new}.isdisjoint(_MEMBER_STATES):
+        return
     master = state.nodes.get(event.node) if state.is_simulated else None
     # The first master's first round comes late if it has to wait for a membership. It then finds itself online.
     finds_itself = master is not None and (body.name, body.old) == (master.info.name, "unknown")

@@ -66,14 +66,10 @@ class MembershipChanges:
         failed = gone.intersection(body.unannounced)
         running = {nodeid for nodeid, node in state.nodes.items() if _might_be_running(state, node, event.time_ns)}
         rivals = _find_rivals(state, event.node, members, failed, running)
-        own_votes, rival_votes = count_votes(state, members), count_votes(state, rivals)
-        is_majority = 2 * own_votes > count_votes(state, state.nodes)
-        if voters := _find_nodes_with_decisive_qdevice(state, members, running - members):
-            is_majority = voters == members
-            own_votes, rival_votes = (1, 0) if is_majority else (0, 1)
-        if is_majority or rival_votes < own_votes:
+        is_majority, lead = _compare_sides(state, members, rivals, running)
+        if is_majority or lead > 0:
             removed = failed
-        elif rival_votes > own_votes:
+        elif lead < 0:
             removed = members - self.departed
         elif _have_settled_without(state, rivals, event):
             removed = (members | failed - running) - self.departed
@@ -128,6 +124,14 @@ class MembershipChanges:
         for nodeid in (*body.members, *body.left):
             seen_ns.setdefault(nodeid, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
         return newcomers if is_settled else ()
+
+
+def _compare_sides(state: ClusterState, members: set[int], rivals: set[int], running: set[int]) -> tuple[bool, int]:
+    """Return whether the members have a majority, and a number that is positive if they outvote their rivals."""
+    if voters := _find_nodes_with_decisive_qdevice(state, members, running - members):
+        return (True, 1) if voters == members else (False, -1)
+    votes = count_votes(state, members)
+    return 2 * votes > count_votes(state, state.nodes), votes - count_votes(state, rivals)
 
 
 def _find_nodes_with_decisive_qdevice(state: ClusterState, side: set[int], others: set[int]) -> set[int]:

@@ -205,9 +205,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     culprit = _find_root_action(problems[-1], cards) if problems else []
     # The last problem comes with its action, before the root of another chain can take its room.
     roots = (*culprit, problems[-1], root) if culprit and root not in culprit else (root,)
-    contributors = _list_contributing_actions(worst[-1], cards) if worst else []
-    if contributors:  # Otherwise, only the root action would be blamed.
-        roots = (*roots, problems[-1], *contributors)
+    roots = (*roots, *_list_further_causes(worst, cards))
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     # Without the action on its own node, a predicted reset would seem to follow from another fault.
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
@@ -250,10 +248,14 @@ def _find_root_action(card: StepCard, cards: list[StepCard]) -> list[StepCard]:
     return [other for other in actions if other.step is card.step.root] if card.step.is_problem and actions[1:] else []
 
 
-def _list_contributing_actions(card: StepCard, cards: list[StepCard]) -> list[StepCard]:
-    """Return the cards of the faults that are known causes of a card, except for its root cause."""
-    causes = {*trace_ancestors(card.step)} - {card.step.root}
-    return [other for other in cards if other.is_action and other.step in causes and not other.step.is_recovery]
+def _list_further_causes(worst: list[StepCard], cards: list[StepCard]) -> list[StepCard]:
+    """Return the last of the worst outcomes, followed by the faults besides its root cause that led to it.
+
+    Without them, only the root cause would be blamed. If there are no such faults, the list is empty.
+    """
+    causes = {*trace_ancestors(worst[-1].step)} - {worst[-1].step.root} if worst else set()
+    faults = [card for card in cards if card.is_action and card.step in causes and not card.step.is_recovery]
+    return [worst[-1], *faults] if faults else []
 
 
 def _ends_immediately(step: IncidentStep, loss: IncidentStep) -> bool:
