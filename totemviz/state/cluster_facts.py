@@ -181,7 +181,10 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     if waiting := tuple(node.info.nodeid for node in expecting_answer if node.qdevice_vote == "asked"):
         return Fact(Status.AWAITING_VOTE, waiting)
     supported = tuple(node.info.nodeid for node in voters if node.qdevice_votes)
-    if len(supported) == len(voters):
+    # A node that was frozen while it started hasn't asked for the vote yet.
+    members = (node for node in state.nodes.values() if node.members and node.corosync_alive)
+    is_one_late = any(not (node.qdevice_vote or node.is_starting(now_ns)) for node in members)
+    if len(supported) == len(voters) and not is_one_late:
         return Fact(Status.VOTES_FOR_ALL)
     return Fact(Status.VOTES_FOR_SOME, supported) if supported else Fact(Status.VOTES_FOR_NONE)
 
