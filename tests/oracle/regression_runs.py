@@ -25,6 +25,7 @@ from tests.oracle.checks.lanes import (
     check_drawn_lanes,
     check_guest_lanes,
     check_node_lanes,
+    check_qdevice_lane,
     check_sound_network,
 )
 from tests.oracle.checks.outcome import check_outcome
@@ -585,6 +586,10 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
             (10, "Run any", 3, "action=shutdown policy=freeze"),
             (50, "Run any", 1, "action=rename path=nodes/pve3/qemu-server/130.conf to=nodes/pve1/qemu-server/130.conf"),
         ),
+    ),
+    "a node is frozen before it asks for the QDevice's vote": (
+        make_random_run(214035)._replace(duration_s=122),
+        check_qdevice_lane,
     ),
     "commands wait for a lock": (
         make_run(
