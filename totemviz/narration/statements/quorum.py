@@ -237,7 +237,8 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
         if not ("corosync" in peer.restarting or peer.is_disk_hung(now_ns) or peer.disk_fault in ("full", "io_error"))
     }
     # With `ffsplit`, which has one vote, QNetd rejects less than half of the nodes.
-    can_get_vote = count_qdevice_votes(state) > 1 or 2 * len(state.nodes[nodeid].members) >= len(state.nodes)
+    available = {*state.nodes[nodeid].members, *list_returning_peers(state, nodeid)}
+    can_get_vote = count_qdevice_votes(state) > 1 or 2 * len(available) >= len(state.nodes)
     if state.qdevice is not None and not state.qdevice.powered and can_get_vote:
         votes[QDEVICE_NODEID] = count_qdevice_votes(state)
     unreachable = find_unreachable_peers(state, nodeid)
