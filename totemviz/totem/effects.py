@@ -171,7 +171,7 @@ class Log(Observation, frozen=True, gc=False, tag="log", omit_defaults=True):
 
     `subsystem` is the corosync subsystem, such as `TOTEM`, or the pmxcfs log domain, such as `dcdb`.
     `token_wait_ns` is the wait that a token warning in a recorded log states, or None for any other message.
-    `does_wait_continue` is true if that wait lasted until the node's next membership, which removed a failed node.
+    `does_wait_continue` is true if later lines show that the wait lasted beyond this line.
     """
 
     level: LogLevel

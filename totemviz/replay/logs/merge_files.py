@@ -18,6 +18,7 @@ from typing import NamedTuple, TypeAlias
 import msgspec
 
 from totemviz.fileio.input_streams import InputSource
+from totemviz.ha.daemon_base import ROUND_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs.false_signs import remove_false_signs
 from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND, LogError
@@ -40,6 +41,8 @@ _COLLECTION_HINT = f"On each node, export the log with: {JOURNALCTL_COMMAND} > F
 
 _CLIENTS = (PMXCFS, "pve-ha-crm", "pve-ha-lrm")
 _NEW_RING_TEMPLATES = (*catalog.NEW_RING, *catalog.NEW_RING_BEFORE_22)
+_JUMP_TEMPLATES = (*catalog.CLOCK_STEPPED, *catalog.HA_SLOW_LOOP)
+_WHOLE_SECONDS = re.compile(r"([0-9]{1,9})\b")
 _RING_SEQ_PATTERN = re.compile(r"[0-9a-f]{1,16}$")
 
 _ClockSource = tuple[int, str]
@@ -285,6 +288,18 @@ def _iter_skewed_splits(lines: dict[_ClockSource, list[LogEntry]]) -> Iterator[t
             yield one.ring_id, other.ring_id
 
 
+class _Jump(NamedTuple):
+    """A line that reports a step of the clock, or a round of an HA daemon that such a step has made look slow.
+
+    Attributes:
+        until_ns: The time of the line.
+        lasted_ns: The time that has passed according to the line.
+    """
+
+    until_ns: int
+    lasted_ns: int
+
+
 def _iter_offsets(
     lines: dict[_ClockSource, list[LogEntry]],
     rings: _RingTimes,
@@ -294,13 +309,18 @@ def _iter_offsets(
     """Yield an (entry, offset in nanoseconds) pair for each entry. The offset is how far the node's clock was ahead.
 
     A step of the clock can be detected only in a log that contains memberships, which is usually that of corosync. An
-    entry in any other log of the same node takes its offset from the nearest entry in that log.
+    entry in any other log of the same node takes its offset from the nearest entry in that log, or from a logged jump.
     """
+    jumps: defaultdict[str, list[_Jump]] = defaultdict(list)
+    for entry in chain.from_iterable(lines.values()):
+        if entry.template in _JUMP_TEMPLATES and (seconds := _WHOLE_SECONDS.match(entry.values[0])):
+            jumps[entry.node].append(_Jump(entry.time_ns, int(seconds[1]) * SECOND))
     with_rings = {source for times in rings.values() for source in times}
     anchors: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
     for source in sorted(with_rings):
-        for segment, ahead_ns in _split_at_clock_steps(lines[source], ring_times_ns, ahead[source]):
-            anchors[source[1]] += [(entry.time_ns, ahead_ns) for entry in segment]
+        parts = _split_at_clock_steps(lines[source], ring_times_ns, ahead[source], jumps[source[1]])
+        for segment, bounds_ns, ahead_ns in parts:
+            anchors[source[1]] += [(ns, ahead_ns) for ns in (*bounds_ns, *(entry.time_ns for entry in segment))]
             yield from ((entry, ahead_ns) for entry in segment)
     for source in sorted(lines.keys() - with_rings):
         own = sorted(anchors[source[1]]) or [(0, ahead[source])]
@@ -332,27 +352,37 @@ def _estimate_offsets(sources: Iterable[_ClockSource], rings: _RingTimes) -> dic
 
 
 def _split_at_clock_steps(
-    entries: list[LogEntry], ring_times_ns: dict[str, int], ahead_ns: int
-) -> Iterator[tuple[list[LogEntry], int]]:
-    """Split one source's entries wherever its clock was set, and yield (entries, offset) for each part."""
+    entries: list[LogEntry], ring_times_ns: dict[str, int], ahead_ns: int, jumps: list[_Jump]
+) -> Iterator[tuple[list[LogEntry], list[int], int]]:
+    """Split one source's entries wherever its clock was set, and yield (entries, bounds, offset) for each part.
+
+    The bounds are the times at which the part begins and ends, as far as the node's `jumps` show them.
+    """
     steps = [
         (index, entry.time_ns - ring_times_ns[entry.values[0]])
         for index, entry in enumerate(entries)
         if entry.template in _NEW_RING_TEMPLATES and entry.values[0] in ring_times_ns and entry.time_ns != NO_TIME
     ]
-    start = 0
+    start, bounds_ns = 0, list[int]()
     for (index, before_ns), (later, after_ns) in pairwise(steps):
         by_ns = after_ns - before_ns
-        # The clock was set between these two memberships, at the largest jump in the timestamps.
-        if abs(by_ns) >= 2 * _MIN_SKEW_NS:
-            sign = 1 if by_ns > 0 else -1
-            step_index = max(
-                range(index + 1, later + 1),
-                key=lambda candidate: sign * (entries[candidate].time_ns - entries[candidate - 1].time_ns),
-            )
-            yield entries[start:step_index], before_ns
-            start, ahead_ns = step_index, after_ns
-    yield entries[start:], ahead_ns
+        if abs(by_ns) < 2 * _MIN_SKEW_NS:
+            continue
+        # The clock was set between these two memberships. The largest gap can also be a reboot, so it is a last resort.
+        candidates, sign = range(index + 1, later + 1), 1 if by_ns > 0 else -1
+        set_ns = [
+            jump.until_ns - jump.lasted_ns // 2
+            for jump in jumps
+            if entries[index].time_ns < jump.until_ns - jump.lasted_ns // 2 < entries[later].time_ns
+            if -_MIN_SKEW_NS < jump.lasted_ns - by_ns < ROUND_S * SECOND + _MIN_SKEW_NS
+        ][:1]
+        if set_ns:
+            step_index = next(each for each in candidates if entries[each].time_ns > set_ns[0])
+        else:
+            step_index = max(candidates, key=lambda each: sign * (entries[each].time_ns - entries[each - 1].time_ns))
+        yield entries[start:step_index], [*bounds_ns, *set_ns], before_ns
+        start, bounds_ns, ahead_ns = step_index, [ns + 1 for ns in set_ns], after_ns
+    yield entries[start:], bounds_ns, ahead_ns
 
 
 def _delay_reactions(entries: list[LogEntry]) -> set[int]:

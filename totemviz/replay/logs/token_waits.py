@@ -41,7 +41,7 @@ class _Wait(NamedTuple):
 
 
 def mark_continued_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> None:
-    """Mark each token warning whose wait ended only with a removal. The arguments are as in `find_unexplained_waits`.
+    """Mark each token warning whose wait continued. The arguments are as in `find_unexplained_waits`.
 
     Only the nodes whose timer expires first log the timeout, so the warning can be all that the other nodes log.
     """
@@ -102,10 +102,12 @@ def _lasts(failure: DraftEvent, time_ns: int) -> bool:
 def _iter_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[_Wait]:
     """Yield each wait that the logs report.
 
-    A wait lasts until the membership that reports a failed node, if there is one. Otherwise, it ends with its line.
+    A wait lasts until the membership that reports a failed node, if there is one. A second warning about the same wait
+    comes after the timeout, so such a wait lasts until any new membership. Otherwise, a wait ends with its line.
     """
     rings: dict[int, DraftEvent] = {}
-    removals = [draft for draft in drafts if isinstance(draft.body, MembershipInstalled) and draft.body.unannounced]
+    memberships = [draft for draft in drafts if isinstance(draft.body, MembershipInstalled)]
+    warnings = [draft for draft in drafts if isinstance(draft.body, Log) and draft.body.token_wait_ns]
     for draft in drafts:
         body, waited_ns = draft.body, 0
         if isinstance(body, MembershipInstalled):
@@ -119,8 +121,17 @@ def _iter_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterat
         since_ns, ring = draft.time_ns - waited_ns, rings.get(draft.node)
         if waited_ns and not draft.inferred and (ring is None or ring.time_ns < since_ns):
             limit_ns = since_ns + (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS + SECOND
-            own = (removal for removal in _select(removals, draft.time_ns, limit_ns) if removal.node == draft.node)
-            yield _Wait(ring, draft, since_ns, since_ns + timeouts_ms["token"] * MS, next(own, draft).time_ns)
+            own = [each for each in _select(memberships, draft.time_ns, limit_ns) if each.node == draft.node]
+            same = [each for each in _select(warnings, since_ns, limit_ns) if _warns_about(each, draft.node, since_ns)]
+            ends = [*own, same[-1]] if same[1:] else [each for each in own if getattr(each.body, "unannounced", ())]
+            until_ns = max(draft.time_ns, ends[0].time_ns if ends else 0)
+            yield _Wait(ring, draft, since_ns, since_ns + timeouts_ms["token"] * MS, until_ns)
+
+
+def _warns_about(warning: DraftEvent, node: int, since_ns: int) -> bool:
+    """Return whether a token warning is about the wait that began on a node at `since_ns`, to the nearest second."""
+    assert isinstance(warning.body, Log)
+    return warning.node == node and abs(warning.time_ns - (warning.body.token_wait_ns or 0) - since_ns) <= SECOND
 
 
 def _select(drafts: list[DraftEvent], first_ns: int, last_ns: int) -> list[DraftEvent]:
