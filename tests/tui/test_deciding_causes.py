@@ -375,3 +375,46 @@ def test_the_side_that_keeps_a_decisive_qdevice_removes_the_others() -> None:
     outcome = build_outcome(session)
     assert "pve5" not in outcome.removed and "pve5" in outcome.kept_quorum
     assert not any(step.kind == "rejoined" for step in index_world(session.world).steps)
+
+
+SWITCH_AND_LATER_FAULTS = (
+    "fail_switch duration=25s at=10s",
+    "stop_services node=6 at=20s",
+    "skew_clock node=2 offset=5min at=22s",
+)
+
+
+def test_a_reset_that_keeps_a_node_away_is_the_cause_of_the_decision_to_fence_it() -> None:
+    session = simulate(100, *SWITCH_AND_LATER_FAULTS, nodes=7, seed=8337)
+    assert "B fenced" in list_known_causes(session, "fence_requested")
+
+
+def test_the_later_cause_of_a_fencing_is_the_last_one_to_fold() -> None:
+    history = index_world(simulate(78, *SWITCH_AND_LATER_FAULTS, nodes=7, seed=8337).world)
+    assert "F services stop requested" in get_text(draw_timeline(show(history), 80, 19).canvas)
+
+
+def test_a_crashed_guest_is_no_possible_cause_of_a_loss_of_quorum() -> None:
+    session = simulate(58, "partition nodes=2 at=50s", "crash_guest node=3 at=55s", seed=8356)
+    assert "(meanwhile, you: crash every guest on C)" in explain_last(session, "membership_installed")
+
+
+def test_heavy_packet_loss_is_shown_to_take_the_links_down() -> None:
+    history = index_world(simulate(100, "loss target=3 percent=85 at=10s", nodes=5, seed=8311).world)
+    kinds = [step.kind for step in history.steps]
+    assert kinds.index("link_down") < kinds.index("token_timeout")
+    assert "packets_lost" not in kinds[kinds.index("fenced") :]
+
+
+def test_a_step_of_the_clock_is_not_confused_with_a_later_reboot() -> None:
+    faults = "skew_clock node=3 offset=40s at=5s", "kill node=3 process=corosync at=21s"
+    history = read_history(export_run(ClusterOptions(fault=faults, seed=8383), 200).open_logs((1, 2, 3)))
+    kinds = [step.kind for step in history.steps]
+    assert kinds.index("lock_lost") < kinds.index("removed")
+
+
+def test_a_node_that_warns_twice_about_one_wait_is_not_shown_as_operational() -> None:
+    faults = "partition_one_way source=2 target=3 at=11s", "heal at=40s"
+    session = Session(export_run(ClusterOptions(nodes=4, fault=faults, seed=8382), 30).open_logs(range(1, 5)).timeline)
+    session.cursor.move_to(session.timeline.position_at(30_500 * MS))
+    assert session.cursor.state.nodes[1].state == "GATHER"

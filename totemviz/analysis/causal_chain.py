@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterable, Iterator
 import msgspec
 
 from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
-from totemviz.analysis.causal_rules.ha import HA_DELAY_NS
 from totemviz.analysis.causal_rules.network import is_random_loss
+from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.causal_rules.writes import is_prompt_write
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS

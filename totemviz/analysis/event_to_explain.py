@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from totemviz.analysis.causal_rules.ha import HA_DELAY_NS
+from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.corosync.effects import ConfigReloaded

@@ -8,6 +8,6 @@ changed, and a message is retransmitted because it was lost.
 The rules are the methods named `_why_KIND`, where KIND is an event kind. Each rule returns the best explanation, or
 None. The methods named `_also_KIND` return the IDs of further causes, which rank below the event's own `cause`.
 
-Each subject has one module: `network`, `processes`, `membership`, `writes`, and `ha`. The class of a subject extends
-the classes whose lookups it needs, and `CausalGraph` applies the rules of all of them.
+Each subject has one module: `network`, `processes`, `membership`, `writes`, `watchdog`, and `ha`. The class of a
+subject extends the classes whose lookups it needs, and `CausalGraph` applies the rules of all of them.
 """

@@ -36,6 +36,11 @@ MAX_INCIDENT_STEPS = 60
 MAX_SPELLED_NODES = 4
 """A card with more nodes than this uses ranges such as `A–F`, which leaves room for more cards."""
 
+_GUEST_ACTIONS = frozenset({"crash_guest", "repair_guest", "migrate_guest", "ha_manager", "break_watchdog"})
+"""The interventions that affect only guests, HA, or the watchdog."""
+
+_RING_PLACES = ("token", "membership", "quorum", "network")
+
 _Handler: TypeAlias = Callable[[Event, Any], object]
 
 
@@ -216,9 +221,9 @@ class History(IncrementalIndex):
         """Return the event IDs of the actions that aren't possible causes of an event.
 
         For a problem, these are the repairs. Lowering the expected votes counts as one if the problem stems from a loss
-        of quorum on the same node. For a reset, they include every action after the watchdog had expired. For any other
-        event, they are the disk repairs on nodes that were fenced afterward. The result omits the known causes,
-        including those in `cause_ids`.
+        of quorum on the same node. For a reset, they include every action after the watchdog had expired. For a problem
+        of the ring, they include the actions on guests. For any other event, they are the disk repairs on nodes that
+        were fenced afterward. The result omits the known causes, including those in `cause_ids`.
         """
         steps, explanation = self.data.chain.by_event, self.explain(event_id, "")
         # If the event has no step of its own, use the step that caused it.
@@ -237,11 +242,20 @@ class History(IncrementalIndex):
             actions = [one for one in actions if not (one.can_restore_quorum and one.time_ns < merged_ns)]
             for loss in (one for one in known if one is not None and one.kind == "quorum_lost"):
                 unrelated |= {one for one in actions if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
+        if self._is_independent_of_guests(step, event_id):
+            unrelated |= {one for one in actions if one.kind in _GUEST_ACTIONS}
         if step is not None and step.kind == "fenced":
             expiry = self.graph.find_expiry(self.timeline[event_id])
             unrelated |= {one for one in actions if one.event_id > expiry >= 0}
         unrelated -= known
         return {action_id for action_id, one in steps.items() if one in unrelated}
+
+    def _is_independent_of_guests(self, step: IncidentStep | None, event_id: int) -> bool:
+        """Return whether a step concerns only the ring, which guests can affect only through a reset or a shutdown."""
+        ring_step = step.causes[0] if step is not None and step.kind == "lock_lost" and step.causes else step
+        if ring_step is None or ring_step.type.place not in _RING_PLACES:
+            return False
+        return not any(one.kind in ("fenced", "shutdown") and one.event_id < event_id for one in self.steps)
 
     def add_possible_causes(
         self, steps: list[IncidentStep], others: Iterable[Event], unrelated_ids: Collection[int] = ()

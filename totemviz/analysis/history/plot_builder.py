@@ -161,12 +161,15 @@ class PlotBuilder:
             self._repeats.add(body.data, can_count=is_sender_unseen)
 
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
-        if body.reason == ev.RANDOM_LOSS_REASON:
+        if body.reason == ev.RANDOM_LOSS_REASON and not self._is_offline(body.target):
             self._data.chain.count("packets_lost", event)
             if body.kind in ("orf_token", "memb_commit_token"):
                 self._lost_token_id = event.id
         if body.kind == "orf_token":
             self._unheard.add(body.source)
+
+    def _is_offline(self, node: int) -> bool:
+        return self._data.facts.get_fact(node, Component.HOST).status in OFFLINE_STATUSES
 
     def _on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
         was_dropped = event.node in self._unheard

@@ -452,6 +452,11 @@ class StepBuilder:
     def _on_knet_link_changed(self, event: ev.Event, body: ev.HostLinkChanged) -> None:
         if body.change == "best" and self._data.is_simulation:
             self._link_choices[event.node] = self._link_choices[body.host] = event, body.link
+        elif body.change == "down" and self._data.is_simulation:
+            # From now on, knet discards every packet, which the percentage of the loss doesn't suggest.
+            causes = self._chain.find_causes(event, can_add=False, max_steps=2)
+            if any(cause.kind == "loss" for cause in causes):
+                self._chain.add_on_node("link_down", event, causes)
 
     def _add_link_change(self, change: FactChange) -> None:
         """Add the failure or the return of one of several knet links. Its fact appears only if another link works."""

@@ -142,7 +142,8 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
         for card in (*essential, *others):
             # Without the card for its recovery, a brief loss of quorum would appear to last.
             wanted = {card, *(other for other in cards if _ends_immediately(other.step, card.step))}
-            wanted.update(_find_root_action(card, cards))
+            if card not in essential[:2] or not _list_further_causes(_list_worst(cards), cards):
+                wanted.update(_find_root_action(card, cards))
             if lay_out(opened | wanted, NARROW_GAP, merges=merges)[2]:
                 opened |= wanted
     row, gaps, fits = lay_out(opened, WIDE_GAP, merges=merges)
@@ -200,12 +201,13 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     root = max(cards, key=lambda card: descendants[card.step])
     selected = [index for index, card in enumerate(cards) if card.is_selected]
     neighbors = [cards[other] for index in selected for other in (index - 1, index + 1) if 0 <= other < len(cards)]
-    worst = [card for card in cards if card.step.kind in _WORST_OUTCOMES]
+    worst = _list_worst(cards)
     problems = worst or [card for card in cards if card.step.is_problem]
     culprit = _find_root_action(problems[-1], cards) if problems else []
     # The last problem comes with its action, before the root of another chain can take its room.
     roots = (*culprit, problems[-1], root) if culprit and root not in culprit else (root,)
-    roots = (*roots, *_list_further_causes(worst, cards))
+    # A later fault is a cause only if the first one had ended, so it matters more than the root.
+    roots = (*_list_further_causes(worst, cards), *roots)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     # Without the action on its own node, a predicted reset would seem to follow from another fault.
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
@@ -240,6 +242,10 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         return weight - 2 if is_side_effect else weight
 
     return essential, sorted((card for card in cards if card not in essential), key=get_importance, reverse=True)
+
+
+def _list_worst(cards: list[StepCard]) -> list[StepCard]:
+    return [card for card in cards if card.step.kind in _WORST_OUTCOMES]
 
 
 def _find_root_action(card: StepCard, cards: list[StepCard]) -> list[StepCard]:

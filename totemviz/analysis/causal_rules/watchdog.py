@@ -1,0 +1,225 @@
+"""The rules that find why an LRM lost its HA lock, and why a watchdog warned or expired."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator
+
+from totemviz.analysis.causal_rules.cause import Cause
+from totemviz.analysis.causal_rules.membership import DAEMONS, EXIT_EVENTS, MembershipRules
+from totemviz.analysis.causal_rules.writes import WriteRules
+from totemviz.corosync import effects as corosync
+from totemviz.ha.daemon_base import ROUND_S
+from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.totem import effects as totem
+from totemviz.trace import events as ev
+from totemviz.trace.events import Event
+from totemviz.units import SECOND
+
+_LOCK_LOSSES = (ev.HaLockChanged, ev.LrmStateChanged)
+
+_HA_ROUTINE = (
+    *(ev.WatchdogFed, ev.WriteStarted, ev.WriteFinished),
+    *(ev.HaStateChanged, ev.LrmStateChanged, ev.GuestConfigPlaced),
+)
+"""The kinds of event that an HA daemon reports last before a call to pmxcfs that doesn't return."""
+
+HA_DELAY_NS = 30 * SECOND
+"""The longest time that the HA daemons need to notice a change. Each of them checks every 10 seconds."""
+
+OVERDUE_NS = 14 * SECOND
+"""This long after its last update of the watchdog, an LRM has certainly missed a round."""
+
+
+class WatchdogRules(MembershipRules, WriteRules):
+    """The rules for the events of the LRM's lock and the watchdog."""
+
+    def _resolve_to_reset(self, event_id: int) -> int:
+        """Return the ID of the watchdog reset that caused an event, or `event_id` if no reset did."""
+        cause = self.timeline[event_id].cause if event_id >= 0 else -1
+        return cause if cause >= 0 and isinstance(self.timeline[cause].body, ev.NodeFenced) else event_id
+
+    def _why_ha_lock_changed(self, event: Event, body: ev.HaLockChanged) -> Cause | None:
+        return self._find_loss_of_lock(event) if body.state == "lost" and self._is_simulated else None
+
+    def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
+        if (body.old, body.new) == ("wait_for_agent_lock", "active"):
+            armed = self._find_arming(event, self._find_previous(ev.LrmStateChanged, event.node, event))
+            return Cause(armed, "so") if armed >= 0 else None
+        if body.new != "lost_agent_lock":
+            return self._find_return_of_lock(event) if body.old == "lost_agent_lock" and body.new == "active" else None
+        return self._find_loss_of_lock(event)
+
+    def _find_loss_of_lock(self, event: Event) -> Cause | None:
+        """Attribute a lost HA lock to a daemon that has exited and hasn't recovered yet, or to a ring fault."""
+        for daemon, exited in (("pmxcfs", pmxcfs.PmxcfsExited), ("corosync", corosync.DaemonExited)):
+            ended = self._find_previous((ev.ProcessKilled, exited), (daemon, event.node), event)
+            started = self._find_previous(ev.ProcessStarted, (daemon, event.node), event)
+            if ended > (min(started, self._find_last_sync(event)) if self._is_simulated else started):
+                return Cause(ended, f"the lock can't be renewed without {daemon}")
+        if not self._is_simulated:
+            return None
+        cause, write = self._find_ring_fault(event), self.timeline[event.cause].body
+        if cause is None and getattr(write, "quorate", True) and (left := self._find_exit_from_group(event)) >= 0:
+            return Cause(left, "the lock can't be renewed without pmxcfs")
+        if cause is None and isinstance(write, ev.WriteFinished) and write.result == -Errno.EIO:
+            cause = self._find_database_fault(event)  # pmxcfs leaves its group only after it has answered.
+        is_unexplained = isinstance(write, _HA_ROUTINE) or (isinstance(write, corosync.QuorumChanged) and write.quorate)
+        if cause is None and isinstance(write, ev.WriteFinished) and write.result == -Errno.EBUSY:
+            during = self._find_obstacle_to_writes(event, write.took_ns)
+            cause = during or self._find_obstacle_to_writes(event, write.took_ns + HA_DELAY_NS)
+        return cause or (self._find_reason_for_refusal(event) if is_unexplained else None)
+
+    def _find_return_of_lock(self, event: Event) -> Cause | None:
+        """Find the sync or quorum change that let a simulated LRM regain its lock. Fall back to the lock loss."""
+        lost = self._find_previous(ev.LrmStateChanged, event.node, event)
+        if not self._is_simulated:
+            return None
+        # If the node was already writable one second earlier, a later membership change only delayed the LRM.
+        before = self.timeline[max(0, self.timeline.position_at(event.time_ns - SECOND))]
+        before = before if self._is_writable(event.node, before, lost) else event
+        change = max(
+            self._find_last_sync(before, event.node), self._find_previous(corosync.QuorumChanged, event.node, before)
+        )
+        return Cause(max(lost, change), "the LRM tries again")
+
+    def _find_reason_for_refusal(self, event: Event) -> Cause:
+        """Find why an LRM that has quorum and a running pmxcfs no longer gets its lock, or gives it up."""
+        node, name = event.node, next(name for name, nodeid in self._node_ids.items() if nodeid == event.node)
+        stall = self._find_latest(ev.ProcessResumed, [("stall", node)], event, HA_DELAY_NS)
+        changes = (
+            self._find_latest(pmxcfs.LockExpired, [f"priv/lock/ha_agent_{name}_lock"], event, HA_DELAY_NS),
+            self._find_latest(ev.HaStateChanged, [(name, "fence")], event, HA_DELAY_NS),
+            self._find_latest(EXIT_EVENTS, [(daemon, node) for daemon in DAEMONS], event, HA_DELAY_NS),
+            self.timeline[stall].cause if stall >= 0 else -1,
+            self._find_latest(totem.MembershipInstalled, [node], event, HA_DELAY_NS),
+            self._find_previous(ev.ClockSet, node, event),
+        )
+        return Cause(next((change for change in changes if change >= 0), -1), "the lock can't be renewed")
+
+    def _find_ring_fault(self, event: Event) -> Cause | None:
+        """Find a membership that is still forming on a quorate node, or a brief loss of quorum that is already over."""
+        verdict = self._find_previous(corosync.QuorumChanged, event.node, event)
+        if verdict < 0 or not self.timeline[verdict].body.quorate:
+            return None
+        if (blocked := self._find_ongoing_block("corosync", event.node, event)) >= 0:
+            return Cause(blocked, "the lock can't be renewed without corosync")
+        if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > verdict:
+            # A second failure makes the nodes start over. With only the first, they would have finished in time.
+            peers = (peer for peer in self.timeline[verdict].body.members if peer != event.node)
+            failures = [self.timeline[one] for peer in peers for one in self._find_failures(peer, event)]
+            has_second = len({failure.time_ns for failure in failures}) > 1
+            cause = max(failure.id for failure in failures) if has_second else timeout
+            return Cause(cause, "the lock can't be renewed without a membership")
+        if (lost := self._find_latest(corosync.QuorumChanged, [("lost", event.node)], event, HA_DELAY_NS)) < 0:
+            return None
+        before = self._find_previous(corosync.QuorumChanged, event.node, self.timeline[lost])
+        started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), self.timeline[lost])
+        had_quorum = before > started and self.timeline[before].body.quorate
+        return Cause(lost, "the lock can't be renewed without quorum") if had_quorum else None
+
+    def _why_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Cause | None:
+        """Attribute a watchdog warning to what keeps an HA daemon waiting for the renewal of its lock."""
+        trigger = self.timeline[event.cause].body if event.cause >= 0 else None
+        silent_ns = (body.silent_s + 1) * SECOND
+        if isinstance(trigger, ev.ProcessBlocked):
+            earlier = self._is_simulated and self._find_earlier_obstacle(event.cause, event.time_ns - silent_ns)
+            return earlier or Cause(event.cause, "so its HA lock is not renewed")
+        if not self._is_simulated or not isinstance(trigger, _HA_ROUTINE):
+            return None
+        if (lost := self._find_latest(ev.LrmStateChanged, [event.node], event, silent_ns)) >= 0:
+            return self._find_earlier_obstacle(lost, event.time_ns - silent_ns) or Cause(
+                lost, "so the LRM stops updating the watchdog"
+            )
+        earlier = self._find_earlier_obstacle(event.id, event.time_ns - silent_ns)
+        return earlier or self._find_obstacle_to_writes(event, silent_ns)
+
+    def _also_watchdog_expired(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
+        """Find the later faults that have kept a node from renewing its HA lock after the first fault had ended.
+
+        Only the oldest obstacle at the LRM's last chance to renew the lock (one round before the expiry) counts. If
+        there is none, the node might still have been recovering from an outage, as with a flapping link, or
+        have been waiting for a blocked pmxcfs on another member.
+        """
+        if not self._is_simulated:
+            return
+        overdue_ns = event.time_ns - body.silent_s * SECOND + OVERDUE_NS
+        overdue, last_chance = (
+            self.timeline[max(0, self.timeline.position_at(time_ns))]
+            for time_ns in (overdue_ns, event.time_ns - ROUND_S * SECOND)
+        )
+        obstacles = [[self._find_downtime(daemon, event.node, last_chance)] for daemon in DAEMONS]
+        obstacles.append([self._find_pmxcfs_failure(event.node, last_chance)])
+        obstacles.append(self._find_lack_of_majority(event.node, last_chance))
+        oldest = min((each for each in obstacles if each and each[-1] >= 0), key=max, default=[])
+        oldest = oldest or self._find_recent_isolation(event.node, last_chance)
+        # The LRM can report the loss a round after the first renewal has failed.
+        losses = (self._find_latest(kind, [event.node], overdue, OVERDUE_NS) for kind in _LOCK_LOSSES)
+        lost = min((loss for loss in losses if loss >= 0), default=-1)
+        yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
+        keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == event.node]
+        decision = self._find_latest(ev.HaStateChanged, keys, event, body.silent_s * SECOND)
+        if decision >= 0 and self.is_working_member(event.node, self.timeline[decision]):
+            yield decision
+        has_lost_lock = self._find_latest(ev.LrmStateChanged, [event.node], event, body.silent_s * SECOND) >= 0
+        blocked = self._find_blocked_member(event.node, last_chance, ROUND_S * SECOND)
+        if not oldest and has_lost_lock and blocked >= 0:
+            yield self._resolve_to_fault(blocked)
+
+    def is_working_member(self, node: int, event: Event) -> bool:
+        """Return whether a node has a working pmxcfs and is in the same membership as the event's node."""
+        installed = self._find_membership(event, lambda _: True)
+        obstacles = self._find_downtime("pmxcfs", node, event), self._find_pmxcfs_failure(node, event)
+        return installed >= 0 and node in self.timeline[installed].body.members and max(obstacles) < 0
+
+    def _resolve_to_fault(self, start_id: int) -> int:
+        """Return the ID of the intervention or the reset behind an outage, an exit, or a block."""
+        start: Event = self.timeline[start_id]
+        trigger = self.timeline[start.cause].body
+        if isinstance(start.body, ev.LinkChanged) or isinstance(trigger, ev.Intervened | ev.NodeFenced):
+            return start.cause
+        stop = self._find_stop({start.node}, start) if isinstance(start.body, EXIT_EVENTS) else -1
+        return stop if stop >= 0 else start_id
+
+    def _find_earlier_obstacle(self, effect: int, updated_ns: int) -> Cause | None:
+        """Find a blocked or failed pmxcfs that had stopped the watchdog's updates long before the event `effect`."""
+        node = self.timeline[effect].node
+        overdue = self.timeline[self.timeline.position_at(max(0, updated_ns) + OVERDUE_NS)]
+        obstacle = max(self._find_pmxcfs_failure(node, overdue), self._find_ongoing_block("pmxcfs", node, overdue))
+        return Cause(obstacle, "so its HA lock is not renewed") if obstacle >= 0 and overdue.id < effect else None
+
+    def _find_obstacle_to_writes(self, event: Event, window_ns: int) -> Cause | None:
+        """Find a member that holds up a synchronization, or else the node's first GATHER in the last `window_ns`."""
+        blocked = self._find_blocked_member(event.node, event)
+        halfway = self.timeline[max(0, self.timeline.position_at(event.time_ns - window_ns // 2))]
+        modes = (("dcdb", mode, event.node) for mode in ("START_SYNC", "SYNCED"))
+        started, synced = (self._find_previous(pmxcfs.DfsmModeChanged, key, halfway) for key in modes)
+        if blocked < 0 and started > synced:  # The blocked member might have been fenced in the meantime.
+            blocked = self._find_blocked_member(event.node, halfway)
+        if blocked >= 0:
+            return Cause(blocked, "the other members wait for it, and can't renew their HA locks")
+        gathers = self._event_ids.get((totem.StateEntered, ("gather", event.node)), [])
+        first = bisect_left(gathers, event.time_ns - window_ns, key=lambda index: self.timeline[index].time_ns)
+        if first == len(gathers) or gathers[first] > event.id:
+            return None
+        return Cause(gathers[first], "the lock can't be renewed without a membership")
+
+    def _find_blocked_member(self, node: int, event: Event, min_age_ns: int = HA_DELAY_NS) -> int:
+        """Return the ID of a lasting block of pmxcfs in a node's stable membership before `event`, or -1.
+
+        After a change of the membership, no node completes a write until every pmxcfs has sent its state.
+        """
+        installed = self._find_previous(totem.MembershipInstalled, node, event)
+        if installed <= self._find_previous(totem.StateEntered, ("gather", node), event):
+            return -1
+        for member in self.timeline[installed].body.members:
+            blocked = self._find_ongoing_block("pmxcfs", member, event)
+            if blocked >= 0 and event.time_ns - self.timeline[blocked].time_ns > min_age_ns:
+                return blocked
+        return -1
+
+    def _find_arming(self, event: Event, since_id: int) -> int:
+        """Return the ID of the event that armed HA again, if that happened after the event `since_id`, or else -1."""
+        armed = self._find_previous(ev.HaStateChanged, ("stack", "armed"), event)
+        return armed if armed > since_id else -1
