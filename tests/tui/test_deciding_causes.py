@@ -418,3 +418,13 @@ def test_a_node_that_warns_twice_about_one_wait_is_not_shown_as_operational() ->
     session = Session(export_run(ClusterOptions(nodes=4, fault=faults, seed=8382), 30).open_logs(range(1, 5)).timeline)
     session.cursor.move_to(session.timeline.position_at(30_500 * MS))
     assert session.cursor.state.nodes[1].state == "GATHER"
+
+
+@pytest.mark.parametrize(("nodes", "costs_quorum"), [(2, True), (3, False)])
+def test_a_shutdown_that_will_cost_quorum_says_so(nodes: int, *, costs_quorum: bool) -> None:
+    headline = read_headline(simulate(11, "shutdown node=2 policy=migrate at=10s", nodes=nodes, ha=True))
+    assert ("Without B, A won't have enough votes for quorum." in headline) == costs_quorum
+
+
+def test_the_wait_for_a_new_ha_master_has_a_reason() -> None:
+    assert "must wait until the old master's lock expires" in read_headline(simulate(40, "power_loss node=1 at=6s"))

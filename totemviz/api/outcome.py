@@ -233,7 +233,7 @@ def build_outcome(session: Simulation) -> Outcome:
     }
     delays = measure_membership_delays(session.cursor.state, session.timeline, quorum_changes, start_ns, now_ns)
     stale_s = _select_longer_s(delays, attrgetter("stale_quorum_ns"), SECOND)
-    waiting = {name: each for name, each in delays.items() if name not in list_affected("pmxcfs_blocked")}
+    unblocked_delays = {name: each for name, each in delays.items() if name not in list_affected("pmxcfs_blocked")}
     token_wait_ns = history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns)
     return Outcome(
         duration_s=now_ns / SECOND,
@@ -248,7 +248,7 @@ def build_outcome(session: Simulation) -> Outcome:
         without_quorum_s={name: outage_ns / SECOND for name, outage_ns in outages_ns.items() if outage_ns},
         stale_quorum_s=stale_s,
         stale_quorate=select(lambda node: node.info.name in stale_s and delays[node.info.name].is_quorum_stale),
-        blocked_writes_s=_select_longer_s(waiting, attrgetter("longest_change_ns"), token_wait_ns + SECOND),
+        blocked_writes_s=_select_longer_s(unblocked_delays, attrgetter("longest_change_ns"), token_wait_ns + SECOND),
         partitions=tuple(
             tuple(name for name in current if nodes[name].members == members)
             for members in dict.fromkeys(nodes[name].members for name in current if nodes[name].members)

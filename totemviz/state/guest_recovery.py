@@ -229,6 +229,13 @@ def is_lock_timeout_restarted(node: NodeSnapshot, lock: str) -> bool:
     return lock in node.lock_timers_ns and lock not in node.lock_renewals_ns
 
 
+def is_manager_lock_in_the_way(state: ClusterState, now_ns: int) -> bool:
+    """Return whether the former HA master's lock hasn't expired, and no quorate node can renew it."""
+    members = _find_quorate_partition(state, now_ns)
+    can_renew = any(node.crm_state in ("master", "lost_manager_lock") for node in members)
+    return bool(members) and not can_renew and _find_lock_expiry_ns(members, MANAGER_LOCK) > now_ns
+
+
 def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
     """Return how much of a missing node's fence delay has passed, or -1 if that isn't known or the delay is over."""
     master, seen_ns = find_master(_find_quorate_partition(state, now_ns)), state.nodes[nodeid].ha_last_seen_ns

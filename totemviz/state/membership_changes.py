@@ -13,7 +13,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import find_process_stall
-from totemviz.state.votes import count_qdevice_votes, count_votes, find_unreachable_peers
+from totemviz.state.votes import count_votes, find_unreachable_peers, is_qdevice_decisive
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -139,10 +139,7 @@ def _find_nodes_with_decisive_qdevice(state: ClusterState, side: set[int], other
 
     With the `lms` algorithm, the QDevice has enough votes to give quorum to a single node.
     """
-    if (
-        not (state.is_simulated and others and state.qdevice and state.qdevice.powered)
-        or count_qdevice_votes(state) < 2
-    ):
+    if not (state.is_simulated and others and state.qdevice and state.qdevice.powered and is_qdevice_decisive(state)):
         return set()
     reaching = {nodeid for nodeid in side | others if QDEVICE_NODEID not in find_unreachable_peers(state, nodeid)}
     return next((nodes for nodes in (side, others) if reaching and reaching <= nodes), set())

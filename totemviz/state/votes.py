@@ -102,6 +102,16 @@ def does_quorum_depend_on(state: ClusterState, nodeids: Collection[int], now_ns:
     )
 
 
+def list_dependent_nodes(state: ClusterState, nodeids: Collection[int]) -> tuple[int, ...]:
+    """Return the IDs of the other quorate nodes of a simulation if all of them need these nodes to keep quorum."""
+    others = tuple(nodeid for nodeid, node in state.nodes.items() if node.quorate and nodeid not in nodeids)
+    is_predictable = state.is_simulated and not any(
+        list_returning_peers(state, nodeid) or is_awaiting_qdevice_vote(state, nodeid) for nodeid in others
+    )
+    needs_them = (can_keep_quorum(state, nodeid) and not can_keep_quorum(state, nodeid, nodeids) for nodeid in others)
+    return others if is_predictable and all(needs_them) else ()
+
+
 def _is_membership_stable(state: ClusterState, nodeid: int, now_ns: int) -> bool:
     """Return whether a simulated node has counted its members' votes, and no node is about to join or leave."""
     node, unreachable = state.nodes[nodeid], find_unreachable_peers(state, nodeid)
@@ -165,6 +175,11 @@ def count_qdevice_votes(state: ClusterState) -> int:
             return votes
     expected = max(node.expected_votes for node in state.nodes.values())
     return state.granted_qdevice_votes or max(1, expected - sum(node.info.votes for node in state.nodes.values()))
+
+
+def is_qdevice_decisive(state: ClusterState) -> bool:
+    """Return whether the QDevice can give quorum to any side, as with `lms`. With `ffsplit`, it has only one vote."""
+    return count_qdevice_votes(state) > 1
 
 
 def has_degraded_link(state: ClusterState, nodeids: set[int]) -> bool:

@@ -61,5 +61,13 @@ class Claim(NamedTuple):
         return any(age_s is not None and age_s <= LOCK_TIMEOUT_S + 1 for age_s in self.lock_counts_s)
 
     @property
+    def is_manager_lock_fresh(self) -> bool:
+        """Whether a quorate node has the HA master's lock directory, and the lock hasn't expired."""
+        path, hosts = "priv/lock/ha_manager_lock", (node.host for node in self.quorate if node.host.pmxcfs is not None)
+        locked = (host for host in hosts if host.pmxcfs.memdb.lookup(path))
+        ages_s = (host.pmxcfs._dcdb.locks.age_s(path, host.processes.wall_s) for host in locked)
+        return any(age_s is not None and age_s <= LOCK_TIMEOUT_S + 1 for age_s in ages_s)
+
+    @property
     def has_master(self) -> bool:
         return any(node.is_ha_master for node in self.quorate)

@@ -141,6 +141,18 @@ def has_enough_votes(sample: Sample, named: Nodes) -> bool:
     )
 
 
+def depend_on_votes(sample: Sample, leaving: Nodes, others: Nodes) -> bool:
+    """Return whether the other nodes lack votes without the leaving ones, even with a QDevice that they can reach."""
+
+    def count_remaining_votes(node: Actual) -> int:
+        device, gone = node.host.qdevice, [peer for peer in leaving if peer.ring and can_reach(node, peer.nodeid)]
+        has_device = device is not None and device._server.powered and can_reach(node, 0) and bool(device._vote)
+        device_votes = sample.world.conf.quorum.device if has_device else 0
+        return count_spare_votes(sample, node) - count_votes(sample, gone) + device_votes
+
+    return all(count_remaining_votes(node) < 0 for node in others)
+
+
 def is_read_only(node: Actual) -> bool:
     return False in node.quorum_verdicts and node.host.pmxcfs is not None
 
@@ -458,6 +470,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "pmxcfs rarely calls fsync, so a recent change is at risk on any disk": lambda sample, *_: all(
         node.host.processes.model.synchronous == "NORMAL" for node in sample.actual.values()
     ),
+    "Without @, @ won't have enough votes for quorum": depend_on_votes,
     "Without the QDevice, @ will lose quorum if a node fails": each(
         lambda node: (
             not (

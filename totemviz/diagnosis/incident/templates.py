@@ -279,8 +279,8 @@ def format_duration_ms(duration_ms: float) -> str:
 
 
 def format_occurrence_count(count: int) -> str:
-    """Format a number of occurrences as "once" or "6 times"."""
-    return "once" if count == 1 else f"{count} times"
+    """Format a number of occurrences as "once", "twice", or "6 times"."""
+    return {1: "once", 2: "twice"}.get(count, f"{count} times")
 
 
 ENGINE = TemplateEngine(

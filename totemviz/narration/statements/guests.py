@@ -16,6 +16,7 @@ from totemviz.state.guest_recovery import (
     classify_guest,
     find_guest_wait,
     is_known_to_be_frozen,
+    is_manager_lock_in_the_way,
     measure_fence_delay_ns,
     read_lock_timeout,
     was_master_reelected,
@@ -75,7 +76,8 @@ class GuestsWaiting(Statement, frozen=True):
         expires_by_age: Whether those locks expire 2 minutes after their last renewal. A restart of their timeouts or a
             change of the clock can prevent that.
         restarted_ago_ns: How long ago pmxcfs restarted the timeouts of all those locks, or -1.
-        are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
+        are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet. For
+            `NO_MASTER`, whether the manager lock hasn't.
         missing_ns: How much of `FENCE_DELAY` has passed for each node, or () if that isn't known for all of them.
         is_reelected: Whether `FENCE_DELAY` has begun again, because a former master has taken over once more.
         unless: What could delay that.
@@ -198,6 +200,7 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         are_valid = obstacle is RecoveryObstacle.FENCE_DELAY and all(
             read_lock_timeout(state, nodeid, now_ns).counted_ns < LOCK_EXPIRY_NS for nodeid in nodeids
         )
+        are_valid |= obstacle is RecoveryObstacle.NO_MASTER and is_manager_lock_in_the_way(state, now_ns)
         are_all = len(names) == len(waits)
         missing_ns = _list_fence_delays(state, nodeids, now_ns) if obstacle is RecoveryObstacle.FENCE_DELAY else ()
         since_ns = _find_absence_start_ns(state, names[0], nodeids)

@@ -25,6 +25,7 @@ from totemviz.state.votes import (
     has_degraded_link,
     is_awaiting_qdevice_vote,
     is_connected_to_qdevice,
+    is_qdevice_decisive,
     is_qdevice_vote_counted,
     list_returning_peers,
 )
@@ -236,9 +237,9 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
         if peer.state == "DOWN" and not (peer.is_returning or peer.is_boot_stalled or peer.has_outdated_conf)
         if not ("corosync" in peer.restarting or peer.is_disk_hung(now_ns) or peer.disk_fault in ("full", "io_error"))
     }
-    # With `ffsplit`, which has one vote, QNetd rejects less than half of the nodes.
+    # With `ffsplit`, QNetd doesn't vote for a partition with fewer than half of the nodes.
     available = {*state.nodes[nodeid].members, *list_returning_peers(state, nodeid)}
-    can_get_vote = count_qdevice_votes(state) > 1 or 2 * len(available) >= len(state.nodes)
+    can_get_vote = is_qdevice_decisive(state) or 2 * len(available) >= len(state.nodes)
     if state.qdevice is not None and not state.qdevice.powered and can_get_vote:
         votes[QDEVICE_NODEID] = count_qdevice_votes(state)
     unreachable = find_unreachable_peers(state, nodeid)
