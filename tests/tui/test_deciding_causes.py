@@ -16,6 +16,7 @@ from tests.replay.test_log_claims import read_history as read_logged_history
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
+from totemviz.analysis.causal_chain import explain_event
 from totemviz.analysis.history import History
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.api.outcome import build_outcome
@@ -428,3 +429,28 @@ def test_a_shutdown_that_will_cost_quorum_says_so(nodes: int, *, costs_quorum: b
 
 def test_the_wait_for_a_new_ha_master_has_a_reason() -> None:
     assert "must wait until the old master's lock expires" in read_headline(simulate(40, "power_loss node=1 at=6s"))
+
+
+def test_a_link_that_keeps_the_membership_from_settling_is_a_cause_of_the_fencing() -> None:
+    faults = "partition_one_way source=1 target=3 at=14s", "shutdown node=4 reboot=true at=30s"
+    session = simulate(106, *faults, nodes=4, seed=8428)
+    assert "A → C cut one way" in list_known_causes(session, "fenced")
+    assert "block all packets from A to C" in explain_last(session, "node_fenced")
+
+
+def test_a_migration_is_no_possible_cause_of_the_recovery_of_another_guest() -> None:
+    faults = "power_loss node=2 at=10s", "migrate_guest node=1 vmid=110 target=3 at=30s"
+    assert "might have contributed" not in explain_last(simulate(170, *faults, seed=8452), "guest_started")
+
+
+def test_a_recovery_that_fails_while_the_guest_still_runs_has_a_reason() -> None:
+    move = "rename node=1 path=nodes/pve2/qemu-server/120.conf to=nodes/pve3/qemu-server/120.conf at=25s"
+    session = simulate(150, "break_watchdog node=2 at=5s", "partition nodes=2 at=10s", move, seed=8464)
+    assert "without an HA lock. The configuration of VM 120 was moved to C" in read_headline(session)
+
+
+def test_a_logged_loss_of_quorum_without_a_new_membership_is_traced_to_the_votes() -> None:
+    run = export_run(ClusterOptions(fault=("power_loss node=3 at=10s", "add_node at=40s"), seed=8482), 10)
+    timeline = run.open_logs((1, 2)).timeline
+    loss = next(each for each in timeline if isinstance(each.body, QuorumChanged) and each.time_ns > 30 * SECOND)
+    assert "expected votes have probably changed" in explain_event(timeline, loss.id)[-1]

@@ -16,7 +16,7 @@ from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.causal_rules.writes import is_prompt_write
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
-from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted
 from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event, is_milestone
 from totemviz.narration.formatting import (
@@ -311,7 +311,7 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         return f"after {format_duration(event.time_ns - failed_ns)} of failed renewals, " if has_retried else ""
     if isinstance(event.body, DaemonExited) and event.body.old_conf:
         return f"another node has a newer corosync.conf than {format_node(state, event.node)}, so "
-    if isinstance(event.body, QuorumChanged) and not event.body.quorate and state.is_simulated:
+    if isinstance(event.body, QuorumChanged) and not event.body.quorate:
         return _describe_missing_votes(before.body, event.node, event.body, state)
     is_ha_step = isinstance(event.body, ev.HaStateChanged | ev.GuestStarted | LockExpired)
     if is_ha_step and before.time_ns + HA_DELAY_NS < min(event.time_ns, state.nodes[event.node].clock_catches_up_ns):
@@ -338,6 +338,8 @@ def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> st
 
 def _describe_missing_votes(before: ev.Body, nodeid: int, verdict: QuorumChanged, state: ClusterState) -> str:
     """Describe the votes that a node without quorum lacks, unless the previous step names them all."""
+    if not state.is_simulated:
+        return "the votes or expected votes have probably changed, so " if isinstance(before, SyncCompleted) else ""
     if isinstance(before, ev.LinkChanged):
         return f"corosync has started on {format_node(state, nodeid)} while the link is still down, and "
     qdevice = "while the QNetd host is off, " if state.qdevice is not None and not state.qdevice.powered else ""

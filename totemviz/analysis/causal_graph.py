@@ -126,12 +126,16 @@ class CausalGraph(HaRules):
         """Return the secondary causes that the text about an event can't omit, in time order.
 
         For the second instance of a guest, they explain why the first one is still running. For an HA lock that has
-        expired late, they show what the HA master was waiting for instead.
+        expired late, they show what the HA master was waiting for instead. For an expired watchdog, they are the other
+        faults that kept the node from renewing its HA lock.
         """
         self._catch_up()
         body, event_ids = event.body, []
         if isinstance(body, ev.GuestStarted) and body.twice:
             event_ids = self._find_reasons_for_survival(event, body.guest)
+        elif isinstance(body, ev.WatchdogExpired):
+            causes = self._also_watchdog_expired(event, body)
+            event_ids = [cause for cause in causes if isinstance(self.timeline[cause].body, ev.Intervened)]
         elif isinstance(body, LockExpired):
             event_ids = [*self._also_lock_expired(event, body), *self._find_end_of_wait(event, body)]
         return [self.timeline[event_id] for event_id in event_ids if event_id >= 0]

@@ -77,9 +77,10 @@ class CausalIndex(IncrementalIndex):
     def list_fed_events(self) -> frozenset[type]:
         """Return the body types of the events that the owner of a fed index must pass to it.
 
-        For a simulation, write events are omitted, because the index reads them from the timeline on demand.
+        For a simulation, write events are omitted, because the index reads them from the timeline on demand. Only the
+        rules for logs look up the end of a synchronization.
         """
-        return INDEXED_EVENTS - _WRITE_EVENTS if self._is_simulated else INDEXED_EVENTS
+        return INDEXED_EVENTS - _WRITE_EVENTS - {corosync.SyncCompleted} if self._is_simulated else INDEXED_EVENTS
 
     def _collect_write_events(self, end: int) -> None:
         for event in self.timeline.iter_range(self._collected_count, end, routine=False):
@@ -170,14 +171,19 @@ def find_removed_guest(body: ev.Intervened) -> str:
     return f"{'ct' if match[1] == 'lxc' else 'vm'}:{match[2]}" if match and path != body.arguments.get("to") else ""
 
 
+def find_named_vmid(body: ev.Intervened) -> str:
+    """Return the VMID that an intervention names, such as `130`, or "" if it names no guest."""
+    vmid = re.search(r"\b\d{3,}\b", str(body.arguments.get("command") or body.arguments.get("vmid")))
+    return vmid[0] if vmid else ""
+
+
 def _get_intervention_keys(event: Event, body: ev.Intervened, _timeline: Timeline) -> tuple[object, ...]:
     """Return the index keys of an intervention.
 
     One key is (action, VMID). The VMID is a string, which is empty if the intervention names no guest. The removal of
     a guest's configuration file also has the guest's service ID as a key. `arm-ha` and `disarm-ha` are keys too.
     """
-    vmid = re.search(r"\b\d{3,}\b", str(body.arguments.get("command") or body.arguments.get("vmid")))
-    keys = "", body.action, (body.action, event.node), (body.action, vmid[0] if vmid else "")
+    keys = "", body.action, (body.action, event.node), (body.action, find_named_vmid(body))
     if command := re.search(r"\b(?:dis)?arm-ha\b", str(body.arguments.get("command"))):
         return *keys, command[0]
     return (*keys, guest) if (guest := find_removed_guest(body)) else keys
@@ -220,7 +226,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
         (
             *(ev.TimeoutsChanged, ev.ClockSet, ev.DiskLoadStarted, ev.DiskRepaired),
             *(ev.NodeFenced, ev.NodeBooted, ev.BootStalled, ev.WatchdogWarned, ev.WatchdogExpired),
-            *(ev.QdeviceVoted, corosync.ConfigReloaded),
+            *(ev.QdeviceVoted, corosync.ConfigReloaded, corosync.SyncCompleted),
         ),
         lambda event, body, _: (event.node,),
     ),

@@ -308,6 +308,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *repairs,
         *disarmed,
         *(each for each in broken if each.lack_locks),
+        *guests.report_blocked_recoveries(state, now_ns),
         *(replace(each, is_brief=True, master=None) for each in clocks if is_fence_delayed),
         *partitions,
         *ring.report_stalled_sync(state, now_ns),

@@ -252,6 +252,13 @@ def was_master_reelected(state: ClusterState, since_ns: int, now_ns: int) -> boo
     return master is not None and master.crm_since_ns >= since_ns and master.crm_since_ns > master.first_master_ns
 
 
+def find_obstacle_to_recovery(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> GuestWait | None:
+    """Return why HA can't move a simulated guest that still runs on a failed node, or None if nothing is known."""
+    members = _find_quorate_partition(state, now_ns) if state.is_simulated and guest.state == "recovery" else []
+    target = _find_moved_config(state, guest, members[0].info.nodeid) if members and guest.runs_on else 0
+    return GuestWait(RecoveryObstacle.CONFIG_MOVED, target) if target else None
+
+
 def _find_moved_config(state: ClusterState, guest: GuestSnapshot, witness: int) -> int:
     """Return the ID of the node that has a guest's configuration although HA expects it elsewhere, or else 0."""
     replica = state.files.replicas.get(witness)

@@ -571,7 +571,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "no guests crashed on NODES": {"action": "crash_guest"},
     "guest repaired": {"action": "repair_guest"},
     "ha-manager .+": {"action": "ha_manager"},
-    "migration to .+ requested": {"action": "migrate_guest"},
+    "migration of \\d+ to .+ requested": {"action": "migrate_guest"},
 }
 """For the words of each card about an intervention, its fields. A named group must match the field of that name."""
 

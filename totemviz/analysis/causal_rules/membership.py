@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from itertools import groupby, permutations, product
 
@@ -32,6 +33,9 @@ MIN_DISRUPTIVE_LOSS_PERCENT = 10
 
 MAX_EXPLAINED_GATHERS = 50
 """After this many restarts of the gather state, further ones are attributed to the first. There can be thousands."""
+
+_UNSETTLED_NS = 20 * SECOND
+"""A node that has entered the gather state this recently might not have had time to renew its HA lock."""
 
 STOP_DELAY_NS = 30 * SECOND
 """The longest time from the start of a clean stop to the new membership, in a recording."""
@@ -236,6 +240,33 @@ class MembershipRules(NetworkRules):
         severe = (one for field, one in starts if one >= 0 and getattr(self.timeline[one].body, field) >= limits[field])
         return next(severe, -1)
 
+    def _find_unsettling_faults(self, node: int, before: Event) -> list[int]:
+        """Return the IDs of the interventions that keep a node from having a lasting membership with quorum.
+
+        These make a link lossy or slow, or cut it although a third node can reach both of its ends. If all links of the
+        node are lossy or slow, that is enough, and the other faults are left out.
+        """
+        verdict = self._find_previous(corosync.QuorumChanged, node, before)
+        gather = self._find_latest(totem.StateEntered, [("gather", node)], before, _UNSETTLED_NS)
+        if gather < 0 and (verdict < 0 or self.timeline[verdict].body.quorate):
+            return []
+        running = [peer for peer in self._node_ids.values() if self._find_downtime("corosync", peer, before) < 0]
+        outages = {pair: self._find_outage(pair, before) for pair in permutations(running, 2)}
+        linked = {pair for pair, outage in outages.items() if max(outage, outages[pair[::-1]]) < 0}
+        bridged = (
+            outage
+            for (source, target), outage in outages.items()
+            if any({(source, third), (target, third)} <= linked for third in running)
+        )
+        degradations = {pair: self._find_degradation(pair, before) for pair in outages if pair in linked}
+        peers: defaultdict[int, set[int]] = defaultdict(set)
+        for pair, change in degradations.items():
+            if change >= 0 and node in pair:
+                peers[self.timeline[change].cause].update(pair)
+        own = {fault for fault, affected in peers.items() if affected == set(running)}
+        changes = (*bridged, *degradations.values())
+        return sorted(own or {self.timeline[change].cause for change in changes if change >= 0})
+
     def _find_main_fault(self, node: int, changes: list[int]) -> int:
         """Return the ID of the fault of a node or the network that is behind the most `changes` of links, or -1."""
         faults = [self.timeline[change].cause for change in changes if change >= 0]
@@ -300,6 +331,9 @@ class MembershipRules(NetworkRules):
         changes = [Cause(voted, "with its vote")] if body.quorate else []
         # Votes can also change within a membership. Only changes since the previous report can be the cause.
         reported = self._find_previous(corosync.QuorumChanged, event.node, event)
+        is_logged_loss = body.votes == ev.UNKNOWN and not body.quorate and voted < 0
+        if is_logged_loss and 0 <= membership.event_id < (synced := self._find_earlier_count(event)):
+            return Cause(synced, "the votes change later")
         if reported > membership.event_id and body.quorate and body.votes == ev.UNKNOWN:
             return None  # A log doesn't show what changed the votes, such as `pvecm expected`.
         if reported > membership.event_id:
@@ -312,6 +346,11 @@ class MembershipRules(NetworkRules):
             ]
             changes += [cause for cause in (Cause(voted, "without its vote"), *others) if cause.event_id > reported]
         return max((membership, *changes), key=lambda cause: cause.event_id)
+
+    def _find_earlier_count(self, event: Event) -> int:
+        """Return the ID of the node's last synchronization, which counts the votes, unless it was recent, or -1."""
+        synced = self._find_previous(corosync.SyncCompleted, event.node, event)
+        return synced if event.time_ns - self.timeline[synced].time_ns > 2 * SECOND else -1
 
     def _find_cut_at_startup(self, event: Event, body: corosync.QuorumChanged) -> int:
         """Return the ID of a dead link that has kept a node from gaining quorum since it started, or -1."""

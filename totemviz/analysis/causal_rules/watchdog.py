@@ -139,8 +139,8 @@ class WatchdogRules(MembershipRules, WriteRules):
         """Find the later faults that have kept a node from renewing its HA lock after the first fault had ended.
 
         Only the oldest obstacle at the LRM's last chance to renew the lock (one round before the expiry) counts. If
-        there is none, the node might still have been recovering from an outage, as with a flapping link, or
-        have been waiting for a blocked pmxcfs on another member.
+        there is none, the node might still have been recovering from an outage, as with a flapping link, have been
+        waiting for a blocked pmxcfs on another member, or have been unable to keep a membership over bad links.
         """
         if not self._is_simulated:
             return
@@ -166,6 +166,8 @@ class WatchdogRules(MembershipRules, WriteRules):
         blocked = self._find_blocked_member(event.node, last_chance, ROUND_S * SECOND)
         if not oldest and has_lost_lock and blocked >= 0:
             yield self._resolve_to_fault(blocked)
+        elif not oldest and self._find_downtime("pve-ha-lrm", event.node, last_chance) < 0:
+            yield from self._find_unsettling_faults(event.node, last_chance)
 
     def is_working_member(self, node: int, event: Event) -> bool:
         """Return whether a node has a working pmxcfs and is in the same membership as the event's node."""

@@ -15,6 +15,7 @@ from totemviz.state.guest_recovery import (
     RecoveryObstacle,
     classify_guest,
     find_guest_wait,
+    find_obstacle_to_recovery,
     is_known_to_be_frozen,
     is_manager_lock_in_the_way,
     measure_fence_delay_ns,
@@ -64,7 +65,7 @@ class GuestsDown(Statement, frozen=True):
 
 
 class GuestsWaiting(Statement, frozen=True):
-    """A statement that some of the guests of the preceding `GuestsDown` statement are waiting for the same thing.
+    """A statement that HA is waiting for the same thing to start some guests. It usually follows `GuestsDown`.
 
     Attributes:
         guests: The HA service IDs, such as `vm:130`.
@@ -159,6 +160,13 @@ def report_ha_failures(state: ClusterState, now_ns: int) -> Iterator[Statement]:
         yield MigrationsFailed(
             tuple(guest.name for guest in failed if guest.is_migration_manual == is_manual), is_manual
         )
+
+
+def report_blocked_recoveries(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement for each guest that still runs on a failed node, and that HA can't move."""
+    for name, guest in state.guests.items():
+        if wait := find_obstacle_to_recovery(state, guest, now_ns):
+            yield GuestsWaiting((name,), wait.obstacle, (wait.node,), -1, are_all=False)
 
 
 def report_migrations(state: ClusterState) -> Iterator[Statement]:
