@@ -54,6 +54,7 @@ STORIES = {
         links from C 50% loss
         links from C 50% loss > packets lost
         packets lost > token resent
+        links from C 50% loss > knet on A B C marks a link down
         packets lost > token timeout
         token timeout > C removed
         C removed > C no quorum

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable
+from functools import cached_property
 from posixpath import basename
 from typing import Any, TypeVar
 
@@ -121,7 +122,7 @@ class CausalIndex(IncrementalIndex):
         for key in _INDEX_KEYS[type(body)](event, body, self.timeline):
             self._event_ids.setdefault((type(body), key), []).append(event.id)
 
-    @property
+    @cached_property
     def _is_simulated(self) -> bool:
         return getattr(self.timeline[0].body, "world", "") == "simulated"
 

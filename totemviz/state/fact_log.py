@@ -206,6 +206,7 @@ class FactLog:
             return  # Its effects on the links and the nodes have their own events.
         reader = _READERS_BY_EVENT.get(type(body)) if state.is_simulated else None
         is_unchanged = reader is read_membership_facts and (self._keeps_forming(body) or self._keeps_starting(time_ns))
+        is_unchanged |= type(body) is ev.HostLinkChanged and self._is_down_at_other_end(event.node, body)
         if reader is not None and not is_unchanged:
             self._readers[reader] = self.due_ns = time_ns
         if type(body) is ev.LinkChanged:  # The links decide whether a late watchdog update is reported.
@@ -251,6 +252,16 @@ class FactLog:
         if type(event.body) is pmxcfs.DfsmModeChanged:
             return event.body.machine == "dcdb"
         return type(event.body) not in _EVENTS_WITHOUT_NODE_FACTS
+
+    def _is_down_at_other_end(self, nodeid: int, change: ev.HostLinkChanged) -> bool:
+        """Return whether the peer already reports a lossy link as down, so that this report changes no fact."""
+        state, pairs = self.state, ((nodeid, change.host), (change.host, nodeid))
+        links = [state.links[pair] for pair in pairs if pair in state.links]
+        report = state.host_links.get((change.host, nodeid, change.link))
+        if report is None or getattr(report.body, "change", "") != "down" or any(link.cut for link in links):
+            return False
+        is_current = report.time_ns >= state.nodes[change.host].corosync_started_ns
+        return is_current and any(link.loss_percent for link in links)
 
     def _keeps_forming(self, body: ev.Body) -> bool:
         """Return whether the event that was just applied is a step of a membership change that no fact shows."""

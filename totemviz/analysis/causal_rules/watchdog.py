@@ -157,7 +157,13 @@ class WatchdogRules(MembershipRules, WriteRules):
         # The LRM can report the loss a round after the first renewal has failed.
         losses = (self._find_latest(kind, [event.node], overdue, OVERDUE_NS) for kind in _LOCK_LOSSES)
         lost = min((loss for loss in losses if loss >= 0), default=-1)
-        yield from (self._resolve_to_fault(start) for start in oldest if start > (overdue.id if lost < 0 else lost))
+        # The main cause leads to only one of several absences that have cost the majority together.
+        has_link = any(
+            self._find_outage((event.node, peer), last_chance) < 0 for peer in self._votes.keys() - {event.node}
+        )
+        is_combined = has_link and len({self.timeline[start].time_ns for start in oldest}) > 1
+        since = -1 if is_combined else overdue.id if lost < 0 else lost
+        yield from (self._resolve_to_fault(start) for start in oldest if start > since)
         keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == event.node]
         decision = self._find_latest(ev.HaStateChanged, keys, event, body.silent_s * SECOND)
         if decision >= 0 and self.is_working_member(event.node, self.timeline[decision]):

@@ -168,8 +168,9 @@ class PlotBuilder:
         if body.kind == "orf_token":
             self._unheard.add(body.source)
 
-    def _is_offline(self, node: int) -> bool:
-        return self._data.facts.get_fact(node, Component.HOST).status in OFFLINE_STATUSES
+    def _is_offline(self, nodeid: int) -> bool:
+        node = self._data.facts.state.nodes.get(nodeid)
+        return node is not None and node.is_powered_off
 
     def _on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
         was_dropped = event.node in self._unheard

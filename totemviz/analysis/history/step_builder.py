@@ -113,6 +113,8 @@ class StepBuilder:
         self._memberships = MembershipSteps(data)
         self._lost_writes = LostWriteFinder(data.graph.timeline)
         self._cut_links: set[tuple[int, int]] = set()
+        self._losses: dict[tuple[int, int], IncidentStep] = {}
+        """The intervention that has made each (source, target) link lossy."""
         self._switch_back_ns = 0
         """When the failed switch works again. With a redundant link, its failure cuts no link."""
         self._config_removals: dict[int, IncidentStep] = {}
@@ -277,7 +279,7 @@ class StepBuilder:
             variables |= measure_delay((body.arguments["delay"], body.arguments["jitter"]))._asdict()
         # The event files of earlier versions lack the arguments that the templates need.
         is_described = bool(body.arguments) or "{{" not in style.process + style.detail
-        lines = (ENGINE.render(template, variables) for template in (style.process, style.detail))
+        lines = (template and ENGINE.render(template, variables) for template in (style.process, style.detail))
         process, detail = lines if is_described else split_description(body.text, ("action", body.action))
         if body.action == "restart" and facts.get_fact(event.node, Component.HOST).status not in OFFLINE_STATUSES:
             process, detail = "services", "start requested"  # They might all be running already.
@@ -355,6 +357,10 @@ class StepBuilder:
         was_cut = link in self._cut_links
         (self._cut_links.add if body.cut else self._cut_links.discard)(link)
         action = self._chain.find_causing_action(event)
+        if not body.loss_percent:
+            self._losses.pop(link, None)
+        elif action is not None and action.kind == "loss":
+            self._losses[link] = action
         if action is not None and action.kind == "heal" and was_cut and not body.cut:
             action.restored_links.update(self._data.facts.state.nodes.keys() & link)
         if action is None or action.kind not in _TEMPORARY_FAULTS:
@@ -453,10 +459,17 @@ class StepBuilder:
         if body.change == "best" and self._data.is_simulation:
             self._link_choices[event.node] = self._link_choices[body.host] = event, body.link
         elif body.change == "down" and self._data.is_simulation:
-            # From now on, knet discards every packet, which the percentage of the loss doesn't suggest.
-            causes = self._chain.find_causes(event, can_add=False, max_steps=2)
-            if any(cause.kind == "loss" for cause in causes):
-                self._chain.add_on_node("link_down", event, causes)
+            self._add_failure_of_lossy_link(event, body.host)
+
+    def _add_failure_of_lossy_link(self, event: ev.Event, peer: int) -> None:
+        """Add a step for the first link that packet loss takes down on a node. knet then discards every packet."""
+        pairs, shown = ((event.node, peer), (peer, event.node)), self._chain.get_latest("link_down")
+        loss = next((self._losses[pair] for pair in pairs if pair in self._losses), None)
+        if loss is None or (shown is not None and loss in shown.causes and event.node in shown.nodes):
+            return
+        ends = (self._data.facts.state.nodes[node] for node in (event.node, peer))
+        if self._cut_links.isdisjoint(pairs) and all(node.corosync_alive and not node.waits for node in ends):
+            self._chain.add_on_node("link_down", event, [loss])
 
     def _add_link_change(self, change: FactChange) -> None:
         """Add the failure or the return of one of several knet links. Its fact appears only if another link works."""
