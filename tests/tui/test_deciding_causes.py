@@ -454,3 +454,32 @@ def test_a_logged_loss_of_quorum_without_a_new_membership_is_traced_to_the_votes
     timeline = run.open_logs((1, 2)).timeline
     loss = next(each for each in timeline if isinstance(each.body, QuorumChanged) and each.time_ns > 30 * SECOND)
     assert "expected votes have probably changed" in explain_event(timeline, loss.id)[-1]
+
+
+def test_a_late_answer_does_not_make_an_ha_lock_look_fresh() -> None:
+    faults = "shutdown node=1 reboot=true policy=migrate at=10s", "stall_disk node=2 at=14s duration=50s"
+    assert "renewed 50 s ago" in read_cluster(simulate(67, *faults, nodes=4, seed=8560))
+
+
+def test_a_removed_node_is_not_said_to_have_quorum() -> None:
+    faults = "disk_load node=4 at=10s duration=40s", "write node=2 at=15s count=20 interval=500ms replace=true"
+    options = ClusterOptions(nodes=5, seed=8555, host_model="article", disk=("4=sd-card",), fault=faults)
+    session = Simulation(*build_scenario(options))
+    session.advance(59 * SECOND)
+    assert "will fence D" in read_headline(session) and "D has quorum" not in read_headline(session)
+
+
+def test_a_lock_that_a_clock_jump_expires_is_not_said_to_have_expired_earlier() -> None:
+    arrows = list_arrows(index_world(simulate(30, "skew_clock node=1 offset=3min at=25s", nodes=4, seed=8513).world))
+    assert "A clock 3 min ahead > A HA lock expired by new clock" in arrows
+
+
+def test_a_node_rejoins_even_if_the_membership_still_has_no_quorum() -> None:
+    losses = (f"power_loss node={node} at=5s" for node in (1, 2, 3, 4))
+    arrows = list_arrows(index_world(simulate(40, *losses, "restart node=1 at=25s", nodes=5).world))
+    assert "A started > A rejoined" in arrows
+
+
+def test_a_request_is_no_longer_reported_once_the_ha_master_has_read_it() -> None:
+    command = 'ha_manager node=1 command="crm-command node-maintenance enable pve3" at=10s'
+    assert "saved an HA request" not in read_headline(simulate(15, command, nodes=4, seed=8550))

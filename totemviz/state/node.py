@@ -593,7 +593,11 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
         """Record that the node's local HA resource manager (LRM) has renewed its HA lock."""
-        self.ha_lock, self.ha_lock_renewed_ns = "held", event.time_ns
+        self.ha_lock, self.ha_lock_renewed_ns = "held", self._date_lock_renewal(event)
+
+    def _date_lock_renewal(self, report: ev.Event) -> int:
+        """Return when pmxcfs applied the renewal that the LRM reports. A hung disk can delay that report."""
+        return self.lock_renewals_ns.get(self.ha_lock_name, report.time_ns)
 
     def on_watchdog_changed(self, event: ev.Event, body: ev.WatchdogChanged) -> None:
         """Record the new state and deadline of the watchdog."""
@@ -612,7 +616,7 @@ class NodeSnapshot(msgspec.Struct):
             self.ha_lock_lost_ns = event.time_ns if body.state == "lost" else -1
         self.ha_lock = body.state
         if body.state == "held":
-            self.ha_lock_renewed_ns = event.time_ns
+            self.ha_lock_renewed_ns = self._date_lock_renewal(event)
         elif body.state == "lost" and self.is_watchdog_inferred and self.watchdog and self.watchdog.reset_ns < 0:
             self.watchdog = None  # The updates have stopped, but the log doesn't show since when.
 

@@ -13,7 +13,7 @@ from tests.oracle.checks import data
 from tests.oracle.checks.ring_sentences import can_reach, list_active_links
 from tests.oracle.checks.sentence_parts import Span, expires_in
 from tests.oracle.sample import Sample, also_mid_step
-from totemviz.pmxcfs.effects import ChangeApplied
+from totemviz.pmxcfs.effects import ChangeApplied, DfsmModeChanged
 from totemviz.sim.host.pve_commands import acquire_lock
 from totemviz.sim.interventions import SkewClock
 from totemviz.state.writes import REMOVING_OPERATIONS, WriteProgress, WriteStage
@@ -144,7 +144,8 @@ def shows_countdown(shown: Shown) -> bool:
 def shows_lock_age(shown: Shown) -> bool:
     """Return whether the lock is held, and is as old as the LRM's last update of the watchdog.
 
-    Without watchdog-mux, there are no updates, so the end of the node's last successful write to the lock counts.
+    Without watchdog-mux, there are no updates, so the end of the node's last successful write to the lock counts. If
+    the answer was late, the time at which pmxcfs applied that write counts, unless it has synchronized since.
     """
     node = shown.node
     if not node.holds_ha_lock:
@@ -156,6 +157,14 @@ def shows_lock_age(shown: Shown) -> bool:
         writes = {event.body.write for event in started if event.body.path.endswith(lock)}
         ended = (event for event in shown.sample.list_events(ev.WriteFinished) if event.body.write in writes)
         renewed_ns = max([renewed_ns, *(event.time_ns for event in ended if event.body.result == 0)])
+    own = (event for event in shown.sample.list_events(ChangeApplied, DfsmModeChanged) if event.node == node.nodeid)
+    for event in reversed([event for event in own if event.time_ns <= renewed_ns]):
+        if isinstance(event.body, DfsmModeChanged):
+            if event.body.machine == "dcdb":
+                break
+        elif event.body.path.endswith(f"ha_agent_{node.host.info.name}_lock") and event.body.entry is not None:
+            renewed_ns = event.time_ns
+            break
     return abs(shown.sample.now_ns - renewed_ns - shown.value) < SECOND
 
 

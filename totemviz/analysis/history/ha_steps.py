@@ -97,7 +97,9 @@ class HaSteps:
             state = self._data.facts.state
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
             step = self._chain.add("lock_expired", event, nodes)
-            if body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
+            if event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.ClockSet):
+                step.detail = "expired by new clock"
+            elif body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
                 step.detail = "had already expired"  # Nobody asked for the lock when it expired.
             if any(state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):
                 step.detail = "expired on other side"  # In a split brain, each partition has its own copy of the lock.

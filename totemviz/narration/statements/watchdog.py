@@ -11,6 +11,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, forecast_fencing
 from totemviz.state.guest_recovery import find_master
 from totemviz.state.host_status import is_lock_overdue
+from totemviz.state.rings import was_removed
 from totemviz.state.votes import does_quorum_depend_on
 from totemviz.state.watchdog import (
     CAUSES_WITH_RENEWED_LOCK,
@@ -184,6 +185,8 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
         by_cause: dict[FenceCause, tuple[int, ...]] = {}
         for forecast in group:
             cause = explain_late_update(state.nodes[forecast.node], now_ns) or FenceCause.UNKNOWN
+            if cause is FenceCause.NEXT_ROUND and was_removed(state, forecast.node, now_ns):
+                cause = FenceCause.UNKNOWN  # The node only believes that it still has quorum.
             by_cause[cause] = tuple(sorted((*by_cause.get(cause, ()), forecast.node)))
         is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
         is_unexplained = has_ring_problem and state.is_simulated and is_vague

@@ -265,7 +265,8 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
     elif write.finished_ns < 0 and change.queued_ns < 0 and "pmxcfs" in state.nodes[write.node].waits:
         yield WriteBlocked(write.node, _get_file_name(write))
     elif write.finished_ns >= 0 and _is_ha_request(state, write):
-        if state.time_ns - write.finished_ns < ROUND_S * SECOND:  # The request matters more than the pending flush.
+        # The request matters more than the pending flush.
+        if state.time_ns - write.finished_ns < ROUND_S * SECOND and not _is_empty(state, write):
             yield HaRequestWritten(write.node, _get_file_name(write))
     elif write.path == DATACENTER_PATH and state.nodes[write.node].is_shutting_down:
         return  # The write has only set the policy for this shutdown.
@@ -283,6 +284,13 @@ def _is_ha_request(state: ClusterState, write: WriteProgress) -> bool:
     """Return whether a write has changed a file from which an HA master reads its requests."""
     has_master = any(node.crm_state == "master" for node in state.nodes.values())
     return has_master and write.operation == "write" and write.path in (CRM_COMMANDS_PATH, RESOURCES_PATH)
+
+
+def _is_empty(state: ClusterState, write: WriteProgress) -> bool:
+    """Return whether the file of a write is empty on its node, as it is once the HA master has read the commands."""
+    replica = state.files.replicas.get(write.node)
+    entry = replica.entries.get(write.path) if replica is not None else None
+    return entry is not None and not entry.data
 
 
 def _find_surviving_seq(state: ClusterState, write: WriteProgress) -> int | None:
