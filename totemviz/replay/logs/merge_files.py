@@ -32,6 +32,7 @@ _FIRST_YEAR_NS = 366 * _DAY_NS
 """Times below this value have no date: they are times of day, or times since boot."""
 _MIN_SKEW_NS = 1_500_000_000
 """Smallest clock skew that is corrected. Timestamps in whole seconds can appear to differ by one."""
+_MAX_ROUND_NS = ROUND_S * SECOND + _MIN_SKEW_NS
 _DUPLICATE_WINDOW_NS = 1_100_000_000
 _NODE_IN_FILE_NAME = re.compile(r"(?:corosync|pmxcfs|journal|syslog|messages|log)[-_.](?P<node>[A-Za-z][\w-]*)")
 
@@ -289,15 +290,15 @@ def _iter_skewed_splits(lines: dict[_ClockSource, list[LogEntry]]) -> Iterator[t
 
 
 class _Jump(NamedTuple):
-    """A line that reports a step of the clock, or a round of an HA daemon that such a step has made look slow.
+    """A step of the clock that a line reveals. The line is from chrony, or is an HA daemon's report of a slow round.
 
     Attributes:
-        until_ns: The time of the line.
-        lasted_ns: The time that has passed according to the line.
+        middle_ns: The middle of the period that the line reports, which the clock has skipped.
+        duration_ns: The length of that period.
     """
 
-    until_ns: int
-    lasted_ns: int
+    middle_ns: int
+    duration_ns: int
 
 
 def _iter_offsets(
@@ -314,7 +315,8 @@ def _iter_offsets(
     jumps: defaultdict[str, list[_Jump]] = defaultdict(list)
     for entry in chain.from_iterable(lines.values()):
         if entry.template in _JUMP_TEMPLATES and (seconds := _WHOLE_SECONDS.match(entry.values[0])):
-            jumps[entry.node].append(_Jump(entry.time_ns, int(seconds[1]) * SECOND))
+            duration_ns = int(seconds[1]) * SECOND
+            jumps[entry.node].append(_Jump(entry.time_ns - duration_ns // 2, duration_ns))
     with_rings = {source for times in rings.values() for source in times}
     anchors: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
     for source in sorted(with_rings):
@@ -356,7 +358,7 @@ def _split_at_clock_steps(
 ) -> Iterator[tuple[list[LogEntry], list[int], int]]:
     """Split one source's entries wherever its clock was set, and yield (entries, bounds, offset) for each part.
 
-    The bounds are the times at which the part begins and ends, as far as the node's `jumps` show them.
+    The bounds are the times of the clock steps before and after the part, if `jumps` shows them.
     """
     steps = [
         (index, entry.time_ns - ring_times_ns[entry.values[0]])
@@ -370,18 +372,14 @@ def _split_at_clock_steps(
             continue
         # The clock was set between these two memberships. The largest gap can also be a reboot, so it is a last resort.
         candidates, sign = range(index + 1, later + 1), 1 if by_ns > 0 else -1
-        set_ns = [
-            jump.until_ns - jump.lasted_ns // 2
-            for jump in jumps
-            if entries[index].time_ns < jump.until_ns - jump.lasted_ns // 2 < entries[later].time_ns
-            if -_MIN_SKEW_NS < jump.lasted_ns - by_ns < ROUND_S * SECOND + _MIN_SKEW_NS
-        ][:1]
-        if set_ns:
-            step_index = next(each for each in candidates if entries[each].time_ns > set_ns[0])
+        between = (jump for jump in jumps if entries[index].time_ns < jump.middle_ns < entries[later].time_ns)
+        fitting = (jump for jump in between if -_MIN_SKEW_NS < jump.duration_ns - by_ns < _MAX_ROUND_NS)
+        if (jump := next(fitting, None)) is not None:
+            step_index = next(each for each in candidates if entries[each].time_ns > jump.middle_ns)
         else:
             step_index = max(candidates, key=lambda each: sign * (entries[each].time_ns - entries[each - 1].time_ns))
-        yield entries[start:step_index], [*bounds_ns, *set_ns], before_ns
-        start, bounds_ns, ahead_ns = step_index, [ns + 1 for ns in set_ns], after_ns
+        yield entries[start:step_index], [*bounds_ns, jump.middle_ns] if jump else bounds_ns, before_ns
+        start, bounds_ns, ahead_ns = step_index, [jump.middle_ns + 1] if jump else [], after_ns
     yield entries[start:], bounds_ns, ahead_ns
 
 

@@ -9,9 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
-from totemviz.replay.logs import NO_TIME, MergedLogs
+from totemviz.replay.logs import NO_TIME, LogEntry, MergedLogs
+from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import (
     FAILURE_DETECTION_S,
     IMMINENT_RESET_TEMPLATES,
@@ -115,6 +117,7 @@ def _match_names_from_ha(host: HostLog, names_by_id: dict[str, str]) -> dict[str
         rings = host.rings.find_within(entry.time_ns, 30 if is_back else MASTER_TAKEOVER_S, 0)
         ids = {node for ring in rings for node in (ring.joined if is_back else ring.gone)}
         if not is_back:
+            ids = _list_absent_ids(host, rings, entry.time_ns)
             ids |= {line.values[0] for line in host.select(*catalog.NO_ACTIVE_LINKS).find_within(entry.time_ns, 30, 0)}
             if rings and rings[-1].members and host.select(*catalog.HA_LOCK_TAKEN).find_within(entry.time_ns, 1, 0):
                 ids |= host.mentioned_ids - rings[-1].members  # A new master also reports nodes that left long ago.
@@ -123,6 +126,24 @@ def _match_names_from_ha(host: HostLog, names_by_id: dict[str, str]) -> dict[str
         if len(names) == len(ids) == 1 and names.isdisjoint(names_by_id.values()) and ids.isdisjoint(names_by_id):
             matched[ids.pop()] = names.pop()
     return matched
+
+
+def _list_absent_ids(host: HostLog, rings: Iterable[RingChange], time_ns: int) -> set[str]:
+    """Return the IDs that HA might report as missing at a time, because they left one of `rings` or pmxcfs's group."""
+    ids: set[str] = set()
+    for ring in rings:
+        is_noticed = time_ns - ring.time_ns > 2 * ROUND_S * SECOND
+        ids = (ids - ring.joined if is_noticed else ids) | ring.gone
+    lines = host.select(*catalog.PMXCFS_MEMBERS)
+    for line in lines.find_within(time_ns, 2 * ROUND_S, 0):
+        previous = lines.find_last_before(line.time_ns)
+        if previous is not None and previous.pid == line.pid:
+            ids |= _parse_member_ids(previous) - _parse_member_ids(line)
+    return ids
+
+
+def _parse_member_ids(line: LogEntry) -> set[str]:
+    return {member.partition("/")[0] for member in line.values[0].split(", ")}
 
 
 def _match_last_unnamed_id(

@@ -122,14 +122,16 @@ def _iter_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterat
         if waited_ns and not draft.inferred and (ring is None or ring.time_ns < since_ns):
             limit_ns = since_ns + (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS + SECOND
             own = [each for each in _select(memberships, draft.time_ns, limit_ns) if each.node == draft.node]
-            same = [each for each in _select(warnings, since_ns, limit_ns) if _warns_about(each, draft.node, since_ns)]
-            ends = [*own, same[-1]] if same[1:] else [each for each in own if getattr(each.body, "unannounced", ())]
+            nearby = _select(warnings, since_ns, limit_ns)
+            repeats = [each for each in nearby if _warns_about(each, draft.node, since_ns)]
+            removals = [each for each in own if getattr(each.body, "unannounced", ())]
+            ends = [*own, repeats[-1]] if repeats[1:] else removals
             until_ns = max(draft.time_ns, ends[0].time_ns if ends else 0)
             yield _Wait(ring, draft, since_ns, since_ns + timeouts_ms["token"] * MS, until_ns)
 
 
 def _warns_about(warning: DraftEvent, node: int, since_ns: int) -> bool:
-    """Return whether a token warning is about the wait that began on a node at `since_ns`, to the nearest second."""
+    """Return whether a token warning is about the wait that began on a node within one second of `since_ns`."""
     assert isinstance(warning.body, Log)
     return warning.node == node and abs(warning.time_ns - (warning.body.token_wait_ns or 0) - since_ns) <= SECOND
 

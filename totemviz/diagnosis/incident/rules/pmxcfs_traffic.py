@@ -55,9 +55,9 @@ def detect_silent_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Finding
             find_blocked_pmxcfs_evidence(host, reset.time_ns) is entry for reset in find_watchdog_resets(host)
         )
         duration_ms, has_resumed = float(entry.values[0]), bool(entry.values[1]) or None
-        yield make_finding(
-            [host.name], [entry], "silent", is_resolved=is_fatal, duration=duration_ms, has_resumed=has_resumed
-        )
+        # A blocked pmxcfs can still send a client's request, so the silence only approximates the block.
+        values = {"duration": duration_ms, "has_resumed": has_resumed, "is_time_inferred": True}
+        yield make_finding([host.name], [entry], "silent", values, is_resolved=is_fatal)
 
 
 @register_host_rule("pmxcfs_missing")
