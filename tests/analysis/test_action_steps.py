@@ -60,7 +60,7 @@ def test_a_failed_migration_has_a_card():
     migration = do.MigrateGuest(at=START, node=1, vmid=110, target=3)
     history = simulate(45, migration, do.CutPower(at=seconds(12), node=3), ha=HA)
     assert set(list_arrows(history)) >= {
-        "migration of 110 to C requested > VM 110 migration to C fails",
+        "guest 110 migration to C requested > VM 110 migration to C fails",
         "C loses power > VM 110 migration to C fails",
         "VM 110 migration to C fails > VM 110 migration failure noticed",
     }

@@ -57,7 +57,7 @@ def test_a_guest_does_not_migrate_to_a_node_that_is_off(off_s):
 @pytest.mark.slow
 def test_the_migration_of_an_ha_managed_guest_is_traced_to_the_command():
     history = simulate(30, do.MigrateGuest(at=START, node=1, vmid=110, target=3), ha=HA)
-    assert "migration of 110 to C requested > VM 110 migrated to C" in list_arrows(history)
+    assert "guest 110 migration to C requested > VM 110 migrated to C" in list_arrows(history)
 
 
 def test_a_write_that_fails_with_quorum_is_explained_by_the_competing_write():

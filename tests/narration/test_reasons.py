@@ -45,7 +45,7 @@ def test_age_of_lock_is_given_if_it_differs_from_the_downtime() -> None:
 def test_frozen_guest_of_a_node_that_is_back_waits_for_a_master() -> None:
     headline = read(simulate(200, do.ShutDownNode(at=seconds(20), node=2, reboot=True), nodes=2), 200)
     assert "To start VM 110, A must wait" in headline
-    assert "To start VM 120, HA needs a new master" in headline and "lock expires. To start VM 110" in headline
+    assert "To start VM 120, HA needs a master" in headline and "expired. To start VM 110" in headline
 
 
 def test_disconnected_pmxcfs_is_not_said_to_synchronize() -> None:
@@ -179,7 +179,7 @@ def test_offline_qdevice_is_reported_although_there_are_spare_votes() -> None:
 def test_two_guests_are_named_in_the_order_of_their_downtimes() -> None:
     outages = do.CutPower(at=seconds(10), node=1), do.CutPower(at=seconds(50), node=2)
     cursor = simulate(281, *outages, nodes=5)
-    assert "VM 110 has been down for 90 s, and VM 120 for 50 s. HA needs a new master" in read(cursor, 100)
+    assert "VM 110 has been down for 90 s, and VM 120 for 50 s. HA needs a master" in read(cursor, 100)
     assert read(cursor, 280).startswith("VM 120 ")
 
 

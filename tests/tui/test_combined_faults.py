@@ -647,7 +647,7 @@ def test_a_guest_waits_for_its_rebooting_node_and_not_only_for_a_master():
     session = simulate(140, *faults, seed=5039)
     text = " ".join(map(str, narrate(RenderContext(session, session.now_ns))))
     assert "To start VM 110, HA is waiting for a new master, or for A to boot and regain its HA lock." in text
-    assert "To start VM 130, HA needs a new master" in text
+    assert "To start VM 130, HA needs a master" in text
 
 
 async def test_why_keeps_the_card_of_an_action_that_is_not_a_known_cause():

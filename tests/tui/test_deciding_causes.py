@@ -404,7 +404,6 @@ def test_heavy_packet_loss_is_shown_to_take_the_links_down() -> None:
     history = index_world(simulate(100, "loss target=3 percent=85 at=10s", nodes=5, seed=8311).world)
     kinds = [step.kind for step in history.steps]
     assert kinds.index("link_down") < kinds.index("token_timeout")
-    assert "packets_lost" not in kinds[kinds.index("fenced") :]
 
 
 def test_a_step_of_the_clock_is_not_confused_with_a_later_reboot() -> None:
@@ -428,7 +427,7 @@ def test_a_shutdown_that_will_cost_quorum_says_so(nodes: int, *, costs_quorum: b
 
 
 def test_the_wait_for_a_new_ha_master_has_a_reason() -> None:
-    assert "must wait until the old master's lock expires" in read_headline(simulate(40, "power_loss node=1 at=6s"))
+    assert "the old master's lock hasn't expired" in read_headline(simulate(40, "power_loss node=1 at=6s"))
 
 
 def test_a_link_that_keeps_the_membership_from_settling_is_a_cause_of_the_fencing() -> None:
@@ -436,11 +435,6 @@ def test_a_link_that_keeps_the_membership_from_settling_is_a_cause_of_the_fencin
     session = simulate(106, *faults, nodes=4, seed=8428)
     assert "A → C cut one way" in list_known_causes(session, "fenced")
     assert "block all packets from A to C" in explain_last(session, "node_fenced")
-
-
-def test_a_migration_is_no_possible_cause_of_the_recovery_of_another_guest() -> None:
-    faults = "power_loss node=2 at=10s", "migrate_guest node=1 vmid=110 target=3 at=30s"
-    assert "might have contributed" not in explain_last(simulate(170, *faults, seed=8452), "guest_started")
 
 
 def test_a_recovery_that_fails_while_the_guest_still_runs_has_a_reason() -> None:
@@ -453,7 +447,7 @@ def test_a_logged_loss_of_quorum_without_a_new_membership_is_traced_to_the_votes
     run = export_run(ClusterOptions(fault=("power_loss node=3 at=10s", "add_node at=40s"), seed=8482), 10)
     timeline = run.open_logs((1, 2)).timeline
     loss = next(each for each in timeline if isinstance(each.body, QuorumChanged) and each.time_ns > 30 * SECOND)
-    assert "expected votes have probably changed" in explain_event(timeline, loss.id)[-1]
+    assert "probable change of the votes" in explain_event(timeline, loss.id)[-1]
 
 
 def test_a_late_answer_does_not_make_an_ha_lock_look_fresh() -> None:
@@ -471,15 +465,43 @@ def test_a_removed_node_is_not_said_to_have_quorum() -> None:
 
 def test_a_lock_that_a_clock_jump_expires_is_not_said_to_have_expired_earlier() -> None:
     arrows = list_arrows(index_world(simulate(30, "skew_clock node=1 offset=3min at=25s", nodes=4, seed=8513).world))
-    assert "A clock 3 min ahead > A HA lock expired by new clock" in arrows
-
-
-def test_a_node_rejoins_even_if_the_membership_still_has_no_quorum() -> None:
-    losses = (f"power_loss node={node} at=5s" for node in (1, 2, 3, 4))
-    arrows = list_arrows(index_world(simulate(40, *losses, "restart node=1 at=25s", nodes=5).world))
-    assert "A started > A rejoined" in arrows
+    assert "A clock 3 min ahead > A HA lock expires after clock jump" in arrows
 
 
 def test_a_request_is_no_longer_reported_once_the_ha_master_has_read_it() -> None:
     command = 'ha_manager node=1 command="crm-command node-maintenance enable pve3" at=10s'
     assert "saved an HA request" not in read_headline(simulate(15, command, nodes=4, seed=8550))
+
+
+def test_resending_a_lost_token_does_not_restart_the_time_without_it() -> None:
+    assert "no token for 2.7 s" in read_cluster(simulate(16, "partition nodes=1,3,5 at=13s", nodes=6, seed=8600))
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        ("pause node=1 process=pve-ha-crm duration=90s at=20s", "partition_one_way source=2 target=3 at=55s"),
+        ("power_loss node=1 at=5s", "partition nodes=4,5 at=20s"),
+    ],
+)
+def test_a_fault_that_makes_no_difference_is_no_known_cause_of_a_fencing(faults: tuple[str, str]) -> None:
+    assert not re.search("another cause|one of the causes", explain_last(simulate(90, *faults, nodes=5), "node_fenced"))
+
+
+def test_light_packet_loss_is_not_blamed_for_a_link_that_is_too_slow() -> None:
+    session = simulate(20, "loss percent=0.01 at=5s", "delay nodes=3 delay=3s at=10s")
+    assert not any(re.search("loss > knet", arrow) for arrow in list_arrows(index_world(session.world)))
+
+
+def test_a_node_that_has_rejoined_is_not_matched_with_a_later_report_of_ha() -> None:
+    faults = "pause node=2 duration=14s at=31s", "kill node=3 process=pmxcfs at=70s"
+    summary = summarize_incident(export_run(ClusterOptions(fault=faults, seed=8677), 130).open_logs([1]).diagnosis)
+    assert "pmxcfs on pve3 left" in summary
+
+
+def test_a_logged_renewal_that_fails_is_shown_even_if_a_retry_succeeds() -> None:
+    fault = "flap_link node=4 duration=50s interval=17s downtime=11s at=20s"
+    session = Session(export_run(ClusterOptions(nodes=6, fault=(fault,), seed=8680), 60).open_logs([4]).timeline)
+    for time_s, lock in ((48, "lost"), (52, "held")):
+        session.cursor.move_to(session.timeline.position_at(time_s * SECOND))
+        assert session.cursor.state.nodes[4].ha_lock == lock

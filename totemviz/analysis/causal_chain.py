@@ -339,7 +339,7 @@ def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> st
 def _describe_missing_votes(before: ev.Body, nodeid: int, verdict: QuorumChanged, state: ClusterState) -> str:
     """Describe the votes that a node without quorum lacks, unless the previous step names them all."""
     if not state.is_simulated:
-        return "the votes or expected votes have probably changed, so " if isinstance(before, SyncCompleted) else ""
+        return "after a probable change of the votes or expected votes, " if isinstance(before, SyncCompleted) else ""
     if isinstance(before, ev.LinkChanged):
         return f"corosync has started on {format_node(state, nodeid)} while the link is still down, and "
     qdevice = "while the QNetd host is off, " if state.qdevice is not None and not state.qdevice.powered else ""

@@ -172,19 +172,14 @@ def find_removed_guest(body: ev.Intervened) -> str:
     return f"{'ct' if match[1] == 'lxc' else 'vm'}:{match[2]}" if match and path != body.arguments.get("to") else ""
 
 
-def find_named_vmid(body: ev.Intervened) -> str:
-    """Return the VMID that an intervention names, such as `130`, or "" if it names no guest."""
-    vmid = re.search(r"\b\d{3,}\b", str(body.arguments.get("command") or body.arguments.get("vmid")))
-    return vmid[0] if vmid else ""
-
-
 def _get_intervention_keys(event: Event, body: ev.Intervened, _timeline: Timeline) -> tuple[object, ...]:
     """Return the index keys of an intervention.
 
     One key is (action, VMID). The VMID is a string, which is empty if the intervention names no guest. The removal of
     a guest's configuration file also has the guest's service ID as a key. `arm-ha` and `disarm-ha` are keys too.
     """
-    keys = "", body.action, (body.action, event.node), (body.action, find_named_vmid(body))
+    vmid = re.search(r"\b\d{3,}\b", str(body.arguments.get("command") or body.arguments.get("vmid")))
+    keys = "", body.action, (body.action, event.node), (body.action, vmid[0] if vmid else "")
     if command := re.search(r"\b(?:dis)?arm-ha\b", str(body.arguments.get("command"))):
         return *keys, command[0]
     return (*keys, guest) if (guest := find_removed_guest(body)) else keys

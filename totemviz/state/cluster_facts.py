@@ -183,8 +183,8 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     supported = tuple(node.info.nodeid for node in voters if node.qdevice_votes)
     # A node that was frozen while it started hasn't asked for the vote yet.
     members = (node for node in state.nodes.values() if node.members and node.corosync_alive)
-    has_member_not_asked = any(not (node.qdevice_vote or node.is_starting(now_ns)) for node in members)
-    if len(supported) == len(voters) and not has_member_not_asked:
+    has_member_without_vote = any(not (node.qdevice_vote or node.is_starting(now_ns)) for node in members)
+    if len(supported) == len(voters) and not has_member_without_vote:
         return Fact(Status.VOTES_FOR_ALL)
     return Fact(Status.VOTES_FOR_SOME, supported) if supported else Fact(Status.VOTES_FOR_NONE)
 

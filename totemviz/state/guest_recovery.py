@@ -229,11 +229,10 @@ def is_lock_timeout_restarted(node: NodeSnapshot, lock: str) -> bool:
     return lock in node.lock_timers_ns and lock not in node.lock_renewals_ns
 
 
-def is_manager_lock_in_the_way(state: ClusterState, now_ns: int) -> bool:
-    """Return whether the former HA master's lock hasn't expired, and no quorate node can renew it."""
+def is_manager_lock_valid(state: ClusterState, now_ns: int) -> bool:
+    """Return whether the quorate partition has an HA master's lock that hasn't expired."""
     members = _find_quorate_partition(state, now_ns)
-    can_renew = any(node.crm_state in ("master", "lost_manager_lock") for node in members)
-    return bool(members) and not can_renew and _find_lock_expiry_ns(members, MANAGER_LOCK) > now_ns
+    return bool(members) and _find_lock_expiry_ns(members, MANAGER_LOCK) > now_ns
 
 
 def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int:
@@ -252,11 +251,10 @@ def was_master_reelected(state: ClusterState, since_ns: int, now_ns: int) -> boo
     return master is not None and master.crm_since_ns >= since_ns and master.crm_since_ns > master.first_master_ns
 
 
-def find_obstacle_to_recovery(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> GuestWait | None:
-    """Return why HA can't move a simulated guest that still runs on a failed node, or None if nothing is known."""
+def find_misplaced_config(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> int:
+    """If HA can't recover a running guest because the user has moved its configuration, return that node's ID, or 0."""
     members = _find_quorate_partition(state, now_ns) if state.is_simulated and guest.state == "recovery" else []
-    target = _find_moved_config(state, guest, members[0].info.nodeid) if members and guest.runs_on else 0
-    return GuestWait(RecoveryObstacle.CONFIG_MOVED, target) if target else None
+    return _find_moved_config(state, guest, members[0].info.nodeid) if members and guest.runs_on else 0
 
 
 def _find_moved_config(state: ClusterState, guest: GuestSnapshot, witness: int) -> int:

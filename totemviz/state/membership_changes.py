@@ -28,8 +28,7 @@ class MembershipChange(NamedTuple):
     Attributes:
         removed: The nodes that were removed because they didn't respond.
         left: The nodes that sent a leave message.
-        rejoined: The nodes that had been removed or had left, and now belong to a majority again, or in a simulation,
-            to a membership with all nodes that had stayed.
+        rejoined: The nodes that had been removed or had left, and now belong to a majority again.
         joined: The nodes that have joined the running cluster for the first time.
         is_split: Whether every running node has now been removed, because no side has more votes than the other.
         removed_by: The members, if they removed nodes from a cluster that was already split. Otherwise empty.
@@ -85,8 +84,7 @@ class MembershipChanges:
         )
         left = {nodeid for nodeid in gone - failed if not _has_joined_others(state, nodeid, event.node)}
         outsiders = running - self._cluster if self._cluster else set()  # These were added, but haven't joined yet.
-        has_all_that_stayed = state.is_simulated and set() < running - self.departed - outsiders <= members
-        rejoined = self.departed & members if is_majority or has_all_that_stayed else set()
+        rejoined = self.departed & members if is_majority else set()
         self.departed = (self.departed | removed | left) - rejoined
         if rejoined and state.is_simulated:  # The nodes that had left can form a majority without those that stayed.
             stayed = running & self._former_members

@@ -593,9 +593,9 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
         """Record that the node's local HA resource manager (LRM) has renewed its HA lock."""
-        self.ha_lock, self.ha_lock_renewed_ns = "held", self._date_lock_renewal(event)
+        self.ha_lock, self.ha_lock_renewed_ns = "held", self._get_lock_renewal_ns(event)
 
-    def _date_lock_renewal(self, report: ev.Event) -> int:
+    def _get_lock_renewal_ns(self, report: ev.Event) -> int:
         """Return when pmxcfs applied the renewal that the LRM reports. A hung disk can delay that report."""
         return self.lock_renewals_ns.get(self.ha_lock_name, report.time_ns)
 
@@ -607,7 +607,8 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
         """Record the end of a hold. Resending a lost token doesn't count."""
-        if body.reason != totem.RETRANSMIT_TIMEOUT and not event.inferred:
+        is_holding = self.hold_deadline_ns >= 0 and self.hold_ended_ns < self.last_token_ns
+        if is_holding and body.reason != totem.RETRANSMIT_TIMEOUT and not event.inferred:
             self.hold_ended_ns = event.time_ns
 
     def on_ha_lock_changed(self, event: ev.Event, body: ev.HaLockChanged) -> None:
@@ -616,7 +617,7 @@ class NodeSnapshot(msgspec.Struct):
             self.ha_lock_lost_ns = event.time_ns if body.state == "lost" else -1
         self.ha_lock = body.state
         if body.state == "held":
-            self.ha_lock_renewed_ns = self._date_lock_renewal(event)
+            self.ha_lock_renewed_ns = self._get_lock_renewal_ns(event)
         elif body.state == "lost" and self.is_watchdog_inferred and self.watchdog and self.watchdog.reset_ns < 0:
             self.watchdog = None  # The updates have stopped, but the log doesn't show since when.
 

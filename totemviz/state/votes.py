@@ -103,13 +103,19 @@ def does_quorum_depend_on(state: ClusterState, nodeids: Collection[int], now_ns:
 
 
 def list_dependent_nodes(state: ClusterState, nodeids: Collection[int]) -> tuple[int, ...]:
-    """Return the IDs of the other quorate nodes of a simulation if all of them need these nodes to keep quorum."""
+    """Return the IDs of the other quorate nodes if they would all lose quorum without `nodeids`, or else ()."""
     others = tuple(nodeid for nodeid, node in state.nodes.items() if node.quorate and nodeid not in nodeids)
     is_predictable = state.is_simulated and not any(
-        list_returning_peers(state, nodeid) or is_awaiting_qdevice_vote(state, nodeid) for nodeid in others
+        list_returning_peers(state, nodeid) or _might_gain_qdevice_vote(state, nodeid) for nodeid in others
     )
     needs_them = (can_keep_quorum(state, nodeid) and not can_keep_quorum(state, nodeid, nodeids) for nodeid in others)
     return others if is_predictable and all(needs_them) else ()
+
+
+def _might_gain_qdevice_vote(state: ClusterState, nodeid: int) -> bool:
+    is_running = state.qdevice is not None and state.qdevice.powered
+    has_vote = state.nodes[nodeid].qdevice_votes and is_connected_to_qdevice(state, nodeid)
+    return is_running and not has_vote and QDEVICE_NODEID not in find_unreachable_peers(state, nodeid)
 
 
 def _is_membership_stable(state: ClusterState, nodeid: int, now_ns: int) -> bool:
@@ -178,7 +184,7 @@ def count_qdevice_votes(state: ClusterState) -> int:
 
 
 def is_qdevice_decisive(state: ClusterState) -> bool:
-    """Return whether the QDevice can give quorum to any side, as with `lms`. With `ffsplit`, it has only one vote."""
+    """Return whether the QDevice has several votes, as with `lms`, so that it can give quorum to any partition."""
     return count_qdevice_votes(state) > 1
 
 

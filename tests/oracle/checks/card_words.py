@@ -228,7 +228,7 @@ def list_lock_expiries(sample: Sample, words: re.Match[str]) -> list[Report]:
     is_timely = words[0].endswith("expires")
     events = (event for event in sample.list_events(pmxcfs.LockExpired) if event.body.age_s <= 150 or not is_timely)
     events = (event for event in events if event.body.age_s > 130 or not words[0].endswith("already expired"))
-    if words[0].endswith("new clock"):
+    if words[0].endswith("clock jump"):
         set_ns = {change.node: change.time_ns for change in reversed(sample.list_events(ev.ClockSet))}
         events = (event for event in events if set_ns.get(event.node, event.time_ns + 1) <= event.time_ns)
     return [Report(event.time_ns, (paths.get(event.body.path, 0),)) for event in events]
@@ -503,7 +503,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES watchdog updates stop": reported(ev.WatchdogExpired, lambda body, _: not body.silent_s),
     "NODES fenced": reported(ev.NodeFenced),
     "NODES HA lock (?:expires|had already expired)": list_lock_expiries,
-    "NODES HA lock expired by new clock": list_lock_expiries,
+    "NODES HA lock expires after clock jump": list_lock_expiries,
     "NODES HA lock expired on other side": list_lock_expiries,
     "GUESTS config (?:moved|deleted|move requested|deletion requested)": list_config_removals,
     "HA disarmed": reported(ev.HaStateChanged, lambda body, _: body.new == "disarmed"),
@@ -575,7 +575,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "no guests crashed on NODES": {"action": "crash_guest"},
     "guest repaired": {"action": "repair_guest"},
     "ha-manager .+": {"action": "ha_manager"},
-    "migration of \\d+ to .+ requested": {"action": "migrate_guest"},
+    "guest \\d+ migration to .+ requested": {"action": "migrate_guest"},
 }
 """For the words of each card about an intervention, its fields. A named group must match the field of that name."""
 

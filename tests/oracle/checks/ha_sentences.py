@@ -548,7 +548,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
-    "(?:To start <guests>, )?HA needs a new master, which must wait until the old master's lock expires": (
+    "(?:To start <guests>, )?HA needs a master, but the old master's lock hasn't expired": (
         lambda claim: is_master_missing(claim) and claim.is_manager_lock_fresh
     ),
     "(?:To start <guests>, )?HA is waiting for a node to take over as master": is_master_missing,

@@ -438,7 +438,7 @@ def test_lock_renewals_are_shown_after_watchdog_mux_has_exited() -> None:
     [
         ([do.KillProcess(at=at(6), node=3)], "unless its services start and HA resumes within 45 s."),
         ([do.KillProcess(at=at(6), node=3, process="corosync")], "unless corosync starts and HA resumes within 45 s."),
-        ([do.CutPower(at=at(6), node=1)], "needs a new master"),
+        ([do.CutPower(at=at(6), node=1)], "needs a master"),
         (
             [do.PauseProcess(at=at(6), node=1, process="pve-ha-crm", duration=at(30)), do.CutPower(at=at(7), node=3)],
             "The HA master on A isn't responding",

@@ -11,7 +11,7 @@ from posixpath import basename
 from totemviz.analysis.causal_index import AVAILABILITY_KEY, AVAILABILITY_STATES, FENCED_NODE_KEY
 from totemviz.analysis.causal_rules.cause import Cause
 from totemviz.analysis.causal_rules.membership import DAEMONS, EXIT_EVENTS
-from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS, OVERDUE_NS, WatchdogRules
+from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS, LRM_OVERDUE_NS, WatchdogRules
 from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.file_formats import CRM_COMMANDS_PATH
@@ -82,7 +82,7 @@ class HaRules(WatchdogRules):
         warned = self._find_latest(ev.WatchdogWarned, [reset.node], reset, reset.time_ns - renewed_ns)
         warning = self.timeline[warned]
         # If the watchdog updates and the lock renewals stopped together, the same fault stopped both.
-        if warned >= 0 and renewed_ns < warning.time_ns - warning.body.silent_s * SECOND + OVERDUE_NS:
+        if warned >= 0 and renewed_ns < warning.time_ns - warning.body.silent_s * SECOND + LRM_OVERDUE_NS:
             cause = self._why_watchdog_warned(warning, warning.body)
             return cause.event_id if cause is not None else warning.cause
         keys = [(process, reset.node) for process in ("pve-ha-lrm", *DAEMONS)]
@@ -157,7 +157,7 @@ class HaRules(WatchdogRules):
         if isinstance(self.timeline[expiry.cause].body, ev.ClockSet):
             return expired
         renewed_ns = max(0, expiry.time_ns - expiry.body.age_s * SECOND)
-        overdue = self.timeline[min(expired, self.timeline.position_at(renewed_ns + OVERDUE_NS))]
+        overdue = self.timeline[min(expired, self.timeline.position_at(renewed_ns + LRM_OVERDUE_NS))]
         processes, window_ns = ("pve-ha-crm", *DAEMONS), overdue.time_ns - renewed_ns + SECOND  # The age is rounded.
         faults = (
             *(self._find_ongoing_block(process, node, overdue) for process in processes),
@@ -201,7 +201,7 @@ class HaRules(WatchdogRules):
         return [max(resumed, self._find_latest(ev.HaStateChanged, [(name, "fence")], event, ROUND_S * SECOND))]
 
     def _also_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Iterator[int]:
-        """Find the departure or the reset of a fenced node, and the quorum or arming that a guest's recovery needed."""
+        """For a fenced node, find its departure or reset. For a recovered guest, find the return of quorum or HA."""
         if (body.subject, body.new) == ("node", "fence") and self._is_simulated:
             departure = self._find_departure(event, self._node_ids.get(body.name))
             yield from [departure.event_id] if departure else []
@@ -235,15 +235,17 @@ class HaRules(WatchdogRules):
         return self._resolve_to_fault(absence) if left > start.id else -1
 
     def _find_reason_to_fence(self, decision: Event, nodeid: int) -> Cause | None:
-        """Find the departure of a node, or a later fault that kept the node away after the first one had ended."""
+        """Find when a node left the membership, or the later fault that kept it from rejoining."""
         departure = self._find_departure(decision, nodeid)
         if departure is None or not isinstance(self.timeline[departure.event_id].body, totem.MembershipInstalled):
             return departure
         for ago_s in (0, ROUND_S, 2 * ROUND_S):  # The node can return too late for the master to notice.
             earlier = self.timeline[max(0, self.timeline.position_at(decision.time_ns - ago_s * SECOND))]
             if (absence := self._find_absence(decision.node, nodeid, earlier if ago_s else decision)) >= 0:
-                is_later = absence > departure.event_id
-                return Cause(self._resolve_to_fault(absence), "the node stays away") if is_later else departure
+                pairs = (decision.node, nodeid), (nodeid, decision.node)
+                degradations = (self._find_degradation(pair, self.timeline[absence]) for pair in pairs)
+                is_later = absence > departure.event_id and max(degradations) < 0
+                return Cause(self._resolve_to_fault(absence), "the node is still missing") if is_later else departure
         return departure
 
     def _find_departure(self, event: Event, nodeid: int | None) -> Cause | None:

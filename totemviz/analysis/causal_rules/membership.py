@@ -34,7 +34,7 @@ MIN_DISRUPTIVE_LOSS_PERCENT = 10
 MAX_EXPLAINED_GATHERS = 50
 """After this many restarts of the gather state, further ones are attributed to the first. There can be thousands."""
 
-_UNSETTLED_NS = 20 * SECOND
+_RECENT_GATHER_NS = 20 * SECOND
 """A node that has entered the gather state this recently might not have had time to renew its HA lock."""
 
 STOP_DELAY_NS = 30 * SECOND
@@ -240,32 +240,37 @@ class MembershipRules(NetworkRules):
         severe = (one for field, one in starts if one >= 0 and getattr(self.timeline[one].body, field) >= limits[field])
         return next(severe, -1)
 
-    def _find_unsettling_faults(self, node: int, before: Event) -> list[int]:
-        """Return the IDs of the interventions that keep a node from having a lasting membership with quorum.
+    def _find_destabilizing_faults(self, node: int, before: Event) -> list[int]:
+        """Return the IDs of the link faults that keep a node from forming a stable, quorate membership.
 
-        These make a link lossy or slow, or cut it although a third node can reach both of its ends. If all links of the
-        node are lossy or slow, that is enough, and the other faults are left out.
+        These are packet loss, delays, and partial cuts. If one fault degrades all of the node's links, the others are
+        left out.
         """
         verdict = self._find_previous(corosync.QuorumChanged, node, before)
-        gather = self._find_latest(totem.StateEntered, [("gather", node)], before, _UNSETTLED_NS)
+        gather = self._find_latest(totem.StateEntered, [("gather", node)], before, _RECENT_GATHER_NS)
         if gather < 0 and (verdict < 0 or self.timeline[verdict].body.quorate):
             return []
-        running = [peer for peer in self._node_ids.values() if self._find_downtime("corosync", peer, before) < 0]
-        outages = {pair: self._find_outage(pair, before) for pair in permutations(running, 2)}
-        linked = {pair for pair, outage in outages.items() if max(outage, outages[pair[::-1]]) < 0}
-        bridged = (
-            outage
+        running = {peer for peer in self._node_ids.values() if self._find_downtime("corosync", peer, before) < 0}
+        degraded: defaultdict[int, set[tuple[int, int]]] = defaultdict(set)
+        for pair in permutations(running, 2):
+            if (change := self._find_degradation(pair, before)) >= 0 > self._find_outage(pair, before):
+                degraded[self.timeline[change].cause].add(pair)
+        own = [
+            fault
+            for fault, pairs in degraded.items()
+            if all((node, peer) in pairs or (peer, node) in pairs for peer in running - {node})
+        ]
+        return sorted(own or {*degraded, *self._find_partial_cuts(running, before)})
+
+    def _find_partial_cuts(self, nodes: set[int], before: Event) -> set[int]:
+        """Return the IDs of the interventions that have cut a link whose two ends still reach a third node."""
+        outages = {pair: self._find_outage(pair, before) for pair in permutations(nodes, 2)}
+        working = {pair for pair, outage in outages.items() if max(outage, outages[pair[::-1]]) < 0}
+        return {
+            self.timeline[outage].cause
             for (source, target), outage in outages.items()
-            if any({(source, third), (target, third)} <= linked for third in running)
-        )
-        degradations = {pair: self._find_degradation(pair, before) for pair in outages if pair in linked}
-        peers: defaultdict[int, set[int]] = defaultdict(set)
-        for pair, change in degradations.items():
-            if change >= 0 and node in pair:
-                peers[self.timeline[change].cause].update(pair)
-        own = {fault for fault, affected in peers.items() if affected == set(running)}
-        changes = (*bridged, *degradations.values())
-        return sorted(own or {self.timeline[change].cause for change in changes if change >= 0})
+            if outage >= 0 and any({(source, third), (target, third)} <= working for third in nodes)
+        }
 
     def _find_main_fault(self, node: int, changes: list[int]) -> int:
         """Return the ID of the fault of a node or the network that is behind the most `changes` of links, or -1."""
@@ -332,8 +337,8 @@ class MembershipRules(NetworkRules):
         # Votes can also change within a membership. Only changes since the previous report can be the cause.
         reported = self._find_previous(corosync.QuorumChanged, event.node, event)
         is_logged_loss = body.votes == ev.UNKNOWN and not body.quorate and voted < 0
-        if is_logged_loss and 0 <= membership.event_id < (synced := self._find_earlier_count(event)):
-            return Cause(synced, "the votes change later")
+        if is_logged_loss and 0 <= membership.event_id < (synced := self._find_old_sync(event)):
+            return Cause(synced, "the votes have probably changed")
         if reported > membership.event_id and body.quorate and body.votes == ev.UNKNOWN:
             return None  # A log doesn't show what changed the votes, such as `pvecm expected`.
         if reported > membership.event_id:
@@ -347,10 +352,15 @@ class MembershipRules(NetworkRules):
             changes += [cause for cause in (Cause(voted, "without its vote"), *others) if cause.event_id > reported]
         return max((membership, *changes), key=lambda cause: cause.event_id)
 
-    def _find_earlier_count(self, event: Event) -> int:
-        """Return the ID of the node's last synchronization, which counts the votes, unless it was recent, or -1."""
-        synced = self._find_previous(corosync.SyncCompleted, event.node, event)
-        return synced if event.time_ns - self.timeline[synced].time_ns > 2 * SECOND else -1
+    def _find_old_sync(self, loss: Event) -> int:
+        """Return the ID of the last synchronization before a logged loss of quorum, or -1 if it was just before it.
+
+        The result is also -1 unless corosync has logged the loss, because its log might lack a new membership.
+        """
+        line = self.timeline[min(loss.id + 1, len(self.timeline) - 1)]
+        synced = self._find_previous(corosync.SyncCompleted, loss.node, loss)
+        is_from_corosync = line.cause == loss.id and getattr(line.body, "subsystem", "") == "QUORUM"
+        return synced if is_from_corosync and loss.time_ns - self.timeline[synced].time_ns > 2 * SECOND else -1
 
     def _find_cut_at_startup(self, event: Event, body: corosync.QuorumChanged) -> int:
         """Return the ID of a dead link that has kept a node from gaining quorum since it started, or -1."""

@@ -10,8 +10,10 @@ from totemviz.analysis.causal_rules.membership import DAEMONS, EXIT_EVENTS, Memb
 from totemviz.analysis.causal_rules.writes import WriteRules
 from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
+from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.state.node import HA_DAEMONS
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
@@ -28,7 +30,7 @@ _HA_ROUTINE = (
 HA_DELAY_NS = 30 * SECOND
 """The longest time that the HA daemons need to notice a change. Each of them checks every 10 seconds."""
 
-OVERDUE_NS = 14 * SECOND
+LRM_OVERDUE_NS = 14 * SECOND
 """This long after its last update of the watchdog, an LRM has certainly missed a round."""
 
 
@@ -136,44 +138,59 @@ class WatchdogRules(MembershipRules, WriteRules):
         return earlier or self._find_obstacle_to_writes(event, silent_ns)
 
     def _also_watchdog_expired(self, event: Event, body: ev.WatchdogExpired) -> Iterator[int]:
-        """Find the later faults that have kept a node from renewing its HA lock after the first fault had ended.
+        """Find the faults besides the first one that have kept a simulated node from renewing its HA lock.
 
-        Only the oldest obstacle at the LRM's last chance to renew the lock (one round before the expiry) counts. If
-        there is none, the node might still have been recovering from an outage, as with a flapping link, have been
-        waiting for a blocked pmxcfs on another member, or have been unable to keep a membership over bad links.
+        What counts is the LRM's last chance to renew the lock, which is one round before the expiry.
         """
         if not self._is_simulated:
             return
-        overdue_ns = event.time_ns - body.silent_s * SECOND + OVERDUE_NS
+        silent_ns, node = body.silent_s * SECOND, event.node
         overdue, last_chance = (
-            self.timeline[max(0, self.timeline.position_at(time_ns))]
-            for time_ns in (overdue_ns, event.time_ns - ROUND_S * SECOND)
+            self.timeline[max(0, self.timeline.position_at(event.time_ns - ago_ns))]
+            for ago_ns in (silent_ns - LRM_OVERDUE_NS, ROUND_S * SECOND)
         )
-        obstacles = [[self._find_downtime(daemon, event.node, last_chance)] for daemon in DAEMONS]
-        obstacles.append([self._find_pmxcfs_failure(event.node, last_chance)])
-        obstacles.append(self._find_lack_of_majority(event.node, last_chance))
-        oldest = min((each for each in obstacles if each and each[-1] >= 0), key=max, default=[])
-        oldest = oldest or self._find_recent_isolation(event.node, last_chance)
+        obstacle = self._find_oldest_obstacle(node, last_chance)
         # The LRM can report the loss a round after the first renewal has failed.
-        losses = (self._find_latest(kind, [event.node], overdue, OVERDUE_NS) for kind in _LOCK_LOSSES)
-        lost = min((loss for loss in losses if loss >= 0), default=-1)
-        # The main cause leads to only one of several absences that have cost the majority together.
-        has_link = any(
-            self._find_outage((event.node, peer), last_chance) < 0 for peer in self._votes.keys() - {event.node}
-        )
-        is_combined = has_link and len({self.timeline[start].time_ns for start in oldest}) > 1
-        since = -1 if is_combined else overdue.id if lost < 0 else lost
-        yield from (self._resolve_to_fault(start) for start in oldest if start > since)
-        keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == event.node]
-        decision = self._find_latest(ev.HaStateChanged, keys, event, body.silent_s * SECOND)
-        if decision >= 0 and self.is_working_member(event.node, self.timeline[decision]):
+        losses = (self._find_latest(kind, [node], overdue, LRM_OVERDUE_NS) for kind in _LOCK_LOSSES)
+        lost = min((loss for loss in losses if loss >= 0), default=overdue.id)
+        joint = self._list_joint_failures(node, obstacle, last_chance)
+        yield from (self._resolve_to_fault(start) for start in obstacle if start > lost or start in joint)
+        keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == node]
+        decision = self._find_latest(ev.HaStateChanged, keys, event, silent_ns)
+        if decision >= 0 and self.is_working_member(node, self.timeline[decision]):
             yield decision
-        has_lost_lock = self._find_latest(ev.LrmStateChanged, [event.node], event, body.silent_s * SECOND) >= 0
-        blocked = self._find_blocked_member(event.node, last_chance, ROUND_S * SECOND)
-        if not oldest and has_lost_lock and blocked >= 0:
-            yield self._resolve_to_fault(blocked)
-        elif not oldest and self._find_downtime("pve-ha-lrm", event.node, last_chance) < 0:
-            yield from self._find_unsettling_faults(event.node, last_chance)
+        if not obstacle:
+            yield from self._find_faults_of_cluster(event, body, last_chance)
+
+    def _find_oldest_obstacle(self, node: int, before: Event) -> list[int]:
+        """Return the IDs of the failures behind the oldest obstacle to the renewal of a node's HA lock, if any.
+
+        Without a lasting obstacle, the node might still be recovering from an outage, as with a flapping link.
+        """
+        obstacles = [[self._find_downtime(daemon, node, before)] for daemon in DAEMONS]
+        obstacles += [self._find_pmxcfs_failure(node, before)], self._find_lack_of_majority(node, before)
+        oldest = min((each for each in obstacles if each and each[-1] >= 0), key=max, default=[])
+        return oldest or self._find_recent_isolation(node, before)
+
+    def _list_joint_failures(self, node: int, failures: list[int], before: Event) -> list[int]:
+        """Return the `failures` that have cost a node its majority together. The main chain shows only one of them.
+
+        The exit of a peer makes no difference if the link to that peer is cut too.
+        """
+        cut = {peer for peer in self._votes if self._find_outage((node, peer), before) >= 0}
+        if cut >= self._votes.keys() - {node} or len({self.timeline[each].time_ns for each in failures}) == 1:
+            return []
+        events = (self.timeline[each] for each in failures)
+        return [event.id for event in events if isinstance(event.body, ev.LinkChanged) or event.node not in cut]
+
+    def _find_faults_of_cluster(self, expiry: Event, body: ev.WatchdogExpired, last_chance: Event) -> list[int]:
+        """Return the IDs of a block on another member, or of the bad links, that kept a healthy node from writing."""
+        has_lost_lock = self._find_latest(ev.LrmStateChanged, [expiry.node], expiry, body.silent_s * SECOND) >= 0
+        if has_lost_lock and (blocked := self._find_blocked_member(expiry.node, last_chance, ROUND_S * SECOND)) >= 0:
+            return [self._resolve_to_fault(blocked)]
+        is_halted = any(self._find_downtime(daemon, expiry.node, last_chance) >= 0 for daemon in HA_DAEMONS)
+        has_counted_down = CLIENT_TIMEOUT_S <= body.silent_s <= CLIENT_TIMEOUT_S + 1  # A clock jump skips that.
+        return self._find_destabilizing_faults(expiry.node, last_chance) if has_counted_down and not is_halted else []
 
     def is_working_member(self, node: int, event: Event) -> bool:
         """Return whether a node has a working pmxcfs and is in the same membership as the event's node."""
@@ -193,7 +210,7 @@ class WatchdogRules(MembershipRules, WriteRules):
     def _find_earlier_obstacle(self, effect: int, updated_ns: int) -> Cause | None:
         """Find a blocked or failed pmxcfs that had stopped the watchdog's updates long before the event `effect`."""
         node = self.timeline[effect].node
-        overdue = self.timeline[self.timeline.position_at(max(0, updated_ns) + OVERDUE_NS)]
+        overdue = self.timeline[self.timeline.position_at(max(0, updated_ns) + LRM_OVERDUE_NS)]
         obstacle = max(self._find_pmxcfs_failure(node, overdue), self._find_ongoing_block("pmxcfs", node, overdue))
         return Cause(obstacle, "so its HA lock is not renewed") if obstacle >= 0 and overdue.id < effect else None
 

@@ -98,7 +98,7 @@ class HaSteps:
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
             step = self._chain.add("lock_expired", event, nodes)
             if event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.ClockSet):
-                step.detail = "expired by new clock"
+                step.detail = "expires after clock jump"
             elif body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
                 step.detail = "had already expired"  # Nobody asked for the lock when it expired.
             if any(state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):

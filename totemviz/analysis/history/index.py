@@ -8,7 +8,6 @@ from itertools import pairwise
 from typing import Any, TypeAlias
 
 from totemviz.analysis.causal_graph import CausalGraph
-from totemviz.analysis.causal_index import find_named_vmid
 from totemviz.analysis.causal_rules.writes import is_prompt_write
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep, StepRole
@@ -24,7 +23,7 @@ from totemviz.state.fact_log import SLOW_EVENTS, FactChange
 from totemviz.state.facts import Component, Fact, Status
 from totemviz.state.forecasts import Condition, forecast_fencing
 from totemviz.totem.effects import Log
-from totemviz.trace.events import UNNAMED_NODE, Event, Intervened, NodeAdded
+from totemviz.trace.events import UNNAMED_NODE, Event, NodeAdded
 from totemviz.trace.incremental_index import IncrementalIndex
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -37,10 +36,11 @@ MAX_INCIDENT_STEPS = 60
 MAX_SPELLED_NODES = 4
 """A card with more nodes than this uses ranges such as `A–F`, which leaves room for more cards."""
 
-_GUEST_ACTIONS = frozenset({"crash_guest", "repair_guest", "migrate_guest", "ha_manager", "break_watchdog"})
+_HA_AND_GUEST_ACTIONS = frozenset({"crash_guest", "repair_guest", "migrate_guest", "ha_manager", "break_watchdog"})
 """The interventions that affect only guests, HA, or the watchdog."""
 
-_RING_PLACES = ("token", "membership", "quorum", "network")
+_COROSYNC_PLACES = ("token", "membership", "quorum", "network")
+"""The places of the steps that concern only corosync."""
 
 _Handler: TypeAlias = Callable[[Event, Any], object]
 
@@ -222,10 +222,9 @@ class History(IncrementalIndex):
         """Return the event IDs of the actions that aren't possible causes of an event.
 
         For a problem, these are the repairs. Lowering the expected votes counts as one if the problem stems from a loss
-        of quorum on the same node. For a reset, they include every action after the watchdog had expired. For a problem
-        of the ring, they include the actions on guests, and for a guest, those on other guests. For any other event,
-        they are the disk repairs on nodes that were fenced afterward. The result omits the known causes, including
-        those in `cause_ids`.
+        of quorum on the same node. For a reset, they include every action after the watchdog had expired. For a
+        corosync problem, they include all actions on guests. For any other event, they are the disk repairs on nodes
+        that were fenced afterward. The result omits the known causes, including those in `cause_ids`.
         """
         steps, explanation = self.data.chain.by_event, self.explain(event_id, "")
         # If the event has no step of its own, use the step that caused it.
@@ -245,9 +244,7 @@ class History(IncrementalIndex):
             for loss in (one for one in known if one is not None and one.kind == "quorum_lost"):
                 unrelated |= {one for one in actions if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
         if self._is_independent_of_guests(step, event_id):
-            unrelated |= {one for one in actions if one.kind in _GUEST_ACTIONS}
-        if step is not None and step.guests:
-            unrelated |= {one for one in actions if one.kind in _GUEST_ACTIONS and self._is_for_other_guests(one, step)}
+            unrelated |= {one for one in actions if one.kind in _HA_AND_GUEST_ACTIONS}
         if step is not None and step.kind == "fenced":
             expiry = self.graph.find_expiry(self.timeline[event_id])
             unrelated |= {one for one in actions if one.event_id > expiry >= 0}
@@ -255,17 +252,11 @@ class History(IncrementalIndex):
         return {action_id for action_id, one in steps.items() if one in unrelated}
 
     def _is_independent_of_guests(self, step: IncidentStep | None, event_id: int) -> bool:
-        """Return whether a step concerns only the ring, which guests can affect only through a reset or a shutdown."""
+        """Return whether a step concerns only corosync, and no earlier fencing or shutdown links it to a guest."""
         ring_step = step.causes[0] if step is not None and step.kind == "lock_lost" and step.causes else step
-        if ring_step is None or ring_step.type.place not in _RING_PLACES:
+        if ring_step is None or ring_step.type.place not in _COROSYNC_PLACES:
             return False
         return not any(one.kind in ("fenced", "shutdown") and one.event_id < event_id for one in self.steps)
-
-    def _is_for_other_guests(self, action: IncidentStep, step: IncidentStep) -> bool:
-        body = self.timeline[action.event_id].body
-        vmids = {guest.partition(":")[2] for guest in action.guests}
-        vmids |= {find_named_vmid(body)} - {""} if isinstance(body, Intervened) else set()
-        return bool(vmids) and vmids.isdisjoint(guest.partition(":")[2] for guest in step.guests)
 
     def add_possible_causes(
         self, steps: list[IncidentStep], others: Iterable[Event], unrelated_ids: Collection[int] = ()

@@ -161,16 +161,12 @@ class PlotBuilder:
             self._repeats.add(body.data, can_count=is_sender_unseen)
 
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
-        if body.reason == ev.RANDOM_LOSS_REASON and not self._is_offline(body.target):
+        if body.reason == ev.RANDOM_LOSS_REASON:
             self._data.chain.count("packets_lost", event)
             if body.kind in ("orf_token", "memb_commit_token"):
                 self._lost_token_id = event.id
         if body.kind == "orf_token":
             self._unheard.add(body.source)
-
-    def _is_offline(self, nodeid: int) -> bool:
-        node = self._data.facts.state.nodes.get(nodeid)
-        return node is not None and node.is_powered_off
 
     def _on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
         was_dropped = event.node in self._unheard

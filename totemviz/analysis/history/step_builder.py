@@ -12,6 +12,7 @@ from itertools import islice
 import msgspec
 
 from totemviz.analysis.causal_index import find_removed_guest
+from totemviz.analysis.causal_rules.membership import MIN_DISRUPTIVE_LOSS_PERCENT
 from totemviz.analysis.history.ha_steps import HaSteps
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
@@ -113,8 +114,6 @@ class StepBuilder:
         self._memberships = MembershipSteps(data)
         self._lost_writes = LostWriteFinder(data.graph.timeline)
         self._cut_links: set[tuple[int, int]] = set()
-        self._losses: dict[tuple[int, int], IncidentStep] = {}
-        """The intervention that has made each (source, target) link lossy."""
         self._switch_back_ns = 0
         """When the failed switch works again. With a redundant link, its failure cuts no link."""
         self._config_removals: dict[int, IncidentStep] = {}
@@ -357,10 +356,6 @@ class StepBuilder:
         was_cut = link in self._cut_links
         (self._cut_links.add if body.cut else self._cut_links.discard)(link)
         action = self._chain.find_causing_action(event)
-        if not body.loss_percent:
-            self._losses.pop(link, None)
-        elif action is not None and action.kind == "loss":
-            self._losses[link] = action
         if action is not None and action.kind == "heal" and was_cut and not body.cut:
             action.restored_links.update(self._data.facts.state.nodes.keys() & link)
         if action is None or action.kind not in _TEMPORARY_FAULTS:
@@ -462,13 +457,13 @@ class StepBuilder:
             self._add_failure_of_lossy_link(event, body.host)
 
     def _add_failure_of_lossy_link(self, event: ev.Event, peer: int) -> None:
-        """Add a step for the first link that packet loss takes down on a node. knet then discards every packet."""
-        pairs, shown = ((event.node, peer), (peer, event.node)), self._chain.get_latest("link_down")
-        loss = next((self._losses[pair] for pair in pairs if pair in self._losses), None)
-        if loss is None or (shown is not None and loss in shown.causes and event.node in shown.nodes):
+        """Add a step the first time that heavy packet loss makes knet on a node mark a link as down."""
+        loss, shown = self._chain.find_causing_action(event), self._chain.get_latest("link_down")
+        if loss is None or loss.kind != "loss" or (shown and loss in shown.causes and event.node in shown.nodes):
             return
-        ends = (self._data.facts.state.nodes[node] for node in (event.node, peer))
-        if self._cut_links.isdisjoint(pairs) and all(node.corosync_alive and not node.waits for node in ends):
+        pairs, links = ((event.node, peer), (peer, event.node)), self._data.facts.state.links
+        is_lossy = any(links[pair].loss_percent >= MIN_DISRUPTIVE_LOSS_PERCENT for pair in pairs if pair in links)
+        if is_lossy and self._cut_links.isdisjoint(pairs):
             self._chain.add_on_node("link_down", event, [loss])
 
     def _add_link_change(self, change: FactChange) -> None:

@@ -15,9 +15,9 @@ from totemviz.state.guest_recovery import (
     RecoveryObstacle,
     classify_guest,
     find_guest_wait,
-    find_obstacle_to_recovery,
+    find_misplaced_config,
     is_known_to_be_frozen,
-    is_manager_lock_in_the_way,
+    is_manager_lock_valid,
     measure_fence_delay_ns,
     read_lock_timeout,
     was_master_reelected,
@@ -65,7 +65,7 @@ class GuestsDown(Statement, frozen=True):
 
 
 class GuestsWaiting(Statement, frozen=True):
-    """A statement that HA is waiting for the same thing to start some guests. It usually follows `GuestsDown`.
+    """A statement about the one obstacle that keeps HA from starting some guests.
 
     Attributes:
         guests: The HA service IDs, such as `vm:130`.
@@ -77,8 +77,8 @@ class GuestsWaiting(Statement, frozen=True):
         expires_by_age: Whether those locks expire 2 minutes after their last renewal. A restart of their timeouts or a
             change of the clock can prevent that.
         restarted_ago_ns: How long ago pmxcfs restarted the timeouts of all those locks, or -1.
-        are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet. For
-            `NO_MASTER`, whether the manager lock hasn't.
+        are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
+        is_manager_lock_valid: For `NO_MASTER`, whether the old master's lock hasn't expired yet.
         missing_ns: How much of `FENCE_DELAY` has passed for each node, or () if that isn't known for all of them.
         is_reelected: Whether `FENCE_DELAY` has begun again, because a former master has taken over once more.
         unless: What could delay that.
@@ -94,6 +94,7 @@ class GuestsWaiting(Statement, frozen=True):
     expires_by_age: bool = True
     restarted_ago_ns: int = -1
     are_locks_valid: bool = False
+    is_manager_lock_valid: bool = False
     missing_ns: tuple[int, ...] = ()
     is_reelected: bool = False
     frozen: tuple[str, ...] = ()
@@ -165,8 +166,8 @@ def report_ha_failures(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 def report_blocked_recoveries(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement for each guest that still runs on a failed node, and that HA can't move."""
     for name, guest in state.guests.items():
-        if wait := find_obstacle_to_recovery(state, guest, now_ns):
-            yield GuestsWaiting((name,), wait.obstacle, (wait.node,), -1, are_all=False)
+        if nodeid := find_misplaced_config(state, guest, now_ns):
+            yield GuestsWaiting((name,), RecoveryObstacle.CONFIG_MOVED, (nodeid,), -1, are_all=False)
 
 
 def report_migrations(state: ClusterState) -> Iterator[Statement]:
@@ -208,7 +209,6 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         are_valid = obstacle is RecoveryObstacle.FENCE_DELAY and all(
             read_lock_timeout(state, nodeid, now_ns).counted_ns < LOCK_EXPIRY_NS for nodeid in nodeids
         )
-        are_valid |= obstacle is RecoveryObstacle.NO_MASTER and is_manager_lock_in_the_way(state, now_ns)
         are_all = len(names) == len(waits)
         missing_ns = _list_fence_delays(state, nodeids, now_ns) if obstacle is RecoveryObstacle.FENCE_DELAY else ()
         since_ns = _find_absence_start_ns(state, names[0], nodeids)
@@ -216,6 +216,8 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         waiting = GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all)
         if obstacle is RecoveryObstacle.NODE_LOCK:
             yield _add_lock_timeouts(state, waiting, now_ns)
+        elif obstacle is RecoveryObstacle.NO_MASTER:
+            yield replace(waiting, is_manager_lock_valid=is_manager_lock_valid(state, now_ns))
         elif obstacle is RecoveryObstacle.NO_QUORUM:
             frozen = (name for name in names if is_known_to_be_frozen(state, state.guests[name]))
             yield replace(waiting, frozen=tuple(frozen))

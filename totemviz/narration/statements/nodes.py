@@ -222,12 +222,12 @@ class NodesShuttingDown(Statement, frozen=True):
     Attributes:
         nodes: The IDs of these nodes.
         overdue_ns: How long the shutdown of a single node has lasted, if that is unusually long, or else 0.
-        dependent: The IDs of the other nodes, if they need the votes of these nodes to keep quorum.
+        dependent_nodes: The IDs of the other nodes, if they need the votes of these nodes to keep quorum.
     """
 
     nodes: tuple[int, ...]
     overdue_ns: int = 0
-    dependent: tuple[int, ...] = ()
+    dependent_nodes: tuple[int, ...] = ()
 
 
 def report_shutdowns(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -235,7 +235,7 @@ def report_shutdowns(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     lasted_ns = {key: now_ns - node.shutdown_since_ns for key, node in state.nodes.items() if node.is_shutting_down}
     yield from (NodesShuttingDown((nodeid,), ns) for nodeid, ns in lasted_ns.items() if ns >= _LONG_SHUTDOWN_NS)
     if nodeids := tuple(nodeid for nodeid, ns in lasted_ns.items() if ns < _LONG_SHUTDOWN_NS):
-        yield NodesShuttingDown(nodeids, dependent=list_dependent_nodes(state, nodeids))
+        yield NodesShuttingDown(nodeids, dependent_nodes=list_dependent_nodes(state, nodeids))
 
 
 class ConfRejected(Statement, frozen=True):

@@ -266,7 +266,7 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
         yield WriteBlocked(write.node, _get_file_name(write))
     elif write.finished_ns >= 0 and _is_ha_request(state, write):
         # The request matters more than the pending flush.
-        if state.time_ns - write.finished_ns < ROUND_S * SECOND and not _is_empty(state, write):
+        if state.time_ns - write.finished_ns < ROUND_S * SECOND and not _is_queue_empty(state, write):
             yield HaRequestWritten(write.node, _get_file_name(write))
     elif write.path == DATACENTER_PATH and state.nodes[write.node].is_shutting_down:
         return  # The write has only set the policy for this shutdown.
@@ -286,10 +286,10 @@ def _is_ha_request(state: ClusterState, write: WriteProgress) -> bool:
     return has_master and write.operation == "write" and write.path in (CRM_COMMANDS_PATH, RESOURCES_PATH)
 
 
-def _is_empty(state: ClusterState, write: WriteProgress) -> bool:
-    """Return whether the file of a write is empty on its node, as it is once the HA master has read the commands."""
+def _is_queue_empty(state: ClusterState, write: WriteProgress) -> bool:
+    """Return whether a write has queued a command, and the HA master has emptied the queue since then."""
     replica = state.files.replicas.get(write.node)
-    entry = replica.entries.get(write.path) if replica is not None else None
+    entry = replica.entries.get(write.path) if replica is not None and write.path == CRM_COMMANDS_PATH else None
     return entry is not None and not entry.data
 
 

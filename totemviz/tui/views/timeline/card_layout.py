@@ -137,12 +137,13 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
     opened, merges = set(cards), False
     if not lay_out(opened, NARROW_GAP, merges=False)[2]:
         essential, others = _rank_cards(surface, cards)
+        further_causes = _list_further_causes(_list_worst_outcomes(cards), cards)
         outcomes = (card for card in others if card.step.type.is_outcome)
         opened, merges = set(essential[:1]), not lay_out({*essential, *outcomes}, NARROW_GAP, merges=False)[2]
         for card in (*essential, *others):
             # Without the card for its recovery, a brief loss of quorum would appear to last.
             wanted = {card, *(other for other in cards if _ends_immediately(other.step, card.step))}
-            if card not in essential[:2] or not _list_further_causes(_list_worst(cards), cards):
+            if card not in further_causes:
                 wanted.update(_find_root_action(card, cards))
             if lay_out(opened | wanted, NARROW_GAP, merges=merges)[2]:
                 opened |= wanted
@@ -201,12 +202,12 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     root = max(cards, key=lambda card: descendants[card.step])
     selected = [index for index, card in enumerate(cards) if card.is_selected]
     neighbors = [cards[other] for index in selected for other in (index - 1, index + 1) if 0 <= other < len(cards)]
-    worst = _list_worst(cards)
+    worst = _list_worst_outcomes(cards)
     problems = worst or [card for card in cards if card.step.is_problem]
     culprit = _find_root_action(problems[-1], cards) if problems else []
     # The last problem comes with its action, before the root of another chain can take its room.
     roots = (*culprit, problems[-1], root) if culprit and root not in culprit else (root,)
-    # A later fault is a cause only if the first one had ended, so it matters more than the root.
+    # The other causes stay open first, or else the root cause would appear to be the only one.
     roots = (*_list_further_causes(worst, cards), *roots)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     # Without the action on its own node, a predicted reset would seem to follow from another fault.
@@ -244,7 +245,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     return essential, sorted((card for card in cards if card not in essential), key=get_importance, reverse=True)
 
 
-def _list_worst(cards: list[StepCard]) -> list[StepCard]:
+def _list_worst_outcomes(cards: list[StepCard]) -> list[StepCard]:
     return [card for card in cards if card.step.kind in _WORST_OUTCOMES]
 
 
