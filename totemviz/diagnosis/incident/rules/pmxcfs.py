@@ -40,7 +40,8 @@ def detect_incomplete_sync(history: LogHistory, host: HostLog) -> Iterator[Findi
         if ring.time_ns == NO_TIME or ring.size == 1:  # A single node has no other node to synchronize with.
             continue
         end_ns = following.time_ns if following is not None else host.entries[-1].time_ns
-        ends = host.select(*catalog.COROSYNC_GONE, *catalog.UNLOADING, *catalog.COROSYNC_STARTS, *BOOT_TEMPLATES)
+        exits = (*catalog.COROSYNC_GONE, *catalog.UNLOADING, *catalog.WATCHDOG_FIRES)
+        ends = host.select(*exits, *catalog.COROSYNC_STARTS, *BOOT_TEMPLATES)
         if (end := ends.find_first_since(ring.time_ns + 1)) is not None:
             end_ns = min(end_ns, end.time_ns)
         if lines := _find_late_completion(history, host, ring, following, end_ns):

@@ -68,6 +68,9 @@ def _classify_vanished_node(
     host = history.find_host(node)
     start = host.starts.find_first_since(ring.time_ns) if host is not None and ring.time_ns != NO_TIME else None
     if host is not None and start is not None and not _has_rejoined(history, node, ring.time_ns, start.time_ns):
+        reset = host.select(*catalog.WATCHDOG_FIRES).find_first_since(ring.time_ns)
+        if reset is not None and reset.time_ns <= start.time_ns:
+            return "fenced_later", {}
         pmxcfs_start = host.find_pmxcfs_start(ring.time_ns, start)
         if start.channel == CAPTURE_CHANNEL and pmxcfs_start is None:
             return "restarted_in_capture", {"restarted_at": start}
