@@ -505,3 +505,42 @@ def test_a_logged_renewal_that_fails_is_shown_even_if_a_retry_succeeds() -> None
     for time_s, lock in ((48, "lost"), (52, "held")):
         session.cursor.move_to(session.timeline.position_at(time_s * SECOND))
         assert session.cursor.state.nodes[4].ha_lock == lock
+
+
+def test_the_fence_delay_of_a_node_in_maintenance_mode_is_only_an_upper_bound() -> None:
+    faults = "shutdown node=7 policy=migrate at=10s", "partition nodes=5,6,7 at=16s", "heal at=55s"
+    assert "HA gives G up to a minute to return" in read_headline(simulate(70, *faults, nodes=7, seed=8739))
+
+
+def test_a_node_that_needs_the_vote_of_a_frozen_node_does_not_look_safe() -> None:
+    faults = "pause node=1 process=host duration=150s at=12s", "partition nodes=2 at=40s"
+    assert "C might lose quorum too." in read_headline(simulate(41, *faults, seed=8733))
+
+
+def test_an_action_after_watchdog_mux_was_killed_is_no_possible_cause_of_the_reset() -> None:
+    faults = "kill node=1 process=watchdog-mux at=10s", "kill node=2 process=pmxcfs at=14s"
+    assert "(meanwhile, you: kill pmxcfs on B)" in explain_last(simulate(25, *faults, seed=8743), "node_fenced")
+
+
+def test_a_token_that_is_still_on_a_slow_link_is_the_cause_of_the_timeout() -> None:
+    session = simulate(20, "delay source=3 target=1 delay=2900ms at=16s", seed=8711)
+    assert "C → A 2.9 s delay" in list_known_causes(session, "token_timeout")
+
+
+def test_the_writes_of_two_partitions_are_not_shown_as_one_sequence() -> None:
+    votes = "expected_votes node=1 votes=1 at=20s", "expected_votes node=2 votes=1 at=21s"
+    writes = "write node=1 path=x.cfg content=left at=25s", "write node=2 path=x.cfg content=right at=27s"
+    session = simulate(45, "partition nodes=2 at=8s", *votes, *writes, "heal at=40s", nodes=2, ha=False, seed=8763)
+    assert "⋯ other partition" in read_cluster(session)
+
+
+def test_a_reset_ends_the_wait_for_a_synchronization() -> None:
+    faults = "qdevice_power power=off at=10s", "shutdown node=2 reboot=true at=45s"
+    run = export_run(ClusterOptions(nodes=2, qdevice=True, fault=faults, seed=8780), 175)
+    assert "finished synchronizing" not in render(run.open_logs((1, 2)).diagnosis)
+
+
+def test_a_logged_reset_is_not_doubted() -> None:
+    faults = "stall_disk node=2 duration=150s at=12s", "shutdown node=5 policy=migrate at=30s"
+    run = export_run(ClusterOptions(nodes=5, fault=faults, seed=8788), 250)
+    assert "Either pve2 rebooted" not in render(run.open_logs(range(1, 6)).diagnosis)

@@ -106,10 +106,13 @@ class CausalGraph(HaRules):
         return [reason for reason in reasons if reason >= 0]
 
     def find_expiry(self, reset: Event) -> int:
-        """Return the ID of the `WatchdogExpired` event that made the reset of a node certain, or -1."""
+        """Return the ID of the watchdog's expiry, or of the exit of watchdog-mux, that made a reset certain, or -1."""
         self._catch_up()
         expiry = self._find_previous(ev.WatchdogExpired, reset.node, reset)
-        return expiry if expiry > self._find_previous(ev.NodeBooted, reset.node, reset) else -1
+        booted = self._find_previous(ev.NodeBooted, reset.node, reset)
+        killed = self._find_previous(ev.ProcessKilled, ("watchdog-mux", reset.node), reset)
+        is_killed = killed > max(booted, self._find_previous(ev.ProcessStarted, ("watchdog-mux", reset.node), reset))
+        return expiry if expiry > booted else killed if is_killed else -1
 
     def list_interventions(self, after: Event, before: Event) -> list[Event]:
         """Return the interventions between two events, in time order."""

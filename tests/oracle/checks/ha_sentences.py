@@ -558,6 +558,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
     f"HA {_MISSING_MINUTE}": is_in_fence_delay,
     f"HA {_MISSING_MINUTE}{_AND_LOCKS}": lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh,
+    "HA gives <nodes> up to a minute to return": is_in_fence_delay,
+    f"HA gives <nodes> up to a minute to return{_AND_LOCKS}": (
+        lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh
+    ),
     _SECOND_DELAY: lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim),
     f"{_SECOND_DELAY}{_AND_LOCKS}": (
         lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim) and claim.is_lock_fresh

@@ -470,6 +470,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "pmxcfs rarely calls fsync, so a recent change is at risk on any disk": lambda sample, *_: all(
         node.host.processes.model.synchronous == "NORMAL" for node in sample.actual.values()
     ),
+    "@ might lose quorum too": lambda sample, named: depend_on_votes(
+        sample, [node for node in sample.actual.values() if node.is_blocked("corosync")], named
+    ),
     "Without @, @ won't have enough votes for quorum": depend_on_votes,
     "Without the QDevice, @ will lose quorum if a node fails": each(
         lambda node: (

@@ -13,6 +13,7 @@ from totemviz.analysis.causal_index import (
 )
 from totemviz.analysis.causal_rules.cause import Cause
 from totemviz.corosync import effects as corosync
+from totemviz.state.stall_detection import STALL_NS
 from totemviz.totem import effects as totem
 from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.totem.wire import Mcast, Token
@@ -209,7 +210,15 @@ class NetworkRules(CausalIndex):
             return None
         if (lost := self._find_lost_token(event)) >= 0 and not self._is_spare_copy(lost, event):
             return Cause(lost, "the token didn't arrive")
-        return self._find_block_at_deadline(event, body) if body.timer == _TOKEN_LOSS_TIMER else None
+        if body.timer != _TOKEN_LOSS_TIMER:
+            return None
+        block = self._find_block_at_deadline(event, body)
+        if block.event_id < 0 <= lost:  # An intact copy of the token is still on its way.
+            drop = self.timeline[lost].body
+            slowed = self._find_start_of("max_delay_ns", (drop.source, drop.target), event)
+            if slowed >= 0 and self.timeline[slowed].body.max_delay_ns > STALL_NS:
+                return Cause(slowed, "the token is late")
+        return block
 
     def _find_lost_token(self, expiry: Event) -> int:
         """Return the ID of the loss of the newest token while a timer ran, or -1.

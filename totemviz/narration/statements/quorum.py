@@ -17,6 +17,7 @@ from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import is_network_restored
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
+    can_keep_quorum,
     count_missing_votes,
     count_qdevice_votes,
     count_reachable_votes,
@@ -114,6 +115,7 @@ class QuorumLossPredicted(Statement, frozen=True):
         now_ns: The current virtual time.
         has_qdevice: Whether the cluster has a QDevice. If so, the deadline isn't shown. The deadline includes the
             longest wait for the QDevice's vote, so it can be half a minute too late.
+        endangered: The IDs of the other quorate nodes that have enough votes only with a stalled corosync.
     """
 
     forecasts: tuple[Forecast, ...]
@@ -121,6 +123,7 @@ class QuorumLossPredicted(Statement, frozen=True):
     resets: tuple[Forecast, ...]
     now_ns: int
     has_qdevice: bool
+    endangered: tuple[int, ...] = ()
 
     @property
     def nodes(self) -> tuple[int, ...]:
@@ -276,14 +279,22 @@ def predict_quorum_loss(state: ClusterState, now_ns: int, threatened: Collection
     """
     forecasts = tuple(forecast_quorum_loss(state, now_ns))
     if any(forecast.node not in threatened for forecast in forecasts):
-        excluded = _find_stalled_nodes(state, now_ns).union(threatened)
+        stalled = _find_stalled_nodes(state, now_ns)
+        excluded = stalled.union(threatened)
         staying_quorate = tuple(
             nodeid
             for nodeid, node in state.nodes.items()
             if node.quorate and nodeid not in excluded and count_reachable_votes(state, nodeid, excluded) >= node.quorum
         )
         resets = tuple(reset for loss in forecasts if (reset := forecast_fencing_after(state, loss, now_ns)))
-        yield QuorumLossPredicted(forecasts, staying_quorate, resets, now_ns, has_qdevice=state.qdevice is not None)
+        reported = excluded.union(forecast.node for forecast in forecasts)
+        endangered = tuple(
+            nodeid
+            for nodeid, node in state.nodes.items()
+            if node.quorate and node.corosync_alive and nodeid not in reported
+            if can_keep_quorum(state, nodeid) and not can_keep_quorum(state, nodeid, stalled)
+        )
+        yield QuorumLossPredicted(forecasts, staying_quorate, resets, now_ns, state.qdevice is not None, endangered)
 
 
 def report_lost_writes(state: ClusterState, now_ns: int) -> Iterator[Statement]:

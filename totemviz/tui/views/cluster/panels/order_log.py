@@ -30,6 +30,8 @@ _MAX_CHANGES, _MAX_LATEST = 12, 4
 """The number of file changes to show, and of the latest deliveries of any kind."""
 
 _SKIP, _SKIP_TO_NEW_MEMBERSHIP = "⋯ ", "⋯ new membership "
+_SKIP_TO_OTHER_PARTITION = "⋯ other partition "
+"""Memberships without a common node have no common order, so the later column might have come first."""
 
 _ABSENCES = {
     Absence.NOT_A_MEMBER: (Tone.FAINT, ("",)),
@@ -219,7 +221,9 @@ class _BlockPainter:
     def _label_skip(self, item: Item, following: Item) -> str:
         """Return the mark for what lies between two columns. The sequence numbers restart in each membership."""
         if isinstance(item, Message) and isinstance(following, Message) and item.membership != following.membership:
-            return _SKIP_TO_NEW_MEMBERSHIP
+            before, after = {*item.membership.members}, {*following.membership.members}
+            is_disjoint = before and after and before.isdisjoint(after)
+            return _SKIP_TO_OTHER_PARTITION if is_disjoint else _SKIP_TO_NEW_MEMBERSHIP
         return "" if self._table.is_consecutive(item, following) else _SKIP
 
     # Drawing
