@@ -544,3 +544,11 @@ def test_a_logged_reset_is_not_doubted() -> None:
     faults = "stall_disk node=2 duration=150s at=12s", "shutdown node=5 policy=migrate at=30s"
     run = export_run(ClusterOptions(nodes=5, fault=faults, seed=8788), 250)
     assert "Either pve2 rebooted" not in render(run.open_logs(range(1, 6)).diagnosis)
+
+
+def test_the_columns_of_a_captured_commit_token_can_be_told_apart(tmp_path: Path) -> None:
+    timeline = simulate(35, "partition_one_way source=2 target=3 at=10s", nodes=4, seed=8789).world.timeline
+    session = Session(open_capture(timeline, tmp_path).timeline)
+    commits = (event for event in session.timeline if getattr(event.body, "kind", "") == "memb_commit_token")
+    session.cursor.move_to(next(event.id for event in commits if event.time_ns > 12 * SECOND) + 1)
+    assert re.search(r"commit token +\d +\d", read_cluster(session))

@@ -232,7 +232,7 @@ def format_outcome(outcome: Outcome) -> Iterator[str]:
 
 
 def _describe_step(step: ChainStep) -> str:
-    if step.count > 1:
+    if step.count > 1 and step.kind != "reformed":  # Its text already says that it is repeated.
         return f"{step.text} ({step.count} times)" if step.kind in FULLY_COUNTED_KINDS else f"{step.text} (repeated)"
     if step.spread_s >= VISIBLE_SPREAD_NS / SECOND:  # The time of the step applies only to the first node.
         return f"{step.text} (the last one at {step.time_s + step.spread_s:.1f} s)"

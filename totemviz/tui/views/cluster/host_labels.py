@@ -314,7 +314,8 @@ class HostLabels:
         if watchdog.state is WatchdogState.BROKEN:
             return create_label("watchdog_broken", Tone.PROBLEM, "broken"), 0.0
         if (watchdog.risk and watchdog.is_inferred) or (is_countdown_implied and not watchdog.is_counting_down):
-            return create_label("watchdog_not_updated", Tone.PROBLEM, "gets no updates (inferred)", "≈ no updates"), 0.0
+            wordings = ["gets no updates (inferred)", "≈ no updates", "≈ at risk"]
+            return create_label("watchdog_not_updated", Tone.PROBLEM, *wordings), 0.0
         if watchdog.state in (WatchdogState.UNKNOWN, WatchdogState.IDLE):
             return self._label_unused_watchdog(), 0.0
         left_ns = watchdog.get_left_ns(self._now_ns)

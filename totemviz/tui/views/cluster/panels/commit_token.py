@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.narration.formatting import format_node, format_nodes
@@ -48,7 +49,9 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     ranked = sorted(enumerate(table.rows), key=lambda item: (not item[1].lacks, abs(item[0] - sender)))
     x = region.x + _NAME_WIDTH
     for _, row in sorted(ranked[:count]):
-        name = truncate(format_node(scene.state, row.nodeid), _CELL_WIDTH - 3)
+        name = format_node(scene.state, row.nodeid)
+        # Long names often differ only at their ends, so the ID is clearer than a shortened name.
+        name = name if cell_len(name) <= _CELL_WIDTH - 3 else truncate(str(row.nodeid), _CELL_WIDTH - 3)
         if row.nodeid == table.sender:
             canvas.put_chip(x - 1, region.y, name, Tone.MEMBERSHIP)
         else:
