@@ -546,7 +546,7 @@ def test_a_logged_reset_is_not_doubted() -> None:
     assert "Either pve2 rebooted" not in render(run.open_logs(range(1, 6)).diagnosis)
 
 
-def test_the_columns_of_a_captured_commit_token_can_be_told_apart(tmp_path: Path) -> None:
+def test_the_columns_of_a_captured_commit_token_have_distinct_names(tmp_path: Path) -> None:
     timeline = simulate(35, "partition_one_way source=2 target=3 at=10s", nodes=4, seed=8789).world.timeline
     session = Session(open_capture(timeline, tmp_path).timeline)
     commits = (event for event in session.timeline if getattr(event.body, "kind", "") == "memb_commit_token")

@@ -96,7 +96,9 @@ def _did_links_fail_first(history: LogHistory, host: HostLog, ring: RingChange) 
 def _was_stopped(history: LogHistory, node: str, ring: RingChange) -> bool:
     """Return whether the node's own log shows a shutdown at that time, even if its leave message was lost."""
     host = history.find_host(node)
-    if host is None or any(own.unannounced for own in host.rings.find_within(ring.time_ns, 0.5, REACTION_S)):
+    if host is None:
+        return False
+    if any(own.unannounced for own in host.rings.find_within(ring.time_ns, SAME_MOMENT_S / 4, REACTION_S)):
         return False  # A node that forms a membership of its own hasn't stopped yet.
     return host.is_stopping(ring.time_ns, get_membership_change_s(history), REACTION_S)
 
