@@ -235,7 +235,7 @@ def test_fence_delay_runs_for_a_node_that_fails_in_maintenance_mode() -> None:
     simulation = Simulation(*build_scenario(ClusterOptions(nodes=4, ha=True, fault=faults, seed=5537)))
     simulation.advance(83 * SECOND)
     headline = read(Cursor(simulation.timeline), 82)
-    assert "HA waits until B has been missing for 60 s" in headline and "hasn't marked" not in headline
+    assert "HA gives B up to a minute to return" in headline and "hasn't marked" not in headline
 
 
 def test_advice_has_no_wait_if_the_qdevice_alone_restores_quorum() -> None:

@@ -552,3 +552,8 @@ def test_the_columns_of_a_captured_commit_token_have_distinct_names(tmp_path: Pa
     commits = (event for event in session.timeline if getattr(event.body, "kind", "") == "memb_commit_token")
     session.cursor.move_to(next(event.id for event in commits if event.time_ns > 12 * SECOND) + 1)
     assert re.search(r"commit token +\d +\d", read_cluster(session))
+
+
+def test_the_network_is_a_possible_cause_if_the_rebooted_nodes_have_no_log() -> None:
+    options = ClusterOptions(nodes=5, fault=("partition nodes=2,5 at=15s", "heal at=120s"), seed=8575)
+    assert "might have isolated it first" in " ".join(render(export_run(options, 60).open_logs([3]).diagnosis).split())

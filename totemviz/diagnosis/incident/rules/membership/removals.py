@@ -108,6 +108,7 @@ def _make_vanished_finding(
         ring.entries,
         cases.pop() if len(cases) == 1 else "",
         outcomes[0][1] if len(outcomes) == 1 else {},
+        has_no_log=not any(map(history.find_host, dead)) or None,
         observer=[host.name],
         earlier_ms=earlier_ms,
     )
