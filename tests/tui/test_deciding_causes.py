@@ -499,12 +499,11 @@ def test_a_node_that_has_rejoined_is_not_matched_with_a_later_report_of_ha() -> 
     assert "pmxcfs on pve3 left" in summary
 
 
-def test_a_logged_renewal_that_fails_is_shown_even_if_a_retry_succeeds() -> None:
-    fault = "flap_link node=4 duration=50s interval=17s downtime=11s at=20s"
-    session = Session(export_run(ClusterOptions(nodes=6, fault=(fault,), seed=8680), 60).open_logs([4]).timeline)
-    for time_s, lock in ((48, "lost"), (52, "held")):
-        session.cursor.move_to(session.timeline.position_at(time_s * SECOND))
-        assert session.cursor.state.nodes[4].ha_lock == lock
+def test_a_logged_retry_does_not_make_a_healthy_lock_look_old() -> None:
+    faults = "fail_switch duration=9s at=10s", "power_loss node=5 at=120s"
+    session = Session(export_run(ClusterOptions(nodes=5, fault=faults), 15).open_logs(range(1, 6)).timeline)
+    session.cursor.move_to(len(session.timeline) - 1)
+    assert "last renewed" not in read_cluster(session)
 
 
 def test_the_fence_delay_of_a_node_in_maintenance_mode_is_only_an_upper_bound() -> None:

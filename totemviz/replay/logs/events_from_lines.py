@@ -278,8 +278,6 @@ class _LineReader:
         self._last_templates: dict[str, str] = {}
         self._guest_states: dict[str, str] = {}
         self._stack_state = ""
-        self._lock_returns: set[int] = set()
-        """The `id`s of the lines in which an LRM gets its lock back before it has given up."""
 
     def read(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
         """Yield (body, whether it is inferred) for each event that a log entry states or implies."""
@@ -310,8 +308,8 @@ class _LineReader:
             old, self._stack_state = self._stack_state, stack_state
             if old != stack_state:  # Several lines say that HA is disarmed.
                 yield ev.HaStateChanged("stack", "", old, stack_state), False
-        elif lock_state := self._read_lock_renewal(entry):
-            yield ev.HaLockChanged(lock_state), False
+        elif self._is_failed_renewal(entry):
+            yield ev.HaLockChanged("lost"), False
         elif self._is_only_sign_of_lost_master(entry):
             yield ev.HaStateChanged("crm", entry.node, "master", "lost_manager_lock"), True
         elif (body := _read_ha_line(entry)) is not None:
@@ -460,18 +458,13 @@ class _LineReader:
             return False
         return self._hosts[entry.node].select(*catalog.WATCHDOG_EXPIRED).has_any_within(entry.time_ns, 0, 1)
 
-    def _read_lock_renewal(self, entry: LogEntry) -> str:
-        """Return `lost` for a failed renewal of the LRM's lock whose outcome is logged, `held` for a retry, or ""."""
+    def _is_failed_renewal(self, entry: LogEntry) -> bool:
+        """Return whether a line begins the LRM's attempts to renew its lock, and the log shows that it gave up."""
         if entry.template not in catalog.NO_HA_WRITE or not entry.values[0].startswith("ha_agent_"):
-            return "held" if id(entry) in self._lock_returns else ""
-        lines = self._hosts[entry.node].select(*catalog.HA_STATUS, *catalog.HA_LOCK_TAKEN)
-        for line in lines.find_within(entry.time_ns, 0, LOCK_RETRY_TIMEOUT_S + 2):
-            if line.template in catalog.HA_STATUS and line.values[1] == "lost_agent_lock":
-                return "lost"
-            if line.template in catalog.HA_LOCK_TAKEN and line.values[0] == entry.values[0] and line.follows(entry):
-                self._lock_returns.add(id(line))
-                return "lost"
-        return ""
+            return False
+        changes = self._hosts[entry.node].select(*catalog.HA_STATUS)
+        following = changes.find_within(entry.time_ns, 0, LOCK_RETRY_TIMEOUT_S + 2)
+        return any(change.values[1] == "lost_agent_lock" for change in following)
 
     def _is_only_sign_of_lost_master(self, entry: LogEntry) -> bool:
         """Return whether a CRM loses the manager lock, and then neither gets it back nor reports its new state in time.
