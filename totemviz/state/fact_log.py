@@ -26,6 +26,7 @@ from totemviz.state.facts import (
     Status,
     read_guest_fact,
     read_node_facts,
+    read_pmxcfs,
     read_watchdog_fact,
 )
 from totemviz.state.guest import GuestSnapshot
@@ -92,8 +93,8 @@ SLOW_EVENTS = frozenset(
 )
 """The types of the event bodies that a slow fact can depend on."""
 
-_WATCHDOG_EVENTS = frozenset({ev.WatchdogChanged, ev.HaLockChanged, ev.LrmStateChanged})
-"""The events that can change only the fact about the watchdog of a simulated node."""
+_WATCHDOG_EVENTS = frozenset({ev.WatchdogChanged, ev.HaLockChanged, ev.LrmStateChanged, pmxcfs.DfsmModeChanged})
+"""The events that can change only the facts about the watchdog and pmxcfs of a simulated node."""
 _FSYNC_EVENTS = ev.FsyncStarted, ev.FsyncFinished
 _EVENTS_WITHOUT_NODE_FACTS = frozenset(
     {
@@ -159,7 +160,7 @@ class FactLog:
         self.membership_change = MembershipChange()
         self.due_ns = NEVER_NS
         self._memberships = MembershipChanges()
-        self._latest: dict[FactKey, FactChange] = {}
+        self._latest: dict[tuple[int | str, Component], FactChange] = {}
         self._pending: dict[FactKey, tuple[int, FactChange]] = {}
         """The changes that might still turn out to be routine, each with the time at which it no longer is."""
         self._wake_ups_ns: dict[int, int] = {}
@@ -183,7 +184,7 @@ class FactLog:
 
     def get_fact(self, owner: int | str, component: Component) -> Fact:
         """Return the latest recorded fact about a component. See `FactKey` for the arguments."""
-        change = self._latest.get(FactKey(owner, component))
+        change = self._latest.get((owner, component))  # Creating a `FactKey` would take longer than the lookup.
         return UNKNOWN_FACT if change is None else change.fact
 
     def add(self, event: ev.Event) -> None:
@@ -319,6 +320,8 @@ class FactLog:
         is_watchdog_event = event is not None and type(event.body) in _WATCHDOG_EVENTS and self.state.is_simulated
         if is_watchdog_event and previous and not node.is_powered_off and now_ns < self._wake_ups_ns[nodeid]:
             facts = previous | {Component.WATCHDOG: read_watchdog_fact(self.state, node, now_ns)}
+            if event is not None and type(event.body) is pmxcfs.DfsmModeChanged:
+                facts[Component.PMXCFS] = read_pmxcfs(self.state, node)
         else:
             facts = read_node_facts(self.state, node, now_ns)
         if nodeid in self._outdated_nodes and facts[Component.QUORUM].status is Status.QUORATE:
