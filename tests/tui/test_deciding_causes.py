@@ -556,3 +556,14 @@ def test_the_columns_of_a_captured_commit_token_have_distinct_names(tmp_path: Pa
 def test_the_network_is_a_possible_cause_if_the_rebooted_nodes_have_no_log() -> None:
     options = ClusterOptions(nodes=5, fault=("partition nodes=2,5 at=15s", "heal at=120s"), seed=8575)
     assert "might have isolated it first" in " ".join(render(export_run(options, 60).open_logs([3]).diagnosis).split())
+
+
+def test_an_ordinary_stall_of_a_slow_disk_is_not_traced_to_a_backup_that_has_ended() -> None:
+    faults = "disk_load node=2 duration=50s at=8s", "write node=1 count=20 at=10s"
+    session = Simulation(
+        *build_scenario(ClusterOptions(fault=faults, seed=8854, host_model="article", disk=("2=sd-card",)))
+    )
+    session.advance(100 * SECOND)
+    *_, first, last = (step for step in index_world(session.world).steps if step.kind == "pmxcfs_blocked")
+    assert [cause.kind for cause in first.causes] == ["disk_load"]
+    assert (last.time_ns > 80 * SECOND, last.causes) == (True, [])

@@ -6,7 +6,7 @@ losses, and membership changes. A chain starts with the intervention that led to
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
@@ -14,6 +14,7 @@ from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
 from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.causal_rules.writes import is_prompt_write
+from totemviz.analysis.counterfactuals import ActionEffect
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted
@@ -179,7 +180,11 @@ ROOT_CAUSE_NOTES = {
 
 
 def narrate_chain(
-    chain: CausalChain, cursor: Cursor, cause_ids: Collection[int] = (), unrelated_ids: Collection[int] = ()
+    chain: CausalChain,
+    cursor: Cursor,
+    cause_ids: Collection[int] = (),
+    unrelated_ids: Collection[int] = (),
+    effects: Mapping[int, ActionEffect] | None = None,
 ) -> Iterator[tuple[ev.Event | None, str]]:
     """Yield (event, text) for each line of a causal chain, starting with the root cause.
 
@@ -187,14 +192,18 @@ def narrate_chain(
     events. Each event is described with the state of the cluster at its own time. `cursor` is any cursor on the chain's
     timeline, and doesn't move. `cause_ids` contains the IDs of other actions that are also known causes.
     The rules don't find every cause, so the remaining actions are described as possible causes, unless they are in
-    `unrelated_ids`.
+    `unrelated_ids`. `effects` has the results of reruns by the ID of the omitted action. An action that matters gets a
+    line with its effect.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
-    yield from _narrate_early_causes(chain, past.state)
+    proofs = {event_id: effect.text for event_id, effect in (effects or {}).items() if effect.matters}
+    proven = [cursor.timeline[event_id] for event_id in proofs]
+    for event in _sort_events(one for one in (*chain.preconditions, *proven) if one.id < chain.first.id):
+        yield event, f"{describe_event(event, past.state)} ({proofs.get(event.id, 'one of the causes')})"
     # Exclude resets, which would appear to cause the lock expiry that follows them.
     cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids and isinstance(one.body, ev.Intervened)}
-    cause_ids.update(one.id for one in chain.preconditions)
-    others = _sort_events((*chain.other_actions, *chain.preconditions))
+    cause_ids.update(one.id for one in (*chain.preconditions, *proven))
+    others = _sort_events((*chain.other_actions, *chain.preconditions, *proven))
     for index, step in enumerate(chain.steps):
         actions = [action for action in others if past.position < action.id < step.event.id]
         past.move_to(step.event.id)
@@ -204,7 +213,7 @@ def narrate_chain(
         for action in actions:
             if action.id in cause_ids:
                 before_ns = action.time_ns
-                yield action, _describe_other_cause(action, cursor, state)
+                yield action, _describe_other_cause(action, cursor, state, proofs.get(action.id, "another cause"))
             elif not is_too_long:
                 is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
                 doubt = "; this might have contributed" if is_suspected else ""
@@ -221,20 +230,25 @@ def narrate_chain(
         later = f"{bound}{format_duration(gap_ns)} later, " if gap_ns >= MIN_REPORTED_DELAY_NS else ""
         before_ns = step.event.time_ns
         connector = _describe_implicit_cause(chain.steps[index - 1].event, step.event, state) if index else ""
-        yield step.event, (f"→ {later}{connector}{text}" if index else text)
+        yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects or {}))
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
     yield from ((None, f"({note})") for note in _describe_missing_write(chain.last, past))
+    for event in _sort_events(
+        one for one in proven if one.id > chain.last.id
+    ):  # These affect how long a guest is down.
+        yield event, f"{describe_event(event, past.state)} ({proofs[event.id]})"
 
 
-def _narrate_early_causes(chain: CausalChain, state: ClusterState) -> Iterator[tuple[ev.Event, str]]:
-    """Yield (event, text) for each precondition that precedes the first step of a chain."""
-    early = (event for event in chain.preconditions if event.id < chain.first.id)
-    return ((event, f"{describe_event(event, state)} (one of the causes)") for event in early)
+def _describe_root(root: ev.Event, effects: Mapping[int, ActionEffect]) -> str:
+    """Return a remark about the rerun without a chain's first action, unless that action is simply the only cause."""
+    effect = effects.get(root.id)
+    is_only_cause = [event_id for event_id, each in effects.items() if each.matters] == [root.id]
+    return "" if effect is None or (is_only_cause and effect.is_decisive) else f" ({effect.text})"
 
 
-def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState) -> str:
-    """Describe a cause that isn't a step of the chain. `state` is that of the next step."""
+def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, role: str) -> str:
+    """Describe a cause that isn't a step of the chain. `state` is that of the next step, and `role` is the default."""
     if not isinstance(event.body, ev.Intervened):
         state = cursor.fork(cursor.timeline, event.id).state
     match event.body:
@@ -246,8 +260,6 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState) 
             role = "its own LRM then needs the lock"
         case ev.ProcessResumed():
             role = "HA had to wait for the master to resume"
-        case _:
-            role = "another cause"
     return f"{describe_event(event, state, cursor.timeline)} ({role})"
 
 

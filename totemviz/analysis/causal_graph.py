@@ -14,11 +14,13 @@ from typing import Any
 
 from totemviz.analysis.causal_rules.cause import BECAUSE, Cause
 from totemviz.analysis.causal_rules.ha import HaRules
+from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.event_text import is_milestone
 from totemviz.pmxcfs.effects import LockExpired
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Body, Event
+from totemviz.units import SECOND
 
 MAX_CHAIN_STEPS = 100_000
 
@@ -61,15 +63,21 @@ class CausalGraph(HaRules):
         already has the result of `find_causes` for the event can pass it as `causes`.
         """
         self._catch_up()
-        visits, best = 0, causes[0] if causes else None
+        visits, best, earliest_ns = 0, causes[0] if causes else None, 0
         while visits <= MAX_ROUTINE_LAPS * len(self._node_ids) and (
             best := best or next(self._iter_causes(event), None)
         ):
+            if type(event.body) is ev.ProcessBlocked and event.body.disk == "works" and best.relation == BECAUSE:
+                earliest_ns = event.time_ns - ROUND_S * SECOND  # HA writes in every round, whatever happened before.
             event = self.timeline[best.event_id]
+            if event.time_ns < earliest_ns:
+                if not is_milestone(event):
+                    return
+                earliest_ns = 0
             yield event, best.relation
             if _is_idle(event):
                 return
-            visits = 0 if is_milestone(event) else visits + isinstance(event.body, totem.TokenReceived)
+            visits = 0 if is_milestone(event) else visits + (type(event.body) is totem.TokenReceived)
             best = None
 
     def trace_back(self, event_id: int, max_steps: int = MAX_CHAIN_STEPS) -> list[tuple[Event, str]]:
@@ -148,6 +156,12 @@ class CausalGraph(HaRules):
         self._catch_up()
         return self._find_previous(ev.GuestStopped, guest, before)
 
+    def find_start_of_write(self, end: Event) -> int:
+        """Return the ID of the `WriteStarted` event that belongs to a `WriteFinished` event, or -1."""
+        self._catch_up()
+        assert isinstance(end.body, ev.WriteFinished)
+        return self._find_previous(ev.WriteStarted, (end.node, end.body.write), end)
+
     def find_last_intervention(self, before: Event) -> int:
         """Return the ID of the last intervention that precedes an event, or -1."""
         self._catch_up()
@@ -157,9 +171,7 @@ class CausalGraph(HaRules):
 def _is_idle(event: Event) -> bool:
     """Return whether an event shows that the LRM was healthy or the ring was idle, so nothing earlier is to blame."""
     body = event.body
-    return isinstance(body, ev.WatchdogFed) or (
-        isinstance(body, totem.TokenReleased) and body.reason == totem.HOLD_TIME_OVER
-    )
+    return type(body) is ev.WatchdogFed or (type(body) is totem.TokenReleased and body.reason == totem.HOLD_TIME_OVER)
 
 
 @cache

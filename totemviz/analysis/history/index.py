@@ -267,14 +267,18 @@ class History(IncrementalIndex):
         If the event is a node recovery, the earlier actions are omitted, because they explain only the problem.
         A write that was processed without a delay has no possible causes, because they would seem to have delayed it.
         """
-        *result, last = steps
+        last = steps[-1]
         if last.event_id >= 0 and is_prompt_write(self.timeline[last.event_id]):
             return steps
-        listed = (self.data.chain.by_event.get(event.id) for event in others)
         incident = () if last.is_recovery and not last.guests else self.find_incident(last.time_ns)
-        for step in dict.fromkeys((*incident, *filter(None, listed))):
-            is_suspected = step.type.role is StepRole.ACTION and step.event_id not in unrelated_ids
-            if is_suspected and step.order < last.order and step not in steps:
+        event_ids = (*(step.event_id for step in incident), *(event.id for event in others))
+        return self.add_actions(steps, (event_id for event_id in event_ids if event_id not in unrelated_ids))
+
+    def add_actions(self, steps: list[IncidentStep], event_ids: Iterable[int]) -> list[IncidentStep]:
+        """Return a result of `explain` with the steps of those events that are actions and precede its last step."""
+        *result, last = steps
+        for step in filter(None, map(self.data.chain.by_event.get, event_ids)):
+            if step.type.role is StepRole.ACTION and step.order < last.order and step not in result:
                 result.insert(next((i for i, one in enumerate(result) if one.order > step.order), len(result)), step)
         return [*result, last]
 

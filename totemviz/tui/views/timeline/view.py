@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Mapping
+from functools import partial
+
 from textual import events
 from textual.geometry import Offset
 from textual.reactive import var
 
 from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
+from totemviz.analysis.counterfactuals import ActionEffect, Topic, find_topic, list_cleared_actions
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import StepRole
 from totemviz.narration.event_text import describe_event
+from totemviz.session.reruns import list_actions_to_test, rerun_without_each_job
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
 from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.screens.dialogs import JobRunner
 from totemviz.tui.views.timeline.scene import DisplayedRun, EventExplanation, TimedTextLine, TimelineScene
 from totemviz.tui.views.timeline.scene_renderer import RenderedTimeline, draw_timeline, measure_axis_width
 from totemviz.tui.views.timeline.viewport import Viewport
@@ -26,6 +35,11 @@ EVENTS_PER_FRAME = 40_000
 INDEXING_DELAY_S = 0.05
 MAX_EXPLANATION_STEPS = 4_000
 """The number of causes that an explanation follows, which takes about 20 ms."""
+
+RERUN_SLICE_S = 0.005
+"""How long a rerun works before it lets the app handle other messages. One key press takes many messages."""
+
+PROGRESS_STEP = 0.1
 
 WHEEL_ZOOM_FACTOR = 1.5
 WHEEL_SCROLL_COLUMNS = 8
@@ -63,6 +77,8 @@ class TimelineView(CanvasWidget, Navigable):
         self._scene: TimelineScene | None = None
         self._picture: RenderedTimeline | None = None
         self._explanation: EventExplanation | None = None
+        self._explained_id = -1
+        self._topic: Topic | None = None
         self._scrolled_rows = 0
 
     # Drawing
@@ -140,22 +156,35 @@ class TimelineView(CanvasWidget, Navigable):
         if known is not None and is_same_run and context.position in self._list_stops(known):
             return known
         event_id = find_event_to_explain(history, context.state, context.picked_event_id)
-        if known is not None and is_same_run and max(line.event_id for line in known.lines) == event_id:
+        session, topic = context.session, find_topic(history, event_id, context.state, context.now_ns)
+        if known is not None and is_same_run and (self._explained_id, self._topic) == (event_id, topic):
             return known
-        chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
-        cause_ids = history.find_side_causes(step.event for step in chain.steps)
-        unrelated_ids = history.find_unrelated_actions(event_id, cause_ids | {step.event.id for step in chain.steps})
-        lines = [
-            TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
-            for event, text in narrate_chain(chain, context.session.cursor, cause_ids, unrelated_ids)
-        ]
-        steps = history.explain(event_id, describe_event(context.timeline[event_id], context.state, context.timeline))
-        # An action needs no other cause.
-        is_action = steps[-1].type.role is StepRole.ACTION
-        shown = steps if is_action else history.add_possible_causes(steps, chain.other_actions, unrelated_ids)
-        self._explanation, self._scrolled_rows = EventExplanation(shown, lines, len(shown) > len(steps)), 0
+        self.workers.cancel_node(self)
+        self._explanation = _build_explanation(session, event_id, {})
+        self._explained_id, self._topic, self._scrolled_rows = event_id, topic, 0
         self._viewport.reset()
+        if isinstance(session, Simulation) and topic and (actions := list_actions_to_test(session, topic, event_id)):
+            self._explanation = self._explanation._replace(rerun_progress=0)
+            self.run_worker(partial(self._rerun, session, JobRunner(rerun_without_each_job(session, topic, actions))))
         return self._explanation
+
+    async def _rerun(self, session: Simulation, runner: JobRunner) -> None:
+        """Run the reruns between frames, and add their results to the explanation unless the user has moved on."""
+        history, is_done = session.history, False
+        while not is_done:
+            is_done = runner.run_for(RERUN_SLICE_S)
+            is_paused = self.render_context is not None and not self.render_context.playing
+            if self._explanation is None or session.history is not history or not (is_paused and self.size):
+                self._explanation = None
+                return
+            if is_done:
+                self._explanation = _build_explanation(session, self._explained_id, runner.result or {})
+                self._viewport.reset()
+                self.request_redraw()
+            elif runner.progress >= (self._explanation.rerun_progress or 0) + PROGRESS_STEP:
+                self._explanation = self._explanation._replace(rerun_progress=runner.progress)
+                self.request_redraw()
+            await asyncio.sleep(0)
 
     @staticmethod
     def _list_stops(explanation: EventExplanation) -> list[int]:
@@ -275,3 +304,22 @@ class TimelineView(CanvasWidget, Navigable):
         else:
             self._viewport.zoom(WHEEL_ZOOM_FACTOR**-direction, time_ns)
             self.request_redraw()
+
+
+def _build_explanation(session: Session, event_id: int, effects: Mapping[int, ActionEffect]) -> EventExplanation:
+    """Return the cards and the text that explain an event, given the results of any reruns by action ID."""
+    history, timeline = session.history, session.timeline
+    chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
+    cause_ids = history.find_side_causes(step.event for step in chain.steps)
+    unrelated_ids = history.find_unrelated_actions(event_id, cause_ids | {step.event.id for step in chain.steps})
+    unrelated_ids |= list_cleared_actions(effects, chain.first.id)
+    lines = [
+        TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
+        for event, text in narrate_chain(chain, session.cursor, cause_ids, unrelated_ids, effects)
+    ]
+    steps = history.explain(event_id, describe_event(timeline[event_id], session.cursor.state, timeline))
+    if steps[-1].type.role is StepRole.ACTION:  # An action needs no other cause.
+        return EventExplanation(steps, lines)
+    steps = history.add_actions(steps, (action_id for action_id, effect in effects.items() if effect.matters))
+    shown = history.add_possible_causes(steps, chain.other_actions, unrelated_ids)
+    return EventExplanation(shown, lines, len(shown) > len(steps))

@@ -1,0 +1,130 @@
+"""Tests of the reruns that show which actions an outcome depends on. Each claim is checked against a separate run."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.tui.harness import drive
+from tests.tui.test_combined_faults import simulate
+from totemviz.analysis.causal_chain import find_last_event
+from totemviz.analysis.counterfactuals import ActionEffect, find_topic, list_cleared_actions
+from totemviz.session import reruns
+from totemviz.session.jobs import run_job
+from totemviz.session.simulation import Simulation
+from totemviz.sim.interventions import CutPower
+from totemviz.tui.app import TotemvizApp
+from totemviz.units import SECOND
+
+pytestmark = pytest.mark.slow
+
+TWO_FAILURES = "power_loss node=1 at=8s", "skew_clock node=3 offset=1s at=9s", "power_loss node=2 at=20s"
+
+
+def find_effects(session: Simulation, kind: str, node: int = 0) -> dict[float, ActionEffect]:
+    """Return the effects on the last event of a kind, by the time of each action in seconds."""
+    session.history.update(session.now_ns)
+    event_id = find_last_event(session.timeline, kind, node)
+    topic = find_topic(session.history, event_id, session.cursor.state, session.cursor_time_ns)
+    actions = reruns.list_actions_to_test(session, topic, event_id)
+    effects = run_job(reruns.rerun_without_each_job(session, topic, actions))
+    return {session.timeline[action_id].time_ns / SECOND: effect for action_id, effect in effects.items()}
+
+
+def list_needed(effects: dict[float, ActionEffect]) -> list[float]:
+    return [at_s for at_s, effect in effects.items() if effect.matters]
+
+
+def test_a_fencing_that_needs_two_faults_depends_on_both_and_on_nothing_else():
+    session = simulate(100, *TWO_FAILURES)
+    before = session.timeline.digest(), session.cursor.position, len(session.branches)
+    effects = find_effects(session, "node_fenced", 3)
+    assert list_needed(effects) == [8, 20]
+    assert effects[8].text.startswith("without this, “C fenced” doesn't happen by ")
+    assert effects[9].text == "“C fenced” also happens without this"
+    assert find_last_event(simulate(200, *TWO_FAILURES[1:]).timeline, "node_fenced") is None
+    assert (session.timeline.digest(), session.cursor.position, len(session.branches)) == before
+
+
+def test_a_fault_that_only_brings_a_fencing_forward_says_by_how_much():
+    faults = "kill node=3 process=watchdog-mux at=15s", "partition nodes=3 at=12s"
+    session, other = simulate(40, *faults), simulate(120, faults[1])
+    own_ns, other_ns = (run.timeline[find_last_event(run.timeline, "node_fenced")].time_ns for run in (session, other))
+    expected = f"without this, “C fenced” happens {(other_ns - own_ns) // SECOND} s later"
+    assert find_effects(session, "node_fenced")[15] == ActionEffect(True, expected)
+
+
+def test_two_faults_that_are_each_enough_are_not_ruled_out():
+    effects = find_effects(
+        simulate(90, "partition nodes=3 at=12s", "kill node=3 process=corosync at=13s"), "node_fenced"
+    )
+    assert sorted(effects) == [12, 13]
+    assert list_needed(effects) == []
+    assert list_cleared_actions({1: effects[12], 2: effects[13]}, root_id=1) == set()
+    assert list_cleared_actions({1: ActionEffect(True, ""), 2: effects[13]}, root_id=1) == {2}
+
+
+def test_the_downtime_of_a_crashed_guest_depends_on_the_fault_that_kept_it_down():
+    faults = (
+        "kill node=2 process=watchdog-mux at=10s",
+        "kill node=1 process=pve-ha-crm at=15s",
+        "crash_guest node=3 at=20s",
+    )
+    effects = find_effects(simulate(170, *faults, seed=8836), "guest_started", 3)
+    other = simulate(170, faults[0], faults[2], seed=8836).cursor.state.guests["vm:130"]
+    assert (
+        effects[15].text == f"without this, VM 130 is down for {other.total_downtime_ns // SECOND} s instead of 136 s"
+    )
+    assert list_needed(effects) == [15, 20]  # Without the first fault, the guest happens to be down for longer.
+
+
+def test_a_slow_write_depends_on_both_changes_of_the_membership():
+    session = simulate(26, "add_node at=10s", "power_loss node=2 at=10.5s", "write node=1 at=12s", seed=8853)
+    session.history.update(session.now_ns)
+    step = session.history.data.chain.get_latest("write_slow")
+    topic = find_topic(session.history, step.event_id, session.cursor.state, session.cursor_time_ns)
+    effects = run_job(
+        reruns.rerun_without_each_job(session, topic, reruns.list_actions_to_test(session, topic, step.event_id))
+    )
+    assert [effect.text for effect in effects.values()] == [
+        "without this, the write takes 5.21 s",
+        "without this, the write takes 335 µs",
+    ]
+
+
+def test_a_lock_timeout_depends_on_the_command_that_holds_the_lock():
+    creations = (f"create_guest node={node} vmid=50{node} storage=ceph at={at}s" for node, at in ((2, 10), (1, 20)))
+    assert 10 in list_needed(find_effects(simulate(31, *creations, "power_loss node=2 at=10.1s"), "tool_answered", 1))
+
+
+def test_a_node_is_not_omitted_if_a_later_fault_needs_it():
+    session = simulate(40, "add_node at=8s", "power_loss node=4 at=20s", "power_loss node=3 at=30s")
+    assert sorted(find_effects(session, "quorum_changed", 1)) == [20, 30]
+
+
+def test_with_random_packet_loss_a_different_outcome_proves_nothing():
+    assert list_needed(find_effects(simulate(100, "loss percent=1 at=6s", *TWO_FAILURES), "node_fenced", 3)) == []
+
+
+def test_an_action_that_the_user_adds_during_the_run_is_tested_too():
+    session = simulate(20, TWO_FAILURES[0])
+    session.world.intervene(CutPower(node=2))
+    session.advance(20 * SECOND)
+    assert list_needed(find_effects(session, "quorum_changed", 3)) == [8, 20]
+
+
+def test_a_run_that_is_too_long_is_not_repeated(monkeypatch):
+    session = simulate(100, *TWO_FAILURES)
+    monkeypatch.setattr(reruns, "MAX_RERUN_EVENTS", 1000)
+    session.history.update(session.now_ns)
+    event_id = find_last_event(session.timeline, "node_fenced")
+    topic = find_topic(session.history, event_id, session.cursor.state, session.cursor_time_ns)
+    assert reruns.list_actions_to_test(session, topic, event_id) == []
+
+
+async def test_explain_why_shows_the_needed_faults_and_clears_the_others():
+    async with drive(TotemvizApp(simulate(70, *TWO_FAILURES)), size=(200, 60)) as user:
+        await user.press("y")
+        assert user.text.count("(without this, “C watchdog") == 2
+        assert "Only the causes of one event are shown" in user.text
+        assert "might have contributed" not in user.text
+        assert "C clock" not in user.text

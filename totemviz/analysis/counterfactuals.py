@@ -1,0 +1,214 @@
+"""The outcome that "Explain why" asks about, and how it differs in a rerun without one of the user's actions.
+
+The rules in `causal_rules` find the path from an action to an event, but they can't tell whether another action was
+needed too. A simulation can answer that by running again. `session/reruns.py` does the reruns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple, TypeAlias
+
+from totemviz.analysis.history import History
+from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
+from totemviz.analysis.history.step_builder import SLOW_WRITE_NS
+from totemviz.ha.daemon_base import ROUND_S
+from totemviz.narration.formatting import format_duration, format_guest, format_seconds, join_with_and
+from totemviz.state.cluster import ClusterState
+from totemviz.trace import events as ev
+from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
+
+LOOKAHEAD_NS = 90 * SECOND
+"""How long a rerun waits for a problem or a write after its original time. This includes a full watchdog countdown."""
+
+MARGIN_NS = (ROUND_S + 1) * SECOND
+"""Any action can move an event to another round of an HA daemon, so a difference of this size proves nothing."""
+
+
+class ActionEffect(NamedTuple):
+    """What a rerun without one action has shown.
+
+    Attributes:
+        matters: Whether the outcome was different.
+        text: A clause that says so, such as `without this, “C fenced” happens 32 s later`.
+        is_decisive: Whether there was nothing left to explain, such as no fencing or no downtime at all.
+    """
+
+    matters: bool
+    text: str
+    is_decisive: bool = False
+
+
+@dataclass(frozen=True)
+class Problem:
+    """A problem that has a card, such as a fenced node, as the step `step` of the run `history`."""
+
+    history: History
+    step: IncidentStep
+
+    @property
+    def check_times_ns(self) -> tuple[int, ...]:
+        """The virtual times at which to call `compare`. A rerun can end as soon as it has the same outcome."""
+        end_ns = self.step.time_ns + self.step.spread_ns
+        return end_ns + MARGIN_NS, (end_ns + LOOKAHEAD_NS) // SECOND * SECOND
+
+    def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
+        """Compare this problem with a rerun without `action`, or return None if the rerun allows no conclusion."""
+        step, label = self.step, f"“{' '.join(self.history.describe(self.step))}”"
+        subjects = _list_subjects(step)
+        shifts_ns = {subject: self._find_shift_ns(rerun, subject, action.time_ns) for subject in subjects}
+        found_ns = [shift_ns for shift_ns in shifts_ns.values() if shift_ns is not None]
+        if len(found_ns) == len(subjects):
+            if min(found_ns) <= MARGIN_NS:
+                return ActionEffect(False, f"{label} also happens without this")
+            return ActionEffect(True, f"without this, {label} happens {format_seconds(min(found_ns))} later")
+        # The same nodes can part under another card, such as a split instead of a removal.
+        later = (other for other in rerun.steps if other.last_ns >= action.time_ns)
+        if step.type.role is StepRole.MEMBERSHIP and any(other.type.role is StepRole.MEMBERSHIP for other in later):
+            return None
+        until = format_seconds(rerun.end_ns)
+        if not found_ns:
+            return ActionEffect(True, f"without this, {label} doesn't happen by {until}", is_decisive=True)
+        spared = join_with_and([self._name(subject) for subject in subjects if shifts_ns[subject] is None])
+        return ActionEffect(True, f"without this, {label} doesn't happen to {spared} by {until}")
+
+    def _find_shift_ns(self, rerun: History, subject: int | str, since_ns: int) -> int | None:
+        """Return how much later the problem affects a node or guest in the rerun, or None if it doesn't."""
+        own_ns = _list_times_ns(self.step, subject)[0]
+        same = (other for other in rerun.steps if other.kind == self.step.kind)
+        times_ns = [time_ns for other in same for time_ns in _list_times_ns(other, subject) if time_ns >= since_ns]
+        # An earlier occurrence that both runs have isn't the problem in question.
+        earlier = (other for other in self.history.steps if other.kind == self.step.kind and other is not self.step)
+        shared_ns = [time_ns for other in earlier for time_ns in _list_times_ns(other, subject) if time_ns < own_ns]
+        shifts_ns = (
+            time_ns - own_ns
+            for time_ns in times_ns
+            if all(abs(time_ns - other_ns) > min(MARGIN_NS, abs(time_ns - own_ns)) for other_ns in shared_ns)
+        )
+        return min(shifts_ns, key=abs, default=None)
+
+    def _name(self, subject: int | str) -> str:
+        return format_guest(subject) if isinstance(subject, str) else self.history.data.format_nodes([subject])
+
+
+def _list_subjects(step: IncidentStep) -> list[int | str]:
+    """Return the guests or else the nodes that a step is about. A step about the whole cluster has `WORLD`."""
+    if step.guests and "{guests}" in step.type.subject:
+        return [*step.guests]
+    return [*step.nodes] if step.nodes and "{nodes}" in step.type.subject + step.type.verb else [ev.WORLD]
+
+
+def _list_times_ns(step: IncidentStep, subject: int | str) -> list[int]:
+    """Return the virtual times at which a step happened to one of the results of `_list_subjects`."""
+    if subject not in _list_subjects(step):
+        return []
+    reports_ns = step.reports_ns.get(subject) if isinstance(subject, int) else None
+    return reports_ns or [step.time_ns, *step.repeats_ns]
+
+
+@dataclass(frozen=True)
+class Downtime:
+    """The total downtime `downtime_ns` of a guest, such as `vm:130`, up to the virtual time `end_ns`."""
+
+    guest: str
+    downtime_ns: int
+    end_ns: int = field(compare=False)
+
+    @property
+    def check_times_ns(self) -> tuple[int, ...]:
+        """The virtual times at which to call `compare`."""
+        return (self.end_ns,)
+
+    def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
+        """Compare this downtime with that in a rerun without `action`, or return None if that allows no conclusion."""
+        if (guest := rerun.data.facts.state.guests.get(self.guest)) is None:
+            return None
+        name, downtime_ns = format_guest(self.guest), guest.get_downtime_ns(self.end_ns)
+        if not downtime_ns:
+            return ActionEffect(True, f"without this, {name} has no downtime so far", is_decisive=True)
+        other, own = format_seconds(downtime_ns), format_seconds(self.downtime_ns)
+        other = f"at least {other}" if guest.down_since_ns >= 0 else other
+        if abs(downtime_ns - self.downtime_ns) <= 2 * MARGIN_NS:  # Both the CRM and the LRM have rounds.
+            return ActionEffect(False, f"even without this, {name} is down for {other}")
+        if downtime_ns > self.downtime_ns:  # The action didn't cause the outage, but it might have helped to end it.
+            return None
+        if not guest.total_downtime_ns:  # The outage has only begun later.
+            return ActionEffect(True, f"without this, {name} keeps running until {format_seconds(guest.down_since_ns)}")
+        return ActionEffect(True, f"without this, {name} is down for {other} instead of {own}")
+
+
+@dataclass(frozen=True)
+class WriteResult:
+    """The result of a slow or failed write, which began with the event `start` and ended with the event `end`."""
+
+    start: ev.Event
+    end: ev.Event
+
+    @property
+    def check_times_ns(self) -> tuple[int, ...]:
+        """The virtual times at which to call `compare`. A rerun can end as soon as it has the same outcome."""
+        return self.end.time_ns + MARGIN_NS, self.end.time_ns + LOOKAHEAD_NS
+
+    def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
+        """Compare this write with the same write in a rerun without `action`, or return None for no conclusion."""
+        own, other = self.end.body, self._find_result(rerun.timeline)
+        assert isinstance(own, ev.WriteFinished)
+        if action.id == self.start.cause or other is None or own.result is None or other.result is None:
+            return None
+        has_failed, took = other.result < 0, format_duration(other.took_ns)
+        is_normal = not has_failed and other.took_ns < SLOW_WRITE_NS
+        if has_failed != (own.result < 0):
+            verb = "fails" if has_failed else "succeeds"
+            return ActionEffect(True, f"without this, the write {verb} after {took}", is_normal)
+        if has_failed:
+            return ActionEffect(False, "the write also fails without this")
+        if abs(other.took_ns - own.took_ns) <= min(SLOW_WRITE_NS, own.took_ns // 2):
+            return ActionEffect(False, f"even without this, the write takes {took}")
+        if other.took_ns > own.took_ns:
+            return None
+        return ActionEffect(True, f"without this, the write takes {took}", is_normal)
+
+    def _find_result(self, timeline: Timeline) -> ev.WriteFinished | None:
+        """Return the end of the write to the same file that began at the same time on the same node, or None."""
+        assert isinstance(self.start.body, ev.WriteStarted)
+        write_id, key = 0, (self.start.node, self.start.time_ns, self.start.body.path)
+        for event in timeline.iter_range(timeline.position_at(self.start.time_ns - 1) + 1, len(timeline)):
+            if isinstance(event.body, ev.WriteStarted) and (event.node, event.time_ns, event.body.path) == key:
+                write_id = event.body.write
+            elif isinstance(event.body, ev.WriteFinished) and event.body.write == write_id:
+                return event.body
+        return None
+
+
+Topic: TypeAlias = Problem | Downtime | WriteResult
+
+
+def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int) -> Topic | None:
+    """Return what to look for in a rerun to explain an event, or None if a rerun can't tell anything about it.
+
+    `history` must be up to date. `state` and `now_ns` are those of the cursor, up to which a downtime is measured.
+    """
+    event, step = history.timeline[event_id], history.data.chain.by_event.get(event_id)
+    if isinstance(event.body, ev.WriteFinished):
+        start = history.graph.find_start_of_write(event)
+        return None if step is None or start < 0 else WriteResult(history.timeline[start], event)
+    if step is not None and step.is_problem:
+        return Problem(history, step)
+    is_recovery = step is not None and step.kind == "guest_recovered"
+    name = event.body.guest if isinstance(event.body, ev.GuestStarted | ev.GuestStopped) else ""
+    guest = state.guests.get(step.guests[0] if step is not None and is_recovery else name)
+    if guest is None or (downtime_ns := guest.get_downtime_ns(now_ns)) < SECOND:
+        return None
+    return Downtime(guest.name, downtime_ns, now_ns)
+
+
+def list_cleared_actions(effects: Mapping[int, ActionEffect], root_id: int) -> set[int]:
+    """Return the event IDs of the actions that reruns have ruled out as causes, given the ID of the known root cause.
+
+    If the outcome doesn't depend on the root cause either, several actions might each be enough, so none is ruled out.
+    """
+    if root_id in effects and not effects[root_id].matters:
+        return set()
+    return {action_id for action_id, effect in effects.items() if not effect.matters}
