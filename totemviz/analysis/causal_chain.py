@@ -196,10 +196,10 @@ def narrate_chain(
     line with its effect.
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
-    proofs = {event_id: effect.text for event_id, effect in (effects or {}).items() if effect.matters}
+    effects = effects or {}
+    proofs = {event_id: effect.text for event_id, effect in effects.items() if effect.matters}
     proven = [cursor.timeline[event_id] for event_id in proofs]
-    for event in _sort_events(one for one in (*chain.preconditions, *proven) if one.id < chain.first.id):
-        yield event, f"{describe_event(event, past.state)} ({proofs.get(event.id, 'one of the causes')})"
+    yield from _narrate_outside((*chain.preconditions, *proven), range(chain.first.id), proofs, past.state)
     # Exclude resets, which would appear to cause the lock expiry that follows them.
     cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids and isinstance(one.body, ev.Intervened)}
     cause_ids.update(one.id for one in (*chain.preconditions, *proven))
@@ -230,14 +230,20 @@ def narrate_chain(
         later = f"{bound}{format_duration(gap_ns)} later, " if gap_ns >= MIN_REPORTED_DELAY_NS else ""
         before_ns = step.event.time_ns
         connector = _describe_implicit_cause(chain.steps[index - 1].event, step.event, state) if index else ""
-        yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects or {}))
+        yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects))
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
     yield from ((None, f"({note})") for note in _describe_missing_write(chain.last, past))
-    for event in _sort_events(
-        one for one in proven if one.id > chain.last.id
-    ):  # These affect how long a guest is down.
-        yield event, f"{describe_event(event, past.state)} ({proofs[event.id]})"
+    # Later actions can affect how long a guest is down.
+    yield from _narrate_outside(proven, range(chain.last.id + 1, len(cursor.timeline)), proofs, past.state)
+
+
+def _narrate_outside(
+    causes: Iterable[ev.Event], event_ids: range, proofs: Mapping[int, str], state: ClusterState
+) -> Iterator[tuple[ev.Event, str]]:
+    """Yield (event, text) for the causes with IDs in a range before or after a chain. `proofs` has remarks by ID."""
+    for event in _sort_events(cause for cause in causes if cause.id in event_ids):
+        yield event, f"{describe_event(event, state)} ({proofs.get(event.id, 'one of the causes')})"
 
 
 def _describe_root(root: ev.Event, effects: Mapping[int, ActionEffect]) -> str:

@@ -78,6 +78,9 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
         problems = _list_duplicates(history, current) or problems
     elif is_harmless_write:
         problems = _list_open_problems(history, current, earlier) or _list_departures(history, current, earlier)
+    elif step is not None and step.type.place == "token":  # After a reset, a lost token is only an aftereffect.
+        resets = (one for one in earlier if one.kind == "fenced" and step.time_ns - one.last_ns < RESULT_NS)
+        problems = [reset.event_id for reset in resets]
     return _prefer_headline(history, state, earlier, max(problems, default=topic.id))
 
 

@@ -17,7 +17,8 @@ pytestmark = pytest.mark.slow
 TWO_CRASHES = "kill node=2 process=corosync at=14s", "kill node=3 process=pmxcfs at=22s", "restart node=2 at=41s"
 
 
-async def test_a_repair_has_no_card_among_the_possible_causes_of_a_problem():
+async def test_a_repair_has_no_card_among_the_possible_causes_of_a_problem(monkeypatch):
+    monkeypatch.setattr("totemviz.session.reruns.MAX_RERUN_EVENTS", 0)  # A rerun would rule the first crash out.
     async with drive(TotemvizApp(simulate(110, *TWO_CRASHES, seed=5229)), size=(160, 70)) as user:
         await user.press("2", "y")
         await user.wait_until(lambda: "known and possible causes" in user.text)

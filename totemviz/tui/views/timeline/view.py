@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from functools import partial
 
-from textual import events
+from textual import events, work
 from textual.geometry import Offset
 from textual.reactive import var
 
@@ -165,9 +164,10 @@ class TimelineView(CanvasWidget, Navigable):
         self._viewport.reset()
         if isinstance(session, Simulation) and topic and (actions := list_actions_to_test(session, topic, event_id)):
             self._explanation = self._explanation._replace(rerun_progress=0)
-            self.run_worker(partial(self._rerun, session, JobRunner(rerun_without_each_job(session, topic, actions))))
+            self._rerun(session, JobRunner(rerun_without_each_job(session, topic, actions)))
         return self._explanation
 
+    @work
     async def _rerun(self, session: Simulation, runner: JobRunner) -> None:
         """Run the reruns between frames, and add their results to the explanation unless the user has moved on."""
         history, is_done = session.history, False
