@@ -13,10 +13,12 @@ from tests.diagnosis.incident.test_claims import render
 from tests.diagnosis.incident.test_timeline_events import open_files
 from tests.replay.exported_runs import export_run
 from tests.replay.test_log_claims import read_history as read_logged_history
+from tests.tui.harness import drive
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import explain_event
+from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.api.outcome import build_outcome
@@ -32,8 +34,9 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.totem.effects import MembershipInstalled, TokenReceived
-from totemviz.trace.events import DatagramDropped, GuestStopped
+from totemviz.trace.events import DatagramDropped, GuestStopped, NodeFenced
 from totemviz.trace.timeline import Timeline
+from totemviz.tui.app import TotemvizApp
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
 
@@ -474,7 +477,9 @@ def test_a_request_is_no_longer_reported_once_the_ha_master_has_read_it() -> Non
 
 
 def test_resending_a_lost_token_does_not_restart_the_time_without_it() -> None:
-    assert "no token for 2.7 s" in read_cluster(simulate(16, "partition nodes=1,3,5 at=13s", nodes=6, seed=8600))
+    text = read_cluster(simulate(16, "partition nodes=1,3,5 at=13s", nodes=6, seed=8600))
+    assert "token 3.3 s ago" in text
+    assert "token stopped for 2.7 s" in text
 
 
 @pytest.mark.parametrize(
@@ -567,3 +572,48 @@ def test_an_ordinary_stall_of_a_slow_disk_is_not_traced_to_a_backup_that_has_end
     *_, first, last = (step for step in index_world(session.world).steps if step.kind == "pmxcfs_blocked")
     assert [cause.kind for cause in first.causes] == ["disk_load"]
     assert (last.time_ns > 80 * SECOND, last.causes) == (True, [])
+
+
+def test_a_node_that_held_the_token_shows_the_same_wait_as_the_plot() -> None:
+    faults = "edit_conf node=1 key=totem.token value=10000 at=10s", "pause node=3 duration=8s at=20s"
+    session = simulate(25, *faults, seed=8982)
+    assert "longest wait 6.1 s on A" in read_timeline(session)
+    assert "got the token 6.1 s ago" in read_cluster(session)
+
+
+def test_a_reserved_vmid_stays_listed_when_its_node_loses_power() -> None:
+    session = simulate(30, "create_guest node=1 vmid=200 duration=20s at=10s", "power_loss node=1 at=18s")
+    assert "nodes/pve1/qemu-server/200.conf" in session.cursor.state.files.replicas[2].entries
+    assert "VM 200" in read_cluster(session)
+
+
+def test_the_headline_names_all_fenced_nodes_even_if_one_was_no_longer_a_member() -> None:
+    session = simulate(77, "fail_switch duration=40s at=10s", "stall_disk node=1 duration=45s at=45s", seed=8935)
+    assert read_headline(session).startswith("The watchdog fenced A and B ")
+
+
+def test_a_node_with_a_crashed_guest_is_not_said_to_have_no_fault() -> None:
+    faults = "pause node=2 process=host duration=150s at=10s", "crash_guest node=3 at=30s"
+    assert re.search(r"^ A +─ no local fault", read_timeline(simulate(190, *faults, seed=8936)), re.MULTILINE)
+
+
+def test_explain_why_prefers_a_reset_to_the_token_timeout_that_follows_it() -> None:
+    faults = "disk_load node=2 duration=60s at=10s", "write node=1 count=5 at=15s"
+    options = ClusterOptions(fault=faults, seed=8980, host_model="article", disk=("2=usb-stick",))
+    session = Simulation(*build_scenario(options))
+    session.advance(110 * SECOND)
+    event_id = find_event_to_explain(index_world(session.world), session.cursor.state)
+    assert isinstance(session.timeline[event_id].body, NodeFenced)
+
+
+async def test_a_compact_row_shows_maintenance_mode() -> None:
+    command = 'ha_manager node=1 command="crm-command node-maintenance enable pve2" at=10s'
+    async with drive(TotemvizApp(simulate(55, command, nodes=4, seed=8977)), size=(80, 24)) as user:
+        assert "B  maintenance" in user.text
+
+
+async def test_the_node_page_says_that_a_paused_corosync_can_be_out_of_date() -> None:
+    async with drive(TotemvizApp(simulate(30, "pause node=1 duration=40s at=10s"))) as user:
+        await user.press("down")
+        await user.command("tab.node")
+        assert "Its view of the membership and quorum might be out of date." in user.text

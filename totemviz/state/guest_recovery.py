@@ -170,9 +170,11 @@ def list_node_guests(state: ClusterState, nodeid: int) -> list[GuestSnapshot]:
     """Return the guests that run on a node or belong to it.
 
     No event assigns a new guest to a node, so a node owns the guest if its own /etc/pve has the configuration there.
+    While pmxcfs isn't running on the node, the replica of another node counts instead.
     """
     guests = [guest for guest in state.guests.values() if nodeid in find_guest_nodes(state, guest)]
-    replica, node_name = state.files.replicas.get(nodeid), state.nodes[nodeid].info.name
+    replica = state.files.replicas.get(nodeid) or next(iter(state.files.replicas.values()), None)
+    node_name = state.nodes[nodeid].info.name
     unplaced = (name for name in state.created_guests if name not in state.guests or not state.guests[name].home)
     owned = (name for name in unplaced if replica and get_guest_config_path(name, node_name) in replica.entries)
     return [*guests, *(GuestSnapshot(name, nodeid) for name in owned if all(name != each.name for each in guests))]

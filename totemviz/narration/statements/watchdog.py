@@ -167,9 +167,9 @@ class NodesFenced(Statement, frozen=True):
 def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) -> Iterator[Statement]:
     """Yield statements about guests that run on two nodes, nodes that will be fenced, and nodes that were just fenced.
 
-    All nodes that can still be saved share one statement, so that none of them is left out for lack of space. A fenced
-    node is reported only while another node still has it in its membership. `now_ns` is the current virtual time.
-    With `has_ring_problem`, a forecast without a known cause is brief, because that problem explains more.
+    All nodes that can still be saved share one statement, so that none of them is left out for lack of space. Fenced
+    nodes are reported only while one of them is still in another node's membership. `now_ns` is the current virtual
+    time. With `has_ring_problem`, a forecast without a known cause is brief, because that problem explains more.
     """
     duplicates = tuple((guest.name, guest.runs_on) for guest in state.guests.values() if len(guest.runs_on) > 1)
     if duplicates:
@@ -200,8 +200,8 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
         if forecast.node not in ha_nodes and state.nodes[forecast.node].lrm_state in ("active", "lost_agent_lock"):
             yield IdleNodeStillArmed(forecast.node)
     fenced = [nodeid for nodeid, node in state.nodes.items() if node.is_fenced]
-    if unnoticed := tuple(nodeid for nodeid in fenced if find_peers_with_node_as_member(state, nodeid)):
-        yield NodesFenced(unnoticed)
+    if any(find_peers_with_node_as_member(state, nodeid) for nodeid in fenced):
+        yield NodesFenced(tuple(fenced))
 
 
 def _decides_quorum(state: ClusterState, group: tuple[Forecast, ...], forecasts: list[Forecast], now_ns: int) -> bool:

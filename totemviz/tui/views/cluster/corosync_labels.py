@@ -159,9 +159,11 @@ class CorosyncLabels:
     def _label_operational(self) -> tuple[Label, Label]:
         node, position = self._node, self._ring.position
         if waited_ns := measure_token_wait_ns(self._state, node, self._now_ns):
-            # The timeout also runs while the node holds the token.
-            absent = format_countdown(min(waited_ns, self._now_ns - node.hold_ended_ns))
-            status = create_label("no_token", Tone.TEXT, f"no token for {absent}", "no token")
+            waited = format_countdown(waited_ns)
+            wordings = [f"no token for {waited}"]
+            if self._now_ns - node.hold_ended_ns < waited_ns:  # The timeout also runs while the node holds the token.
+                wordings = [f"got the token {waited} ago", f"token {waited} ago"]
+            status = create_label("no_token", Tone.TEXT, *wordings, "no token")
             if "token_timeout" in self._state.missing_rules or self._state.are_timeouts_assumed:
                 return status, NO_LABEL
             self.timeout_share = min(1.0, waited_ns / max(1, node.token_deadline_ns - node.token_armed_ns))

@@ -23,6 +23,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import CLEAN_EXIT_REASONS, read_power_off
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES
+from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.watchdog import read_watchdog
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
@@ -195,6 +196,8 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         lines.append(_draw_field("blocked", f"{blocked} for {since}: {wait.reason}", Tone.PROBLEM))
     if node.is_blocked and node.queued_packets:
         lines.append(_draw_field("", f"{format_count(node.queued_packets, 'packet')} queued", Tone.PROBLEM))
+    if find_process_stall(node, "corosync", now_ns):
+        lines.append(_draw_field("", "Its view of the membership and quorum might be out of date.", Tone.DIM))
     if node.state == "DOWN" or state.is_from_logs:
         return lines
     lines += _draw_timers(node, context)

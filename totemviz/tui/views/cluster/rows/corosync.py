@@ -73,7 +73,8 @@ def _summarize(scene: ClusterScene, node: NodeScene) -> Label:
         return state
     if activity.kind == "token_timeout":
         return activity._replace(wordings=(f"timeout {activity.wordings[-1]}", state.wordings[-1]))
-    if node.status.kind == "ha_master" and state.kind in ("", "has_token", "holds_token"):
+    has_role = node.status.kind in ("ha_master", "master_in_maintenance", "maintenance", "shutting_down")
+    if has_role and state.kind in ("", "has_token", "holds_token"):
         state = node.status  # The ring beside the row already shows the token.
     return next((label for label in (node.status, activity) if label.tone is Tone.PROBLEM), state)
 
