@@ -297,7 +297,7 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         (time_s,) = _parse_times_s(run, clause)
         starts_s = (start_s for node in run.nodes for start_s, _ in run.periods.get((node, "pmxcfs running"), ()))
         return any(abs(start_s - time_s) <= DETECTION_S for start_s in starts_s)
-    for check in (_is_true_of_sync, _is_true_of_group):
+    for check in (_is_true_of_sync, _is_true_of_group, _is_true_of_last_membership):
         if (is_true := check(run, clause, since_s - TOLERANCE_S, until_s + TOLERANCE_S)) is not None:
             return is_true
     if regained := re.fullmatch(rf"({_NODE_LIST}) (rejoined and )?regained quorum", clause):
@@ -335,6 +335,21 @@ def _is_true_of_group(run: ExportedRun, clause: str, since_s: float, until_s: fl
     return None
 
 
+def _is_true_of_last_membership(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:
+    """Return whether the last membership lacked the named nodes, or None if the clause is about something else."""
+    absent = re.fullmatch(rf"The last membership in these logs doesn't include ({_NODE_LIST})", clause)
+    if absent is None:
+        return None
+    # The sentence doesn't say whose logs it covers, so any node's last membership can be the one.
+    last_s = {line.node: line.time_ns / SECOND for line in run.lines if "Members[" in line.log.text}
+    return any(
+        all(
+            run.holds(node, "is absent", time_s - TOLERANCE_S, time_s + TOLERANCE_S) for node in _parse_nodes(absent[1])
+        )
+        for time_s in last_s.values()
+    )
+
+
 def _is_true_of_sync(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:
     """Return whether the leader sent its files to each named node, or None if the clause is about something else."""
     for pattern, verb in _SYNCS.items():
@@ -352,6 +367,9 @@ def _is_true_of_guests(run: ExportedRun, clause: str, guests: list[str]) -> bool
     if lost := re.search(rf"went down with ({_NODE_LIST})", clause):
         has_failed = all(run.holds(node, DEAD, 0, inf) for node in _parse_nodes(lost[1]))
         return has_failed and all(run.holds(guest, GUEST_DOWN, 0, inf) for guest in guests)
+    if paused := re.search(rf"although ({_NODE_LIST}) hadn't been reset", clause):
+        starts_s = [start_s for guest in guests for start_s, _ in run.periods.get((guest, "HA state: recovery"), ())]
+        return any(run.holds(node, PAUSED, at_s, at_s) for node in _parse_nodes(paused[1]) for at_s in starts_s)
     stated = re.search(rf"(?:down for|running again after) ((?:up to |about )*){_DURATION}(?: to {_DURATION})?", clause)
     if stated is None and not re.search("HA (reassigned|restarted)|started again on", clause):
         return None

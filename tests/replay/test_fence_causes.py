@@ -3,11 +3,17 @@
 import pytest
 
 from tests.diagnosis import get_finding
-from tests.replay.exported_runs import export_run
+from tests.diagnosis.incident.test_claims import render
+from tests.diagnosis.incident.test_timeline_events import list_arrows
+from tests.replay.exported_runs import ExportedRun, export_run
 from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_log_claims import QUORATE_PAIR, diagnose, read_history, replay
 from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs.guest_outages import find_guest_outages
+from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
+from totemviz.units import SECOND
 
 ROOT_CAUSES = {
     "disk_fault node={} fault=full": "disk_fault",
@@ -87,3 +93,65 @@ def test_much_later_loss_of_quorum_does_not_explain_a_lost_lock(time: str, is_ca
         "00:41 pve2 watchdog-mux[4]: client (PID 8) watchdog expired - disable watchdog updates",
     ).steps
     assert [step.time_ns == 0 for step in steps if step.kind == "finding:quorum_lost"] == [is_cause]
+
+
+def export_pause(process: str, duration_s: int) -> ExportedRun:
+    """Return a run in which a process on pve3 is paused."""
+    fault = f"pause node=3 process={process} duration={duration_s}s at=20s"
+    return export_run(ClusterOptions(nodes=3, ha=True, fault=(fault,), seed=8891), 170)
+
+
+def open_pause(process: str, duration_s: int) -> Inputs:
+    run = export_pause(process, duration_s)
+    return run.open_logs(run.nodes)
+
+
+@pytest.mark.parametrize(
+    ("process", "arrow"),
+    [("host", "node_stalled pve3 > fenced pve3"), ("corosync", "node_silent pve3 > watchdog_warned pve3")],
+)
+def test_removal_by_the_peers_does_not_explain_the_watchdog_of_a_hung_node(process: str, arrow: str) -> None:
+    assert arrow in list_arrows(open_pause(process, 150))
+
+
+def test_guest_that_was_recovered_during_a_pause_might_have_existed_twice() -> None:
+    run = export_pause("host", 150)
+    report = render(run.open_logs(run.nodes).diagnosis)
+    assert find_false_claims(run, run.nodes) == []
+    assert "HA recovered vm:130 on pve1 although pve3 hadn't been reset" in report
+    assert "to be sure that the node was fenced" not in report
+    assert "normal" not in report
+
+
+def test_downtime_includes_a_pause_that_ended_with_the_reset() -> None:
+    outage = get_finding(open_pause("host", 100).diagnosis, "guests_off")
+    assert outage.case == "fenced"
+    assert outage.values["is_upper_bound"]
+    assert outage.values["longest"] == pytest.approx(135_000, abs=15_000)
+
+
+@pytest.mark.parametrize(("pause_ms", "is_explained"), [(150_394, True), (4_000, False)])
+def test_pause_accounts_for_an_equally_long_wait_for_the_token(pause_ms: int, is_explained: bool) -> None:
+    diagnosis = diagnose(
+        f"03:00 pve1 corosync[5]: [MAIN  ] Corosync main process was not scheduled for {pause_ms}.0000 ms "
+        "(threshold is 2600.0000 ms). Consider token timeout increase.",
+        "03:00 pve1 corosync[5]: [TOTEM ] Token has not been received in 150557 ms",
+    )
+    assert (not diagnosis.unexplained_lines) == is_explained
+
+
+def test_delay_after_an_unconfirmed_reset_is_not_counted_from_the_last_contact() -> None:
+    faults = "break_watchdog node=2 at=15s", "partition nodes=2 at=20s"
+    run = export_run(ClusterOptions(nodes=3, ha=True, fault=faults, seed=8966), 160)
+    report = render(run.open_logs(run.nodes).diagnosis)
+    assert "after the watchdog should have reset pve2" in report
+    assert "after pve2 had stopped responding" not in report
+
+
+def test_outage_without_a_later_start_includes_a_pause_that_ended_with_the_reset() -> None:
+    run = export_run(ClusterOptions(nodes=3, ha=True, fault=("pause node=3 process=host duration=40s",), seed=1), 50)
+    history = run.open_logs(run.nodes).diagnosis.history
+    (outage,) = find_guest_outages(history)
+    (reset,) = history.iter_entries(*catalog.WATCHDOG_FIRES)
+    assert not outage.is_start_certain
+    assert reset.time_ns - outage.since_ns == pytest.approx(40 * SECOND, abs=2 * SECOND)

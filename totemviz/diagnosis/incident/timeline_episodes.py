@@ -45,6 +45,8 @@ from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
 BY_ORDER = attrgetter("order")
+COUNTDOWN_STAGES = (ev.LrmStateChanged, ev.WatchdogWarned, ev.WatchdogExpired, ev.NodeFenced)
+"""The events that lead to a reset by the watchdog, in order."""
 _DETECTION_EVENTS = (MembershipInstalled, StateEntered, QuorumChanged)
 _FAULT_EVENTS = (ev.ProblemReported, ev.NicChanged, ev.DiskFaulted, ev.NodeSilent)
 """The events that stand for a fault, which can have begun before it was logged."""
@@ -173,8 +175,10 @@ class EpisodeBuilder:
     def _can_lead_to(self, draft: DraftEvent, effect: DraftEvent, finding: Finding) -> bool:
         """Return whether `draft`, an event of a cause of `finding`, might have led to its event `effect`."""
         is_timeout, is_silence = _is_token_timeout(effect.body), isinstance(effect.body, ev.NodeSilent)
-        is_foreign = isinstance(effect.body, ev.LrmStateChanged) and draft.node != effect.node
-        if (is_foreign and isinstance(draft.body, ev.NodeFenced)) or (is_timeout and self.is_ambiguous(effect)):
+        # A node's countdown depends on its own state, and not on what its peers have noticed.
+        is_foreign = isinstance(effect.body, COUNTDOWN_STAGES) and draft.node != effect.node
+        is_lost_lock = is_foreign and isinstance(effect.body, ev.LrmStateChanged)
+        if (is_lost_lock and isinstance(draft.body, ev.NodeFenced)) or (is_timeout and self.is_ambiguous(effect)):
             return False
         if isinstance(draft.body, _DETECTION_EVENTS):  # `draft` and `effect` might be symptoms of the same failure.
             is_earlier = finding.type.is_fault or finding.kind == "write_lost"  # The detection only reveals these.

@@ -30,6 +30,7 @@ from totemviz.diagnosis.incident.time_windows import (
 )
 from totemviz.diagnosis.incident.timeline_episodes import (
     BY_ORDER,
+    COUNTDOWN_STAGES,
     EpisodeBuilder,
     get_membership_event_body,
     is_over_before,
@@ -65,7 +66,6 @@ _ISOLATION_SYMPTOMS = (
     *catalog.NEW_RING,
     *catalog.NOT_QUORATE,
 )
-_COUNTDOWN_STAGES = (ev.LrmStateChanged, ev.WatchdogWarned, ev.WatchdogExpired, ev.NodeFenced)
 _RENEWALS_STOPPED = ev.ProblemReported(
     "renewals_stopped", "{node} HA lock", "not renewed", "watchdog", description="{node} stops renewing its HA lock"
 )
@@ -590,7 +590,7 @@ def _check_causes_of_lock_takeovers(episodes: EpisodeBuilder) -> None:
         if cause is not None and isinstance(cause.body, ev.NodeSilent) and cause.body.silence_kind == "missed":
             continue  # The master asks for the lock because it has missed the node.
         began_earlier = cause is not None and cause.time_ns > latest_ns
-        while cause is not None and (cause.time_ns > latest_ns or isinstance(cause.body, _COUNTDOWN_STAGES)):
+        while cause is not None and (cause.time_ns > latest_ns or isinstance(cause.body, COUNTDOWN_STAGES)):
             if began_earlier and cause.cause is None and isinstance(cause.body, ev.WatchdogWarned | ev.WatchdogExpired):
                 missed_ns = cause.time_ns - round((cause.body.silent_s - HA_ROUND_S) * SECOND)
                 cause.cause = episodes.events.add_at(missed_ns, cause.position, cause.node, _RENEWALS_STOPPED)
@@ -622,7 +622,7 @@ def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
 
 def _continues_countdown(host: HostLog, episode: list[DraftEvent], step: DraftEvent) -> bool:
     """Return whether a watchdog event is a later stage of the countdown in an episode."""
-    stages = [ev.ProcessBlocked, *_COUNTDOWN_STAGES]
+    stages = [ev.ProcessBlocked, *COUNTDOWN_STAGES]
     is_later_stage = stages.index(type(step.body)) >= stages.index(type(episode[-1].body))
     is_daemon_death = isinstance(step.body, ev.WatchdogExpired) and not step.body.silent_s
     since = host.select(*catalog.HA_STATUS).find_within(step.time_ns, (step.time_ns - episode[-1].time_ns) / SECOND, 0)

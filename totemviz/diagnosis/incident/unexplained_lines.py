@@ -5,13 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
-from totemviz.diagnosis.incident.time_windows import BOOT_S, FAILOVER_S, INCIDENT_S, RESTART_S, SAME_MOMENT_S, SERIES_S
+from totemviz.diagnosis.incident.time_windows import (
+    BOOT_S,
+    FAILOVER_S,
+    INCIDENT_S,
+    RESTART_S,
+    SAME_MOMENT_S,
+    SERIES_S,
+    get_failure_detection_s,
+)
 from totemviz.logcatalog.matcher import HARMLESS_TEMPLATES, TEMPLATES_BY_PROGRAM, catalog, is_error_line
 from totemviz.logcatalog.phrases import phrases
 from totemviz.logcatalog.value_ranges import has_impossible_value
 from totemviz.replay.logs import NO_TIME, UNKNOWN_ERROR, LogEntry
-from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
 from totemviz.replay.logs.time_index import TimeIndexedList
+from totemviz.units import MS, SECOND
 
 CLUSTER_DAEMONS = frozenset(
     program for program in TEMPLATES_BY_PROGRAM if program.startswith(("corosync", "pmxcfs", "pve-ha", "watchdog"))
@@ -38,6 +47,7 @@ def find_unexplained_lines(history: LogHistory, events: Sequence[Finding]) -> li
     explained = {id(entry) for finding in events for entry in finding.evidence}
     is_complete = is_full_journal(history)
     lines = [entry for entry in history.logs.entries if has_impossible_value(entry.template, entry.values)]
+    lines = [entry for entry in lines if not _is_wait_during_pause(history, entry)]
     for entry in (*history.iter_entries(UNKNOWN_ERROR), *history.logs.other_errors):
         is_near = entry.time_ns == NO_TIME or anchors.find_possibly_within(entry.time_ns, SERIES_S, FAILOVER_S)
         is_chosen = history.is_excerpt or (entry.template == UNKNOWN_ERROR and not is_complete)
@@ -60,6 +70,16 @@ def might_have_caused(lines: Sequence[LogEntry], finding: Finding) -> bool:
     return first is not None and any(
         line.line <= first.line or line.file != first.file or NO_TIME < line.time_ns < first.time_ns for line in earlier
     )
+
+
+def _is_wait_during_pause(history: LogHistory, entry: LogEntry) -> bool:
+    """Return whether a line reports a wait for the token that a logged pause of the same corosync accounts for."""
+    host = history.find_host(entry.node) if entry.template in catalog.TOKEN_LATE else None
+    paused_ns = host.find_pause_start_ns(entry.time_ns - SAME_MOMENT_S * SECOND) if host is not None else NO_TIME
+    if paused_ns == NO_TIME:
+        return False
+    since_ns = entry.time_ns - parse_number(entry.values[0]) * MS
+    return abs(since_ns - paused_ns) <= get_failure_detection_s(history) * SECOND
 
 
 def _is_in_transition(history: LogHistory, entry: LogEntry) -> bool:

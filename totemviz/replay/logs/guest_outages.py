@@ -21,7 +21,8 @@ from totemviz.replay.logs.group_departures import find_only_departure
 from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import MASTER_TAKEOVER_S, HostLog, LogHistory, parse_number
-from totemviz.replay.logs.watchdog_resets import find_watchdog_resets, is_reset_confirmed
+from totemviz.replay.logs.timestamps import SAME_MOMENT_S
+from totemviz.replay.logs.watchdog_resets import WatchdogReset, find_watchdog_resets, is_reset_confirmed
 from totemviz.units import SECOND
 
 LRM_INTERVAL_NS = 10 * SECOND
@@ -160,7 +161,8 @@ class _GuestOutageTracker:
             return None
         for reset in find_watchdog_resets(host):
             if reset.time_ns > last.time_ns and is_reset_confirmed(self._history, host, reset):
-                return GuestOutage(self._guest, self._node, reset.time_ns, True, OutageCause.NODE, [last])
+                down = _date_reset(self._history, host, reset, last.time_ns)
+                return GuestOutage(self._guest, self._node, down.time_ns, down.is_certain, OutageCause.NODE, [last])
         return None
 
     def _handle_state_change(self, entry: LogEntry) -> None:
@@ -351,7 +353,7 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
     if host is None:
         return _DownTime(missed_ns, False) if missed_ns != NO_TIME else None
     if resets := [reset for reset in find_watchdog_resets(host) if after_ns < reset.entries[0].time_ns < before_ns]:
-        return _DownTime(resets[-1].time_ns, is_reset_confirmed(history, host, resets[-1]))
+        return _date_reset(history, host, resets[-1], after_ns)
     boot_ns = _find_last_boot_ns(host, after_ns, before_ns)
     last = host.entries.find_last_before(boot_ns if boot_ns != NO_TIME else before_ns)
     if boot_ns != NO_TIME and last is not None and boot_ns - last.time_ns < _MIN_BOOT_NS:
@@ -369,6 +371,17 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
     if boot_ns != NO_TIME and last is not None:
         return _DownTime(last.time_ns, False)
     return _DownTime(missed_ns, False) if NO_TIME not in (missed_ns, boot_ns) else None
+
+
+def _date_reset(history: LogHistory, host: HostLog, reset: WatchdogReset, after_ns: int) -> _DownTime:
+    """Return when the guests of a node that its watchdog reset stopped working. They were running at `after_ns`.
+
+    If the watchdog acted when a pause ended, the guests were probably frozen with the node.
+    """
+    paused_ns = host.find_pause_start_ns(reset.entries[0].time_ns - SAME_MOMENT_S * SECOND)
+    if paused_ns > after_ns:
+        return _DownTime(paused_ns, False)
+    return _DownTime(reset.time_ns, is_reset_confirmed(history, host, reset))
 
 
 def is_failure_dated(history: LogHistory, name: str, contact_ns: int) -> bool:

@@ -28,7 +28,7 @@ from totemviz.replay.logs import (
 from totemviz.replay.logs.guest_outage_types import GuestOutage
 from totemviz.replay.logs.membership_changes import RingChange, group_ring_changes
 from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 if TYPE_CHECKING:
     from totemviz.corosync.conf import CorosyncConf
@@ -208,6 +208,14 @@ class HostLog(msgspec.Struct, dict=True):
         if first.process != COROSYNC or first.template in (*catalog.COROSYNC_STARTS, *catalog.COROSYNC_2_STARTS):
             return False
         return any(entry.process == COROSYNC and entry.pid != first.pid for entry in self.entries)
+
+    def find_pause_start_ns(self, time_ns: int) -> int:
+        """Return the start of a logged pause of corosync that includes a local time, or `NO_TIME` if there is none."""
+        report = self.select(*catalog.NOT_SCHEDULED).find_first_since(time_ns) if time_ns != NO_TIME else None
+        if report is None:
+            return NO_TIME
+        since_ns = report.time_ns - round(parse_number(report.values[-2]) * MS)
+        return since_ns if since_ns <= time_ns else NO_TIME
 
     def is_starting(self, time_ns: int, before_s: float = 60.0) -> bool:
         """Return whether the log shows a start of corosync or the node near a time.

@@ -338,6 +338,7 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         guests=sorted({outage.guest for outage in group}),
         original_node=[first.original_node],
         is_start_certain=first.is_start_certain or None,
+        is_reset_assumed=_begins_with_assumed_reset(history, first) or None,
         target=sorted({outage.node for outage in group if outage.node}),
         is_scattered=len({outage.node for outage in group if outage.node}) > 1 or None,
         shortest=lengths[0] if lengths[-1] - lengths[0] >= 1000 * SAME_MOMENT_S else None,
@@ -348,12 +349,19 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         new_master=first.new_master or None,
         lock_wait=lock_ms if is_fenced and lock_ms > 1000 * SAME_MOMENT_S else None,
         start_time=max(starts) if is_fenced and starts else None,
-        is_normal=(case != "ran_twice" and _is_downtime_normal(history, group)) or None,
+        is_normal=(case not in ("ran_twice", "not_reset") and _is_downtime_normal(history, group)) or None,
         might_have_kept_running=(is_fenced and not (first.is_start_certain or is_guess)) or None,
         is_start_slow=any(start > FAILOVER_S * 1000 for start in starts) or None,
         wait_after_boot=_measure_late_start_ms(history, group),
         quorate_at=_find_delayed_quorum(history, first),
     )
+
+
+def _begins_with_assumed_reset(history: LogHistory, outage: GuestOutage) -> bool:
+    """Return whether an outage is dated by a watchdog reset that was due, but that no line confirms."""
+    host = history.find_host(outage.original_node)
+    resets = find_watchdog_resets(host) if host is not None and not outage.is_start_certain else []
+    return any(reset.time_ns == outage.since_ns for reset in resets)
 
 
 def _might_have_stopped_earlier(history: LogHistory, outage: GuestOutage) -> bool:
@@ -373,6 +381,9 @@ def _classify_outage(history: LogHistory, outage: GuestOutage) -> str:
         return "undated"
     if _was_in_error_state(outage):
         return "error_cleared"
+    host = history.find_host(outage.original_node)
+    if host is not None and host.find_pause_start_ns(outage.recovered_ns) != NO_TIME:
+        return "not_reset"  # The same corosync process resumed after the recovery.
     if outage.cause is OutageCause.NODE:
         return "stopped" if _was_shut_down_cleanly(outage) else "node_failed"
     return {OutageCause.MOVED: "moved", OutageCause.CRASHED: "crashed", OutageCause.FENCED: "fenced"}[outage.cause]
