@@ -293,3 +293,18 @@ def test_daemon_that_cannot_open_an_expired_watchdog_is_not_a_separate_fault() -
     refusal = "00:14 pve2 pve-ha-crm[3]: ERROR: unable to open watchdog socket - Connection refused"
     assert "couldn't open the watchdog" in render(diagnose(refusal))
     assert "open" not in render(diagnose(expiry, refusal))
+
+
+def test_power_loss_during_a_pause_of_another_node_is_not_blamed_on_the_links() -> None:
+    run = export(3, 40, "stall_disk node=3 duration=40s at=20s", "write node=1 at=25s", "power_loss node=2 at=40s")
+    diagnosis = run.open_logs(run.nodes).diagnosis
+    assert "pve2 dropped out of the cluster unexpectedly" in summarize_incident(diagnosis)
+    assert "split" not in {finding.kind for finding in diagnosis.findings}
+    assert find_false_claims(run, run.nodes) == []
+
+
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_summary_names_a_node_that_is_still_missing_after_a_partition(has_failed: bool) -> None:
+    run = export(6, 15, "partition nodes=5,6 at=20s", *["power_loss node=2 at=24s"] * has_failed, "heal at=50s")
+    summary = summarize_incident(run.open_logs(run.nodes).diagnosis)
+    assert ("The last membership in these logs doesn't include pve2." in summary) == has_failed

@@ -179,6 +179,19 @@ def find_omitted_losses(diagnosis: Diagnosis, reported: Iterable[tuple[Sequence[
     return [group for group in groups if any(lasting[node] in group for node in omitted)]
 
 
+def find_unreported_absentees(diagnosis: Diagnosis, reported: Iterable[Finding]) -> frozenset[str]:
+    """Return the names of the removed nodes that the last merge lacks, unless a `reported` finding explains that.
+
+    A partition can hide that a node failed at the same time. The other nodes' recovery would then seem complete.
+    """
+    history, ring = diagnosis.history, diagnosis.history.latest_ring
+    if ring is None or not (ring.joined and ring.members and ring.quorate):
+        return frozenset()
+    removed = {node for host in history.hosts for each in host.rings for node in each.unannounced or ()}
+    named = (node for each in reported if each.kind in _ABSENCES and each.kind != "split" for node in each.nodes)
+    return history.resolve_names(removed - ring.members) - history.resolve_names(named)
+
+
 def _find_lasting_losses(diagnosis: Diagnosis) -> dict[str, Finding]:
     """Return, by node, the loss of quorum or else the departure from which no log shows a recovery."""
     latest: dict[tuple[bool, str], Finding] = {}

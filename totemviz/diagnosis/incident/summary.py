@@ -21,6 +21,7 @@ from totemviz.diagnosis.incident.failure_chain import (
     find_captured_restarts,
     find_omitted_losses,
     find_recoveries,
+    find_unreported_absentees,
 )
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
@@ -639,9 +640,13 @@ def _describe_full_ring(history: LogHistory, ring: RingChange) -> str:
 
 
 def _describe_lasting_losses(diagnosis: Diagnosis, reported: _Reported) -> str:
-    """Describe what left nodes without quorum at the end, unless the summary already reports it."""
+    """Describe what left nodes without quorum or outside the membership, unless the summary already reports it."""
     dated = [(step, _find_last_onset(diagnosis.history, step).began_ns) for step in reported]
-    return _describe_in_sequence(diagnosis, find_omitted_losses(diagnosis, dated))
+    omitted = find_omitted_losses(diagnosis, dated)
+    text = _describe_in_sequence(diagnosis, omitted)
+    if absent := find_unreported_absentees(diagnosis, (each for step in (*reported, *omitted) for each in step)):
+        text += f" The last membership in these logs doesn't include {format_nodes(diagnosis.history, absent)}."
+    return text.strip()
 
 
 def _describe_final_absence(diagnosis: Diagnosis, chain: IncidentChain) -> str:

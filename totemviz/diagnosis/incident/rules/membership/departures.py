@@ -155,10 +155,12 @@ def is_in_minority(history: LogHistory, host: HostLog, ring: RingChange, gone: f
 
 
 def _was_silent(history: LogHistory, node: str, ring: RingChange) -> bool:
-    """Return whether a node's own log has earlier memberships, but no sign that it noticed this change."""
+    """Return whether a node's own log has earlier memberships, but shows that it was paused or missed this change."""
     host, detection_s = history.find_host(node), get_failure_detection_s(history)
     if host is None or ring.time_ns == NO_TIME or host.rings.find_last_before(ring.time_ns) is None:
         return False
+    if host.find_pause_start_ns(ring.time_ns) != NO_TIME:
+        return True
     since_ns, start = ring.time_ns - round(detection_s * SECOND), host.starts.find_first_since(ring.time_ns)
     if start is not None and host.rings.find_last_before(start.time_ns) is host.rings.find_last_before(since_ns):
         return not did_node_keep_running(history, node, ring)  # It went down before it could form a membership.

@@ -29,6 +29,7 @@ from totemviz.diagnosis.incident.rules.ring_instability import (
 )
 from totemviz.diagnosis.incident.time_windows import (
     REACTION_S,
+    SAME_MOMENT_S,
     SETTLING_S,
     get_failure_detection_s,
     get_membership_change_s,
@@ -120,6 +121,15 @@ def _has_outlasted_timeouts(history: LogHistory, host: HostLog, ring: RingChange
     return any(parse_number(pause.values[-2]) > 1000 * get_failure_detection_s(history) for pause in pauses)
 
 
+def _find_late_pauses(history: LogHistory, host: HostLog, ring: RingChange, dead: frozenset[str]) -> dict[str, int]:
+    """Return the start of each removed node's pause, by ID, if it began after another node had stopped the token."""
+    logs = {node: log for node in dead if (log := history.find_host(node)) is not None}
+    starts_ns = {node: log.find_pause_start_ns(ring.time_ns) for node, log in logs.items()}
+    failed_ns = ring.time_ns - estimate_detection_delay_ms(history, host, ring, dead) * MS
+    late = {node: time_ns for node, time_ns in starts_ns.items() if time_ns > failed_ns + SAME_MOMENT_S * SECOND}
+    return late if late.keys() < dead else {}
+
+
 @register_host_rule("node_vanished")
 def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     """Detect a node that dropped out without a leave message, and isn't known to have kept running.
@@ -137,6 +147,7 @@ def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding
         dead = frozenset(node for node in gone if not did_node_keep_running(history, node, ring))
         if dead and not is_split_unlike_links(history, host, ring):
             late = find_late_silences(history, ring, dead) or host.find_late_failures(ring)
+            late = late or _find_late_pauses(history, host, ring, dead)
             if first := dead - late.keys():
                 delay_ms = estimate_detection_delay_ms(history, host, ring, first)
                 if late and not delay_ms:  # Otherwise, the first failure would seem to follow the later ones.
