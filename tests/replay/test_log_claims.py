@@ -843,3 +843,25 @@ def test_packet_loss_in_a_capture_is_not_taken_for_a_pause(tmp_path: Path) -> No
     write_capture(tmp_path / "all.pcapng", iter_packet_blocks(world.timeline, range(len(world.timeline))))
     report = render(open_files(tmp_path / "all.pcapng").diagnosis)
     assert "acket loss" in report and "paused" not in report
+
+
+@pytest.mark.parametrize(
+    ("reason", "is_corosync"),
+    [
+        ("cpg_initialize failed: CS_ERR_LIBRARY", True),
+        ("cpg_join failed: CS_ERR_EXIST", False),
+        ("serious internal error - stop cluster connection", False),
+    ],
+)
+def test_service_that_cannot_initialize_does_not_blame_corosync(reason: str, is_corosync: bool) -> None:
+    texts = reason, "can't initialize service"
+    report = render(
+        diagnose(*(f"00:{time} pve1 pmxcfs[4]: [dcdb] crit: {text}" for time in (10, 22) for text in texts))
+    )
+    assert ("couldn't connect to corosync" in report) == is_corosync
+
+
+def test_explanation_of_a_service_that_cannot_initialize_refers_to_the_previous_lines() -> None:
+    report = render(diagnose("00:10 pve1 pmxcfs[4]: [dcdb] crit: can't initialize service"))
+    assert "The previous lines give the reason" in report
+    assert "can't use corosync" not in report

@@ -205,7 +205,8 @@ def _find_stalled_sync(host: HostLog) -> list[LogEntry]:
 def _find_failed_connects(host: HostLog) -> list[LogEntry]:
     """Return pmxcfs's repeated failures to connect to corosync. One or two are normal at startup."""
     tries = list(host.iter_entries(*catalog.NO_COROSYNC))
-    if len({entry.stamp for entry in tries}) < 2:
+    # "can't initialize service" has no values. It also follows errors that aren't about corosync.
+    if len({entry.stamp for entry in tries}) < 2 or not any(entry.values for entry in tries):
         return []
     has_connected = any(
         entry.time_ns > tries[-1].time_ns
