@@ -5,11 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.diagnosis.incident.test_timeline_events import open_files
+from tests.diagnosis.incident.test_timeline_events import list_arrows, open_files
+from tests.replay.exported_runs import export_run
+from tests.replay.test_log_claims import diagnose
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.history import History
+from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.corosync.effects import DaemonExited
 from totemviz.diagnosis.incident.report import build_incident_report
+from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.headline import render_headline
@@ -462,3 +466,36 @@ def test_nodes_that_left_within_a_second_do_not_share_an_exact_age(tmp_path: Pat
 def test_flapping_does_not_seem_to_end_when_it_reaches_the_last_node() -> None:
     path = Path(__file__).parents[1] / "diagnosis/cases/log-second-link-flaps/journal.txt"
     assert "Between 10:36:03 and 10:59:58, link 1" in build_incident_report(open_files(path).diagnosis).headline
+
+
+@pytest.mark.parametrize(
+    ("faults", "is_isolated"),
+    [
+        (("partition_one_way source=1 target=3", "partition_one_way source=3 target=1"), False),
+        (("partition nodes=3",), True),
+    ],
+)
+def test_node_is_isolated_only_if_it_lost_all_of_its_links(faults: tuple[str, ...], is_isolated: bool) -> None:
+    run = export_run(ClusterOptions(nodes=3, ha=True, fault=faults, seed=8950), 20)
+    inputs = run.cut("corosync", run.nodes).open_logs(run.nodes)
+    assert ("isolated" in summarize_incident(inputs.diagnosis)) == is_isolated
+    assert ("node_isolated pve3" in list_arrows(inputs)) == is_isolated
+
+
+@pytest.mark.parametrize(("rejoins", "is_reported"), [((), False), (("joined: 3",), True)])
+def test_startup_line_about_a_node_that_left_cleanly_is_not_a_finding(
+    rejoins: tuple[str, ...], is_reported: bool
+) -> None:
+    synced = "corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service."
+    diagnosis = diagnose(
+        f"00:00 pve1 {REMOVAL.format('1.10')}",
+        "00:00 pve1 corosync[5]: [QUORUM] Members[1]: 1",
+        f"00:00 pve1 {synced}",
+        *(f"02:00 pve1 corosync[5]: [TOTEM ] A new membership (1.14) was formed. Members {each}" for each in rejoins),
+        "05:00 pve2 corosync[5]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up",
+        "05:00 pve2 corosync[5]: [KNET  ] host: host: 3 (passive) best link: 0 (pri: 1)",
+        "05:00 pve2 corosync[5]: [KNET  ] host: host: 3 has no active links",
+        "05:03 pve2 corosync[5]: [KNET  ] rx: host: 1 link: 0 is up",
+        f"05:30 pve2 {synced}",
+    )
+    assert any(finding.kind == "node_unreachable" for finding in diagnosis.findings) == is_reported

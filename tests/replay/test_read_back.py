@@ -21,6 +21,8 @@ ISOLATION = (
     "10:00:00+00:00 pve2 pve-ha-crm[22]: status change slave => master",
     "10:01:00+00:00 pve2 corosync[20]:   [KNET  ] link: host: 1 link: 0 is down",
     "10:01:00+00:00 pve2 corosync[20]:   [KNET  ] host: host: 1 has no active links",
+    "10:01:00+00:00 pve2 corosync[20]:   [KNET  ] link: host: 3 link: 0 is down",
+    "10:01:00+00:00 pve2 corosync[20]:   [KNET  ] host: host: 3 has no active links",
     "10:01:07+00:00 pve2 corosync[20]:   [QUORUM] Sync members[1]: 2",
     "10:01:07+00:00 pve2 corosync[20]:   [TOTEM ] A new membership (2.9) was formed. Members left: 1 3",
     "10:01:07+00:00 pve2 corosync[20]:   [TOTEM ] Failed to receive the leave message. failed: 1 3",

@@ -30,7 +30,8 @@ def build_cards(tmp_path: Path, lines: tuple[str, ...], time_s: float) -> dict[i
 
 
 def test_node_whose_nic_failed_is_marked_and_its_peer_is_not(tmp_path: Path) -> None:
-    cards = build_cards(tmp_path, (*ISOLATION, NIC_DOWN), 61)
+    lines = (line for line in ISOLATION if "host: 3" not in line)
+    cards = build_cards(tmp_path, (*lines, NIC_DOWN), 61)
     assert (cards[2].status.wordings[0], cards[2].link.wordings[0]) == ("NIC is down", "✕ no link to pve1")
     assert cards[1].status.kind == "assumed_id"
     assert not cards[1].link

@@ -50,7 +50,7 @@ class LinkHistory:
     """
 
     def __init__(self, history: LogHistory, host: HostLog) -> None:
-        self._host = host
+        self._history, self._host = history, host
         self._detection_s, self._change_s = get_failure_detection_s(history), get_membership_change_s(history)
         self._others = [other for other in history.hosts if other is not host]
         self.downs: dict[tuple[str, str], list[LogEntry]] = defaultdict(list)
@@ -113,7 +113,22 @@ class LinkHistory:
         has_only_warnings = self._host.is_starting(entry.time_ns, SAME_MOMENT_S / 2) and not (
             self._host.rings or self._host.select(*catalog.BEST_LINK)
         )
-        return bool(self._ups[peer]) or has_joined or ends_here or has_only_warnings
+        return bool(self._ups[peer]) or has_joined or ends_here or has_only_warnings or self._is_stopped(peer, entry)
+
+    def _is_stopped(self, peer: str, entry: LogEntry) -> bool:
+        """Return whether the last thing that the other logs show about a peer before an entry is a clean leave."""
+        changes = (
+            (other, ring)
+            for other in self._others
+            for ring in other.rings
+            if NO_TIME < ring.time_ns <= entry.time_ns and peer in ring.gone | ring.joined
+        )
+        if (last := max(changes, key=lambda change: change[1].time_ns, default=None)) is None:
+            return False
+        own = self._history.find_host(peer)
+        start = own.starts.find_last_before(entry.time_ns) if own is not None else None
+        has_restarted = start is not None and start.time_ns > last[1].time_ns
+        return not has_restarted and peer in find_clean_leavers(self._history, *last)
 
     def _is_about_to_join(self, peer: str, time_ns: int) -> bool:
         """Return whether a peer joins in the next membership. If this node's log lacks one, another log can show it."""

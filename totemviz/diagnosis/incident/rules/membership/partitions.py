@@ -31,6 +31,7 @@ from totemviz.diagnosis.incident.time_windows import (
     REACTION_S,
     SERIES_S,
     SETTLING_S,
+    get_failure_detection_s,
     get_membership_change_s,
     get_partition_window_s,
 )
@@ -87,7 +88,7 @@ def _make_partition_finding(
         losses = (entry for entry in history.iter_entries(TOKEN_DELAYED) if entry.values[0] == "lost")
         if any(0 < ring.time_ns - entry.time_ns < 2 * since_ms * MS for entry in losses):
             since_ms = 0  # The token then stops long before the nodes split, and it can stop anywhere.
-    elif has_working_links(history, host, ring, gone):
+    elif has_working_links(history, host, ring, gone) or _has_far_side_kept_links(history, ring, alive):
         values["might_be_reachable"] = True
     elif stalls and float(stalls[0].values[3]) > 0:  # Otherwise, the end is unknown.
         values |= {"since": stalls[0], "until": TimeRelativeToEntry(stalls[0], -float(stalls[0].values[3]))}
@@ -113,6 +114,18 @@ def _make_partition_finding(
         return make_finding([], ring.entries, case, values, earlier_ms=since_ms, others=gone)
     values["isolated_node"] = alive if len(gone) == 1 and ring.size not in (None, 1) else None
     return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)
+
+
+def _has_far_side_kept_links(history: LogHistory, ring: RingChange, alive: frozenset[str]) -> bool:
+    """Return whether one of the nodes that a membership lost logged that it still had a link to a node that it lost."""
+    window_s = get_failure_detection_s(history)
+    return any(
+        has_working_links(history, log, change, find_unclean_leavers(history, log, change))
+        for log in map(history.find_host, alive)
+        if log is not None
+        for change in log.rings.find_within(ring.time_ns, window_s, window_s)
+        if change.entries[0].channel != CAPTURE_CHANNEL  # A capture doesn't show the state of every link.
+    )
 
 
 def _have_split_too(history: LogHistory, ring: RingChange, gone: frozenset[str]) -> bool:
