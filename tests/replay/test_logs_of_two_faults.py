@@ -308,3 +308,10 @@ def test_summary_names_a_node_that_is_still_missing_after_a_partition(has_failed
     run = export(6, 15, "partition nodes=5,6 at=20s", *["power_loss node=2 at=24s"] * has_failed, "heal at=50s")
     summary = summarize_incident(run.open_logs(run.nodes).diagnosis)
     assert ("The last membership in these logs doesn't include pve2." in summary) == has_failed
+
+
+def test_clock_that_was_set_back_does_not_date_the_removal_of_another_node() -> None:
+    run = export(3, 20, "skew_clock node=3 offset=-120s at=20s", "power_loss node=2 at=40s")
+    diagnosis = run.open_logs(run.nodes).diagnosis
+    assert [*diagnosis.history.logs.ahead_ns] == ["pve3"]
+    assert "in the membership again" not in summarize_incident(diagnosis)

@@ -228,12 +228,7 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
     has_majority = reference is not None and 2 * len(agreeing[reference]) > len({node for _, node in ahead})
     if reference is not None and has_majority:
         ahead = {source: ns - ahead[reference] for source, ns in ahead.items()}
-    ring_times_ns = {
-        ring_id: median_low(times_ns)  # Of two different times, their mean matches neither clock.
-        for ring_id, times in rings.items()
-        if len(times) > 1  # A membership that only one node has logged says nothing about its clock.
-        if (times_ns := [ns - ahead[source] for source, ns in times.items() if abs(ahead[source]) < _MIN_SKEW_NS])
-    }
+    ring_times_ns = dict(_iter_ring_times(rings, ahead, lines))
     skews_ns: dict[str, int] = {}
     for entry, ahead_ns in [*_iter_offsets(lines, rings, ring_times_ns, ahead)]:
         if abs(ahead_ns) >= _MIN_SKEW_NS:
@@ -244,6 +239,31 @@ def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -
         if len(offsets_ns) == 1 and abs(offsets_ns[0]) >= _MIN_SKEW_NS:
             stats.shift(-offsets_ns[0])
     return skews_ns, has_majority
+
+
+def _iter_ring_times(
+    rings: _RingTimes, ahead: dict[_ClockSource, int], lines: dict[_ClockSource, list[LogEntry]]
+) -> Iterator[tuple[str, int]]:
+    """Yield the ID and the time of each membership that several nodes logged, according to the reference clocks.
+
+    If the clocks disagree, one that is behind an earlier line in its own log has been set back, so it doesn't count.
+    """
+    rewound = {(source, ring_id) for source, entries in lines.items() for ring_id in _iter_rewound_rings(entries)}
+    for ring_id, times in rings.items():
+        references = {source: ns - ahead[source] for source, ns in times.items() if abs(ahead[source]) < _MIN_SKEW_NS}
+        steady_ns = [ns for source, ns in references.items() if (source, ring_id) not in rewound]
+        if references and len(times) > 1:  # A membership that only one node has logged says nothing about its clock.
+            # Of two different times, their mean matches neither clock.
+            yield ring_id, median_low(steady_ns or references.values())
+
+
+def _iter_rewound_rings(entries: list[LogEntry]) -> Iterator[str]:
+    """Yield the IDs of the memberships whose time is before that of an earlier line among one source's entries."""
+    latest_ns = NO_TIME
+    for entry in entries:
+        if entry.template in _NEW_RING_TEMPLATES and entry.time_ns < latest_ns - _MIN_SKEW_NS:
+            yield entry.values[0]
+        latest_ns = max(latest_ns, entry.time_ns)
 
 
 class _Split(NamedTuple):
