@@ -315,3 +315,17 @@ def test_clock_that_was_set_back_does_not_date_the_removal_of_another_node() -> 
     diagnosis = run.open_logs(run.nodes).diagnosis
     assert [*diagnosis.history.logs.ahead_ns] == ["pve3"]
     assert "in the membership again" not in summarize_incident(diagnosis)
+
+
+@pytest.mark.parametrize(("lrm_state", "is_known"), [("active", False), ("wait_for_agent_lock", True)])
+def test_log_that_ends_before_an_active_lrm_notices_the_loss_of_quorum_is_outdated(
+    lrm_state: str, is_known: bool
+) -> None:
+    state = ClusterState()
+    for event in replay(
+        f"00:00 pve1 pve-ha-lrm[8]: status change startup => {lrm_state}",
+        *ISOLATION,
+        f"01:00 {PEER} [MAIN  ] Completed service synchronization, ready to provide service.",
+    ):
+        state.apply(event)
+    assert state.nodes[1].quorate is (False if is_known else None)

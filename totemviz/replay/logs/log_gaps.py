@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, RESET_AFTER_EXPIRY_S
 from totemviz.logcatalog.matcher import COROSYNC
 from totemviz.replay.logs.events_from_lines import UNLOGGED_RING, DraftEvent, LogEvents
@@ -30,6 +31,7 @@ from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
 _MAX_LOST_LOCK_NS = (CLIENT_TIMEOUT_S + RESET_AFTER_EXPIRY_S) * SECOND
+_MAX_LRM_REACTION_NS = 2 * ROUND_S * SECOND
 _REBOOT_NS = 120 * SECOND
 """How long a fenced node is assumed to stay offline if no log shows its boot."""
 _RESTARTS = (ev.NodeBooted, ev.NodeFenced, ev.NodePoweredOff)
@@ -48,7 +50,7 @@ def find_log_gaps(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iter
     max_forming_ns = 2 * (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS
     for node, own in by_node.items():
         deadlines_ns = (*_iter_missed_deadlines(own, drafts[-1], max_forming_ns), *_iter_missed_boots(own, drafts[-1]))
-        for time_ns in {*deadlines_ns, *_iter_missed_changes(own)}:
+        for time_ns in {*deadlines_ns, *_iter_missed_changes(own), *_iter_missed_lock_loss(own, drafts[-1])}:
             yield DraftEvent(time_ns, len(drafts), node, ev.LogInterrupted(), inferred=True)
 
 
@@ -119,6 +121,18 @@ def _iter_missed_deadlines(own: list[DraftEvent], last: DraftEvent, max_forming_
         for change, following in pairwise([*(draft for draft in own if isinstance(draft.body, types)), last]):
             if _is_temporary(change.body) and following.time_ns > change.time_ns + limit_ns:
                 yield change.time_ns + limit_ns
+
+
+def _iter_missed_lock_loss(own: list[DraftEvent], last: DraftEvent) -> Iterator[int]:
+    """If a log ends without quorum and with an active LRM, yield the time by which the LRM should have reacted."""
+    lrm, quorum, line = (
+        next((draft for draft in reversed(own) if isinstance(draft.body, types)), None)
+        for types in (_LRM_CHANGES, (QuorumChanged, *_RESTARTS), Log)
+    )
+    if lrm and quorum and line and getattr(lrm.body, "new", "") == "active":
+        due_ns = quorum.time_ns + _MAX_LRM_REACTION_NS
+        if isinstance(quorum.body, QuorumChanged) and not quorum.body.quorate and line.time_ns < due_ns < last.time_ns:
+            yield due_ns
 
 
 def _iter_missed_boots(own: list[DraftEvent], last: DraftEvent) -> Iterator[int]:
