@@ -94,6 +94,7 @@ before and after the stated time."""
 CLUSTER_CLAIMS: dict[str, tuple[str, float, float]] = {
     "the (cluster split into partitions|two halves of the cluster lost contact with each other)": (CUT, DETECTION_S, 0),
     "some corosync links were failing, and the membership then split": (f"{CUT}, {SILENT}", DETECTION_S, 0),
+    "a link or a node failed, and the membership then split": (f"{CUT}, {SILENT}", DETECTION_S, 0),
     "half of the members dropped out of the cluster": ("is removed", 0, DETECTION_S),
     "(N had no working corosync link to (N|another node.*)|a link to N .*|all corosync links between .*)": (
         _NO_LINK,

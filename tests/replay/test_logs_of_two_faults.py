@@ -329,3 +329,12 @@ def test_log_that_ends_before_an_active_lrm_notices_the_loss_of_quorum_is_outdat
     ):
         state.apply(event)
     assert state.nodes[1].quorate is (False if is_known else None)
+
+
+@pytest.mark.parametrize("nodes", [(1, 3), (1, 2), (1,)])
+def test_power_loss_during_a_pause_is_not_blamed_on_the_links_if_a_log_is_missing(nodes: tuple[int, ...]) -> None:
+    run = export(3, 40, "stall_disk node=3 duration=40s at=20s", "write node=1 at=25s", "power_loss node=2 at=40s")
+    diagnosis = run.open_logs(nodes).diagnosis
+    assert "links were failing" not in render(diagnosis)
+    assert ("pve1 lost contact with" if 3 in nodes else "a link or a node failed") in summarize_incident(diagnosis)
+    assert find_false_claims(run, nodes) == []

@@ -151,16 +151,21 @@ def is_in_minority(history: LogHistory, host: HostLog, ring: RingChange, gone: f
     if ring.size is None:
         # A log might not mention the remaining members. Node IDs usually count up, so the highest suggests the size.
         return len(gone) > 1 and 2 * len(gone) > max(map(parse_number, (*gone, *history.ids)))
-    return len(gone) > ring.size and not all(_was_silent(history, node, ring) for node in gone)
+    others = [node for node in gone if not _was_paused(history, node, ring)]  # A paused node is on neither side.
+    return len(others) > ring.size and not all(_was_silent(history, node, ring) for node in others)
+
+
+def _was_paused(history: LogHistory, node: str, ring: RingChange) -> bool:
+    """Return whether a node's own log shows that its corosync was paused during a membership change."""
+    host = history.find_host(node)
+    return host is not None and host.find_pause_start_ns(ring.time_ns) != NO_TIME
 
 
 def _was_silent(history: LogHistory, node: str, ring: RingChange) -> bool:
-    """Return whether a node's own log has earlier memberships, but shows that it was paused or missed this change."""
+    """Return whether a node's own log has earlier memberships, but no sign that it noticed this change."""
     host, detection_s = history.find_host(node), get_failure_detection_s(history)
     if host is None or ring.time_ns == NO_TIME or host.rings.find_last_before(ring.time_ns) is None:
         return False
-    if host.find_pause_start_ns(ring.time_ns) != NO_TIME:
-        return True
     since_ns, start = ring.time_ns - round(detection_s * SECOND), host.starts.find_first_since(ring.time_ns)
     if start is not None and host.rings.find_last_before(start.time_ns) is host.rings.find_last_before(since_ns):
         return not did_node_keep_running(history, node, ring)  # It went down before it could form a membership.

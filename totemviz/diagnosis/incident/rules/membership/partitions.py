@@ -68,7 +68,9 @@ def detect_partition(history: LogHistory) -> Iterator[Finding]:
             if any(is_split_unlike_links(history, *view) for view in ((host, ring), *changes)):
                 values = {"observer": [host.name], "others": gone}
                 since_ms = estimate_detection_delay_ms(history, host, ring, gone)
-                yield make_finding([], ring.entries, "other_links", values, earlier_ms=since_ms)
+                yield make_finding(
+                    [], ring.entries, "other_links", values, earlier_ms=since_ms, might_be_down=not alive or None
+                )
             elif alive or (len(gone) > 1 and (len(gone) == ring.size or is_in_minority(history, host, ring, gone))):
                 yield _make_partition_finding(history, host, ring, gone, alive)
     yield from _detect_node_stuck_outside_ring(history)
