@@ -155,3 +155,9 @@ def test_outage_without_a_later_start_includes_a_pause_that_ended_with_the_reset
     (reset,) = history.iter_entries(*catalog.WATCHDOG_FIRES)
     assert not outage.is_start_certain
     assert reset.time_ns - outage.since_ns == pytest.approx(40 * SECOND, abs=2 * SECOND)
+
+
+def test_downtime_excludes_a_pause_of_corosync_during_which_the_watchdog_only_warned() -> None:
+    run = export_run(ClusterOptions(nodes=3, ha=True, fault=("pause node=3 duration=62s at=20s",), seed=3), 170)
+    outage = get_finding(run.open_logs(run.nodes).diagnosis, "guests_off")
+    assert outage.values["longest"] == pytest.approx(67_000, abs=3_000)

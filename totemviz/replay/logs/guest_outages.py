@@ -378,8 +378,9 @@ def _date_reset(history: LogHistory, host: HostLog, reset: WatchdogReset, after_
 
     If the watchdog acted when a pause ended, the guests were probably frozen with the node.
     """
-    paused_ns = host.find_pause_start_ns(reset.entries[0].time_ns - SAME_MOMENT_S * SECOND)
-    if paused_ns > after_ns:
+    warned_ns, margin_ns = reset.entries[0].time_ns, SAME_MOMENT_S * SECOND
+    paused_ns = host.find_pause_start_ns(warned_ns - margin_ns)
+    if paused_ns > after_ns and host.find_pause_start_ns(warned_ns + margin_ns) != paused_ns:
         return _DownTime(paused_ns, False)
     return _DownTime(reset.time_ns, is_reset_confirmed(history, host, reset))
 
