@@ -7,7 +7,7 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.test_combined_faults import simulate
 from totemviz.analysis.causal_chain import find_last_event
-from totemviz.analysis.counterfactuals import ActionEffect, find_topic, list_cleared_actions
+from totemviz.analysis.counterfactuals import ActionEffect, find_ruled_out_actions, find_topic
 from totemviz.session import reruns
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
@@ -26,7 +26,7 @@ def find_effects(session: Simulation, kind: str, node: int = 0) -> dict[float, A
     event_id = find_last_event(session.timeline, kind, node)
     topic = find_topic(session.history, event_id, session.cursor.state, session.cursor_time_ns)
     actions = reruns.list_actions_to_test(session, topic, event_id)
-    effects = run_job(reruns.rerun_without_each_job(session, topic, actions))
+    effects = run_job(reruns.rerun_without_each_job(session, topic, event_id, actions))
     return {session.timeline[action_id].time_ns / SECOND: effect for action_id, effect in effects.items()}
 
 
@@ -39,8 +39,8 @@ def test_a_fencing_that_needs_two_faults_depends_on_both_and_on_nothing_else():
     before = session.timeline.digest(), session.cursor.position, len(session.branches)
     effects = find_effects(session, "node_fenced", 3)
     assert list_needed(effects) == [8, 20]
-    assert effects[8].text.startswith("without this, “C fenced” doesn't happen by ")
-    assert effects[9].text == "“C fenced” also happens without this"
+    assert effects[8].text.startswith("without this action, “C fenced” doesn't occur in the first ")
+    assert effects[9].text == "“C fenced” occurs even without this action"
     assert find_last_event(simulate(200, *TWO_FAILURES[1:]).timeline, "node_fenced") is None
     assert (session.timeline.digest(), session.cursor.position, len(session.branches)) == before
 
@@ -49,7 +49,7 @@ def test_a_fault_that_only_brings_a_fencing_forward_says_by_how_much():
     faults = "kill node=3 process=watchdog-mux at=15s", "partition nodes=3 at=12s"
     session, other = simulate(40, *faults), simulate(120, faults[1])
     own_ns, other_ns = (run.timeline[find_last_event(run.timeline, "node_fenced")].time_ns for run in (session, other))
-    expected = f"without this, “C fenced” happens {(other_ns - own_ns) // SECOND} s later"
+    expected = f"without this action, “C fenced” occurs {(other_ns - own_ns) // SECOND} s later"
     assert find_effects(session, "node_fenced")[15] == ActionEffect(True, expected)
 
 
@@ -59,8 +59,8 @@ def test_two_faults_that_are_each_enough_are_not_ruled_out():
     )
     assert sorted(effects) == [12, 13]
     assert list_needed(effects) == []
-    assert list_cleared_actions({1: effects[12], 2: effects[13]}, root_id=1) == set()
-    assert list_cleared_actions({1: ActionEffect(True, ""), 2: effects[13]}, root_id=1) == {2}
+    assert find_ruled_out_actions({1: effects[12], 2: effects[13]}, root_id=1) == set()
+    assert find_ruled_out_actions({1: ActionEffect(True, ""), 2: effects[13]}, root_id=1) == {2}
 
 
 def test_the_downtime_of_a_crashed_guest_depends_on_the_fault_that_kept_it_down():
@@ -71,9 +71,7 @@ def test_the_downtime_of_a_crashed_guest_depends_on_the_fault_that_kept_it_down(
     )
     effects = find_effects(simulate(170, *faults, seed=8836), "guest_started", 3)
     other = simulate(170, faults[0], faults[2], seed=8836).cursor.state.guests["vm:130"]
-    assert (
-        effects[15].text == f"without this, VM 130 is down for {other.total_downtime_ns // SECOND} s instead of 136 s"
-    )
+    assert effects[15].text == f"without this action, VM 130 is down for only {other.total_downtime_ns // SECOND} s"
     assert list_needed(effects) == [15, 20]  # Without the first fault, the guest happens to be down for longer.
 
 
@@ -83,11 +81,13 @@ def test_a_slow_write_depends_on_both_changes_of_the_membership():
     step = session.history.data.chain.get_latest("write_slow")
     topic = find_topic(session.history, step.event_id, session.cursor.state, session.cursor_time_ns)
     effects = run_job(
-        reruns.rerun_without_each_job(session, topic, reruns.list_actions_to_test(session, topic, step.event_id))
+        reruns.rerun_without_each_job(
+            session, topic, step.event_id, reruns.list_actions_to_test(session, topic, step.event_id)
+        )
     )
     assert [effect.text for effect in effects.values()] == [
-        "without this, the write takes 5.21 s",
-        "without this, the write takes 335 µs",
+        "without this action, the write takes 5.21 s",
+        "without this action, the write takes 335 µs",
     ]
 
 
@@ -124,7 +124,38 @@ def test_a_run_that_is_too_long_is_not_repeated(monkeypatch):
 async def test_explain_why_shows_the_needed_faults_and_clears_the_others():
     async with drive(TotemvizApp(simulate(70, *TWO_FAILURES)), size=(200, 60)) as user:
         await user.press("y")
-        assert user.text.count("(without this, “C watchdog") == 2
+        assert user.text.count("(without this action, “C watchdog") == 2
         assert "Only the causes of one event are shown" in user.text
         assert "might have contributed" not in user.text
         assert "C clock" not in user.text
+
+
+def test_an_earlier_outage_of_a_guest_does_not_clear_the_cause_of_a_later_one():
+    session = simulate(90, "crash_guest node=3 at=10s", "crash_guest node=3 at=60s")
+    effects = find_effects(session, "guest_started", 3)
+    assert (list_needed(effects), effects[60].is_decisive) == ([60], True)
+
+
+def test_a_live_migration_is_not_explained_by_an_earlier_outage():
+    session = simulate(100, "crash_guest node=3 at=10s", "migrate_guest node=3 vmid=130 target=1 at=50s")
+    session.history.update(session.now_ns)
+    event_id = find_last_event(session.timeline, "guest_started")
+    assert find_topic(session.history, event_id, session.cursor.state, session.cursor_time_ns) is None
+
+
+def test_the_effect_of_a_later_fault_is_not_mistaken_for_the_same_problem():
+    session = simulate(17, "partition nodes=3 at=10s", "heal at=18s", "partition nodes=3 at=20s")
+    assert find_effects(session, "quorum_changed", 3) == {}
+
+
+def test_a_lost_write_depends_on_the_forced_quorum():
+    faults = "partition nodes=3 at=10s", "expected_votes node=3 votes=1 at=20s", "write node=3 at=25s", "heal at=30s"
+    session = simulate(40, *faults)
+    session.history.update(session.now_ns)
+    event_id = session.history.data.chain.get_latest("write_lost").event_id
+    topic = find_topic(session.history, event_id, session.cursor.state, session.cursor_time_ns)
+    assert [action.time_ns // SECOND for action in reruns.list_actions_to_test(session, topic, event_id)] == [
+        10,
+        20,
+        25,
+    ]

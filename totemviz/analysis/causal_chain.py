@@ -197,13 +197,15 @@ def narrate_chain(
     """
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
     effects = effects or {}
-    proofs = {event_id: effect.text for event_id, effect in effects.items() if effect.matters}
-    proven = [cursor.timeline[event_id] for event_id in proofs]
-    yield from _narrate_outside((*chain.preconditions, *proven), range(chain.first.id), proofs, past.state)
+    remarks = {event_id: effect.text for event_id, effect in effects.items() if effect.matters}
+    needed = [cursor.timeline[event_id] for event_id in remarks]
+    yield from _narrate_causes_outside_chain(
+        (*chain.preconditions, *needed), range(chain.first.id), remarks, past.state
+    )
     # Exclude resets, which would appear to cause the lock expiry that follows them.
     cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids and isinstance(one.body, ev.Intervened)}
-    cause_ids.update(one.id for one in (*chain.preconditions, *proven))
-    others = _sort_events((*chain.other_actions, *chain.preconditions, *proven))
+    cause_ids.update(one.id for one in (*chain.preconditions, *needed))
+    others = _sort_events((*chain.other_actions, *chain.preconditions, *needed))
     for index, step in enumerate(chain.steps):
         actions = [action for action in others if past.position < action.id < step.event.id]
         past.move_to(step.event.id)
@@ -213,7 +215,7 @@ def narrate_chain(
         for action in actions:
             if action.id in cause_ids:
                 before_ns = action.time_ns
-                yield action, _describe_other_cause(action, cursor, state, proofs.get(action.id, "another cause"))
+                yield action, _describe_other_cause(action, cursor, state, remarks.get(action.id, "another cause"))
             elif not is_too_long:
                 is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
                 doubt = "; this might have contributed" if is_suspected else ""
@@ -235,26 +237,37 @@ def narrate_chain(
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
     yield from ((None, f"({note})") for note in _describe_missing_write(chain.last, past))
     # Later actions can affect how long a guest is down.
-    yield from _narrate_outside(proven, range(chain.last.id + 1, len(cursor.timeline)), proofs, past.state)
+    yield from _narrate_causes_outside_chain(
+        needed, range(chain.last.id + 1, len(cursor.timeline)), remarks, past.state
+    )
 
 
-def _narrate_outside(
-    causes: Iterable[ev.Event], event_ids: range, proofs: Mapping[int, str], state: ClusterState
+def _narrate_causes_outside_chain(
+    causes: Iterable[ev.Event], event_ids: range, remarks: Mapping[int, str], state: ClusterState
 ) -> Iterator[tuple[ev.Event, str]]:
-    """Yield (event, text) for the causes with IDs in a range before or after a chain. `proofs` has remarks by ID."""
+    """Yield (event, text) for the causes with IDs in a range before or after a chain. `remarks` has remarks by ID."""
     for event in _sort_events(cause for cause in causes if cause.id in event_ids):
-        yield event, f"{describe_event(event, state)} ({proofs.get(event.id, 'one of the causes')})"
+        yield event, f"{describe_event(event, state)} ({remarks.get(event.id, 'one of the causes')})"
 
 
 def _describe_root(root: ev.Event, effects: Mapping[int, ActionEffect]) -> str:
-    """Return a remark about the rerun without a chain's first action, unless that action is simply the only cause."""
-    effect = effects.get(root.id)
-    is_only_cause = [event_id for event_id, each in effects.items() if each.matters] == [root.id]
-    return "" if effect is None or (is_only_cause and effect.is_decisive) else f" ({effect.text})"
+    """Return a remark about the rerun without a chain's first action, or an empty string.
+
+    There is no remark if that action is simply the only cause. If none of several actions is needed, each might be
+    enough, so a remark would wrongly single out the first one.
+    """
+    if (effect := effects.get(root.id)) is None:
+        return ""
+    needed = [event_id for event_id, each in effects.items() if each.matters]
+    is_omitted = (needed == [root.id] and effect.is_decisive) or (not needed and len(effects) > 1)
+    return "" if is_omitted else f" ({effect.text})"
 
 
 def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, role: str) -> str:
-    """Describe a cause that isn't a step of the chain. `state` is that of the next step, and `role` is the default."""
+    """Describe a cause that isn't a step of the chain.
+
+    `state` is the state at the next step, and `role` is the remark to use if no specific remark applies.
+    """
     if not isinstance(event.body, ev.Intervened):
         state = cursor.fork(cursor.timeline, event.id).state
     match event.body:

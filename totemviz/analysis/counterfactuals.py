@@ -7,7 +7,7 @@ needed too. A simulation can answer that by running again. `session/reruns.py` d
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
 from totemviz.analysis.history import History
@@ -24,7 +24,7 @@ LOOKAHEAD_NS = 90 * SECOND
 """How long a rerun waits for a problem or a write after its original time. This includes a full watchdog countdown."""
 
 MARGIN_NS = (ROUND_S + 1) * SECOND
-"""Any action can move an event to another round of an HA daemon, so a difference of this size proves nothing."""
+"""The largest shift that is ignored, because any action can move an event to another round of an HA daemon."""
 
 
 class ActionEffect(NamedTuple):
@@ -32,8 +32,8 @@ class ActionEffect(NamedTuple):
 
     Attributes:
         matters: Whether the outcome was different.
-        text: A clause that says so, such as `without this, “C fenced” happens 32 s later`.
-        is_decisive: Whether there was nothing left to explain, such as no fencing or no downtime at all.
+        text: A clause that says so, such as `without this action, “C fenced” occurs 32 s later`.
+        is_decisive: Whether the problem didn't occur at all in the rerun.
     """
 
     matters: bool
@@ -43,7 +43,7 @@ class ActionEffect(NamedTuple):
 
 @dataclass(frozen=True)
 class Problem:
-    """A problem that has a card, such as a fenced node, as the step `step` of the run `history`."""
+    """A problem, such as a fenced node. `step` is its step in `history`."""
 
     history: History
     step: IncidentStep
@@ -62,17 +62,21 @@ class Problem:
         found_ns = [shift_ns for shift_ns in shifts_ns.values() if shift_ns is not None]
         if len(found_ns) == len(subjects):
             if min(found_ns) <= MARGIN_NS:
-                return ActionEffect(False, f"{label} also happens without this")
-            return ActionEffect(True, f"without this, {label} happens {format_seconds(min(found_ns))} later")
-        # The same nodes can part under another card, such as a split instead of a removal.
+                return ActionEffect(False, f"{label} occurs even without this action")
+            return ActionEffect(True, f"without this action, {label} occurs {format_seconds(min(found_ns))} later")
+        # The same separation can appear as another kind of step, such as a split instead of a removal.
         later = (other for other in rerun.steps if other.last_ns >= action.time_ns)
         if step.type.role is StepRole.MEMBERSHIP and any(other.type.role is StepRole.MEMBERSHIP for other in later):
             return None
+        if rerun.end_ns < self.check_times_ns[0]:  # The user's next action has cut the rerun short.
+            return None
         until = format_seconds(rerun.end_ns)
         if not found_ns:
-            return ActionEffect(True, f"without this, {label} doesn't happen by {until}", is_decisive=True)
+            return ActionEffect(
+                True, f"without this action, {label} doesn't occur in the first {until}", is_decisive=True
+            )
         spared = join_with_and([self._name(subject) for subject in subjects if shifts_ns[subject] is None])
-        return ActionEffect(True, f"without this, {label} doesn't happen to {spared} by {until}")
+        return ActionEffect(True, f"without this action, {label} doesn't affect {spared} in the first {until}")
 
     def _find_shift_ns(self, rerun: History, subject: int | str, since_ns: int) -> int | None:
         """Return how much later the problem affects a node or guest in the rerun, or None if it doesn't."""
@@ -109,12 +113,12 @@ def _list_times_ns(step: IncidentStep, subject: int | str) -> list[int]:
 
 
 @dataclass(frozen=True)
-class Downtime:
-    """The total downtime `downtime_ns` of a guest, such as `vm:130`, up to the virtual time `end_ns`."""
+class Outage:
+    """An outage of a guest, such as `vm:130`, between two virtual times. If it isn't over, `end_ns` is the present."""
 
     guest: str
-    downtime_ns: int
-    end_ns: int = field(compare=False)
+    start_ns: int
+    end_ns: int
 
     @property
     def check_times_ns(self) -> tuple[int, ...]:
@@ -122,21 +126,23 @@ class Downtime:
         return (self.end_ns,)
 
     def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
-        """Compare this downtime with that in a rerun without `action`, or return None if that allows no conclusion."""
+        """Compare this outage with the same period in a rerun without `action`, or return None for no conclusion."""
         if (guest := rerun.data.facts.state.guests.get(self.guest)) is None:
             return None
-        name, downtime_ns = format_guest(self.guest), guest.get_downtime_ns(self.end_ns)
-        if not downtime_ns:
-            return ActionEffect(True, f"without this, {name} has no downtime so far", is_decisive=True)
-        other, own = format_seconds(downtime_ns), format_seconds(self.downtime_ns)
-        other = f"at least {other}" if guest.down_since_ns >= 0 else other
-        if abs(downtime_ns - self.downtime_ns) <= 2 * MARGIN_NS:  # Both the CRM and the LRM have rounds.
-            return ActionEffect(False, f"even without this, {name} is down for {other}")
-        if downtime_ns > self.downtime_ns:  # The action didn't cause the outage, but it might have helped to end it.
-            return None
-        if not guest.total_downtime_ns:  # The outage has only begun later.
-            return ActionEffect(True, f"without this, {name} keeps running until {format_seconds(guest.down_since_ns)}")
-        return ActionEffect(True, f"without this, {name} is down for {other} instead of {own}")
+        name, own_ns = format_guest(self.guest), self.end_ns - self.start_ns
+        if guest.recovered_ns > self.start_ns:
+            if guest.down_since_ns >= 0:  # The rerun has several outages in this period.
+                return None
+            other = format_seconds(guest.last_downtime_ns)
+            if guest.last_downtime_ns >= own_ns - 2 * MARGIN_NS:  # Both the CRM and the LRM have rounds.
+                return ActionEffect(False, f"even without this action, {name} is down for {other}")
+            return ActionEffect(True, f"without this action, {name} is down for only {other}")
+        if guest.down_since_ns < 0:
+            text = f"without this action, {name} is still running at {format_seconds(self.end_ns)}"
+            return ActionEffect(True, text, is_decisive=True) if guest.runs_on and own_ns > MARGIN_NS / 2 else None
+        if guest.down_since_ns > self.start_ns + MARGIN_NS:
+            return ActionEffect(True, f"without this action, {name} runs until {format_seconds(guest.down_since_ns)}")
+        return ActionEffect(False, f"{name} goes down even without this action")
 
 
 @dataclass(frozen=True)
@@ -161,14 +167,14 @@ class WriteResult:
         is_normal = not has_failed and other.took_ns < SLOW_WRITE_NS
         if has_failed != (own.result < 0):
             verb = "fails" if has_failed else "succeeds"
-            return ActionEffect(True, f"without this, the write {verb} after {took}", is_normal)
+            return ActionEffect(True, f"without this action, the write {verb} after {took}", is_normal)
         if has_failed:
-            return ActionEffect(False, "the write also fails without this")
+            return ActionEffect(False, "the write fails even without this action")
         if abs(other.took_ns - own.took_ns) <= min(SLOW_WRITE_NS, own.took_ns // 2):
-            return ActionEffect(False, f"even without this, the write takes {took}")
+            return ActionEffect(False, f"even without this action, the write takes {took}")
         if other.took_ns > own.took_ns:
             return None
-        return ActionEffect(True, f"without this, the write takes {took}", is_normal)
+        return ActionEffect(True, f"without this action, the write takes {took}", is_normal)
 
     def _find_result(self, timeline: Timeline) -> ev.WriteFinished | None:
         """Return the end of the write to the same file that began at the same time on the same node, or None."""
@@ -182,13 +188,13 @@ class WriteResult:
         return None
 
 
-Topic: TypeAlias = Problem | Downtime | WriteResult
+Topic: TypeAlias = Problem | Outage | WriteResult
 
 
 def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int) -> Topic | None:
     """Return what to look for in a rerun to explain an event, or None if a rerun can't tell anything about it.
 
-    `history` must be up to date. `state` and `now_ns` are those of the cursor, up to which a downtime is measured.
+    `history` must be up to date. `state` and `now_ns` are those of the cursor, up to which an outage is measured.
     """
     event, step = history.timeline[event_id], history.data.chain.by_event.get(event_id)
     if isinstance(event.body, ev.WriteFinished):
@@ -199,12 +205,15 @@ def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int
     is_recovery = step is not None and step.kind == "guest_recovered"
     name = event.body.guest if isinstance(event.body, ev.GuestStarted | ev.GuestStopped) else ""
     guest = state.guests.get(step.guests[0] if step is not None and is_recovery else name)
-    if guest is None or (downtime_ns := guest.get_downtime_ns(now_ns)) < SECOND:
+    if guest is None:
         return None
-    return Downtime(guest.name, downtime_ns, now_ns)
+    is_ongoing = 0 <= guest.down_since_ns <= event.time_ns
+    start_ns = guest.down_since_ns if is_ongoing else guest.recovered_ns - guest.last_downtime_ns
+    end_ns = now_ns if is_ongoing else guest.recovered_ns
+    return Outage(guest.name, start_ns, end_ns) if start_ns <= event.time_ns <= end_ns and start_ns < end_ns else None
 
 
-def list_cleared_actions(effects: Mapping[int, ActionEffect], root_id: int) -> set[int]:
+def find_ruled_out_actions(effects: Mapping[int, ActionEffect], root_id: int) -> set[int]:
     """Return the event IDs of the actions that reruns have ruled out as causes, given the ID of the known root cause.
 
     If the outcome doesn't depend on the root cause either, several actions might each be enough, so none is ruled out.

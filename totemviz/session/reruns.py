@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
-from totemviz.analysis.counterfactuals import ActionEffect, Downtime, Problem, Topic
+from totemviz.analysis.counterfactuals import ActionEffect, Outage, Problem, Topic
 from totemviz.analysis.history import History
-from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
+from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, IncidentStep
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.corosync.conf_parser import ConfError
 from totemviz.session.jobs import Job, limit_events, run_world_job
@@ -20,6 +20,8 @@ MAX_TESTED_ACTIONS = 6
 MAX_RERUN_EVENTS = 600_000
 """The size at which a rerun is abandoned. This takes a few seconds, and is about half an hour with three idle nodes."""
 
+_SPLIT_BRAIN_KINDS = ("write_lost", "guest_duplicated")
+
 
 def list_actions_to_test(session: Simulation, topic: Topic, event_id: int) -> list[ev.Event]:
     """Return the latest actions that might have affected the outcome of an event, in time order.
@@ -27,44 +29,59 @@ def list_actions_to_test(session: Simulation, topic: Topic, event_id: int) -> li
     Faults take precedence over writes. A repair isn't tested for a problem, because it would count as the cause of
     every problem that recurs after it. The list is empty if the run is too long to repeat.
     """
-    end_id = session.timeline.position_at(topic.end_ns) if isinstance(topic, Downtime) else event_id
+    end_id = _find_end_id(session, topic, event_id)
     if end_id > MAX_RERUN_EVENTS:
         return []
     event_ids = [applied.intervention.after_event + 1 for applied in session.world.applied]
     steps = session.history.data.chain.by_event
-    repairs = {one for one in event_ids if one in steps and (steps[one].is_recovery or steps[one].can_restore_quorum)}
-    skipped = repairs if isinstance(topic, Problem) else set()
+    skipped = {
+        one for one in event_ids if one in steps and isinstance(topic, Problem) and _is_repair(steps[one], topic)
+    }
     actions = [session.timeline[one] for one in event_ids if one < end_id and one not in skipped]
     actions.sort(key=lambda action: action.body.action not in ROUTINE_ACTIONS)
     return sorted(actions[-MAX_TESTED_ACTIONS:], key=lambda action: action.id)
 
 
-def rerun_without_each_job(session: Simulation, topic: Topic, actions: list[ev.Event]) -> Job[dict[int, ActionEffect]]:
+def _find_end_id(session: Simulation, topic: Topic, event_id: int) -> int:
+    return session.timeline.position_at(topic.end_ns) if isinstance(topic, Outage) else event_id
+
+
+def _is_repair(action: IncidentStep, problem: Problem) -> bool:
+    """Return whether an action is a repair. A forced quorum is one, unless the problem is a split brain."""
+    return action.is_recovery or (action.can_restore_quorum and problem.step.kind not in _SPLIT_BRAIN_KINDS)
+
+
+def rerun_without_each_job(
+    session: Simulation, topic: Topic, event_id: int, actions: list[ev.Event]
+) -> Job[dict[int, ActionEffect]]:
     """Return a job that reruns the current branch without each of the `Intervened` events in `actions`.
 
-    The job returns the effects by event ID, and omits the actions whose rerun allows no conclusion. The session
-    isn't changed.
+    The job returns the effects by event ID, and omits the actions whose rerun allows no conclusion. A rerun ends
+    before the first action after the explained event `event_id`, because that action might cause the same problem.
+    The session isn't changed.
 
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     scenario, conf, effects = session.to_scenario(), session.conf, {}
     actions_so_far = (session.timeline[applied.intervention.after_event + 1] for applied in session.world.applied)
-    has_chance = any(_is_random(action) and action.id <= actions[-1].id for action in actions_so_far)
+    has_random_faults = any(_is_random(action) and action.id <= actions[-1].id for action in actions_so_far)
+    end_id = _find_end_id(session, topic, event_id)
+    later_ns = [int(one.at) for one in scenario.interventions if not 0 <= one.after_event < end_id]
+    times_ns = [min([time_ns, *(at_ns - 1 for at_ns in later_ns)]) for time_ns in topic.check_times_ns]
     for index, action in enumerate(actions):
         if (variant := _omit_action(scenario, conf, action)) is None:
             continue
         world = World(variant, conf)
-        effect = yield from _scale(
-            limit_events(_rerun_job(world, topic, action), world.timeline, MAX_RERUN_EVENTS), index, len(actions)
-        )
+        job = limit_events(_rerun_job(world, topic, action, times_ns), world.timeline, MAX_RERUN_EVENTS)
+        effect = yield from _scale_progress(job, index, len(actions))
         # Any action changes which packets are lost later, so a different outcome can be luck.
-        if effect is not None and not (effect.matters and has_chance and not _is_random(action)):
+        if effect is not None and not (effect.matters and has_random_faults and not _is_random(action)):
             effects[action.id] = effect
     return effects
 
 
-def _scale(job: Job[ActionEffect | None], index: int, count: int) -> Job[ActionEffect | None]:
+def _scale_progress(job: Job[ActionEffect | None], index: int, count: int) -> Job[ActionEffect | None]:
     """Run a job as the part `index` of `count` equal parts of another job."""
     while True:
         try:
@@ -74,12 +91,12 @@ def _scale(job: Job[ActionEffect | None], index: int, count: int) -> Job[ActionE
             return effect
 
 
-def _rerun_job(world: World, topic: Topic, action: ev.Event) -> Job[ActionEffect | None]:
+def _rerun_job(world: World, topic: Topic, action: ev.Event, times_ns: list[int]) -> Job[ActionEffect | None]:
     history, effect = History(world.timeline), None
-    for time_ns in topic.check_times_ns:
+    for time_ns in times_ns:
         for _ in run_world_job(world, time_ns):
             history.update()
-            yield world.now_ns / topic.check_times_ns[-1]
+            yield world.now_ns / max(1, times_ns[-1])
         if world.storm_message:
             return None
         history.update(world.now_ns)

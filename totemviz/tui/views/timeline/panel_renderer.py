@@ -272,7 +272,7 @@ class PanelRenderer:
             if not self._has_problem_or_action():
                 return ["Nothing has gone wrong" if surface.data.is_simulation else "No problem so far"]
             if (progress := surface.scene.explanation.rerun_progress) is not None:
-                return [f"Rerunning without each action… {progress:.0%}", f"Rerunning… {progress:.0%}"]
+                return [f"Testing which actions mattered… {progress:.0%}", f"Testing… {progress:.0%}"]
             return [*(_POSSIBLE_CAUSES_NOTICES if surface.scene.explanation.has_possible_causes else _CAUSES_NOTICES)]
         if not surface.data.has_times:
             return ["The log has no times", "No times"]

@@ -10,7 +10,7 @@ from textual.geometry import Offset
 from textual.reactive import var
 
 from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
-from totemviz.analysis.counterfactuals import ActionEffect, Topic, find_topic, list_cleared_actions
+from totemviz.analysis.counterfactuals import ActionEffect, Topic, find_ruled_out_actions, find_topic
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import StepRole
@@ -164,7 +164,7 @@ class TimelineView(CanvasWidget, Navigable):
         self._viewport.reset()
         if isinstance(session, Simulation) and topic and (actions := list_actions_to_test(session, topic, event_id)):
             self._explanation = self._explanation._replace(rerun_progress=0)
-            self._rerun(session, JobRunner(rerun_without_each_job(session, topic, actions)))
+            self._rerun(session, JobRunner(rerun_without_each_job(session, topic, event_id, actions)))
         return self._explanation
 
     @work
@@ -312,7 +312,7 @@ def _build_explanation(session: Session, event_id: int, effects: Mapping[int, Ac
     chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
     cause_ids = history.find_side_causes(step.event for step in chain.steps)
     unrelated_ids = history.find_unrelated_actions(event_id, cause_ids | {step.event.id for step in chain.steps})
-    unrelated_ids |= list_cleared_actions(effects, chain.first.id)
+    unrelated_ids |= find_ruled_out_actions(effects, chain.first.id)
     lines = [
         TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
         for event, text in narrate_chain(chain, session.cursor, cause_ids, unrelated_ids, effects)
