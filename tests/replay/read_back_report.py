@@ -368,7 +368,7 @@ def _is_true_of_guests(run: ExportedRun, clause: str, guests: list[str]) -> bool
     if lost := re.search(rf"went down with ({_NODE_LIST})", clause):
         has_failed = all(run.holds(node, DEAD, 0, inf) for node in _parse_nodes(lost[1]))
         return has_failed and all(run.holds(guest, GUEST_DOWN, 0, inf) for guest in guests)
-    if paused := re.search(rf"although ({_NODE_LIST}) hadn't been reset", clause):
+    if paused := re.search(rf"while ({_NODE_LIST}) was still paused and not yet fenced", clause):
         starts_s = [start_s for guest in guests for start_s, _ in run.periods.get((guest, "HA state: recovery"), ())]
         return any(run.holds(node, PAUSED, at_s, at_s) for node in _parse_nodes(paused[1]) for at_s in starts_s)
     stated = re.search(rf"(?:down for|running again after) ((?:up to |about )*){_DURATION}(?: to {_DURATION})?", clause)

@@ -865,3 +865,20 @@ def test_explanation_of_a_service_that_cannot_initialize_refers_to_the_previous_
     report = render(diagnose("00:10 pve1 pmxcfs[4]: [dcdb] crit: can't initialize service"))
     assert "The previous lines give the reason" in report
     assert "can't use corosync" not in report
+
+
+def test_an_implied_membership_does_not_hide_the_gather_that_ends_it() -> None:
+    lines = (
+        "00:04 pve3 corosync[5]: [TOTEM ] A processor failed, forming new configuration.",
+        "00:08 pve3 corosync[5]: [QUORUM] Sync members[1]: 3",
+        "00:08 pve3 corosync[5]: [TOTEM ] A new membership (3.64) was formed. Members left: 1 2",
+    )
+    assert list_statuses(FactKey(0, Component.MEMBERSHIP), *lines)[0] == (0, Status.FORMING)
+
+
+def test_nodes_that_enter_gather_without_a_log_line_are_not_said_to_carry_on() -> None:
+    run = export_run(ClusterOptions(nodes=5, fault=("partition nodes=2,5 at=17s",), seed=9075), 30)
+    session = Session(run.open_logs(run.nodes).timeline)
+    gather = next(event for event in session.timeline[::-1] if getattr(event.body, "state", "") == "GATHER")
+    session.cursor.move_to(session.timeline.position_at(gather.time_ns + SECOND))
+    assert "at least pve2 and pve3 are" in render_headline(session.cursor.state, gather.time_ns + 2 * SECOND)

@@ -338,3 +338,9 @@ def test_power_loss_during_a_pause_is_not_blamed_on_the_links_if_a_log_is_missin
     assert "links were failing" not in render(diagnosis)
     assert ("pve1 lost contact with" if 3 in nodes else "a link or a node failed") in summarize_incident(diagnosis)
     assert find_false_claims(run, nodes) == []
+
+
+def test_a_paused_node_does_not_turn_a_split_into_an_isolation() -> None:
+    faults = "partition nodes=3,4,5 at=10s", "pause node=4 duration=15s at=11s"
+    run = export_run(ClusterOptions(nodes=5, fault=faults), 130)
+    assert "the cluster split into partitions" in render(run.open_logs(run.nodes).diagnosis)

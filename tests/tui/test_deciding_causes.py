@@ -616,4 +616,4 @@ async def test_the_node_page_says_that_a_paused_corosync_can_be_out_of_date() ->
     async with drive(TotemvizApp(simulate(30, "pause node=1 duration=40s at=10s"))) as user:
         await user.press("down")
         await user.command("tab.node")
-        assert "Its view of the membership and quorum might be out of date." in user.text
+        assert "This node's membership and quorum status might be out of date." in user.text

@@ -73,7 +73,7 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
     running = [node for node in state.nodes.values() if node.state in RING_STATES]
     stalled = {node.info.nodeid for node in running if _is_unresponsive(node, now_ns)}
     groups = []
-    for node in sorted(running, key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns)):
+    for node in sorted(running, key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns, node.is_inferred)):
         if (nodeid := node.info.nodeid) not in unassigned:
             continue
         members = set(node.proc) - set(node.failed) if node.state in FORMING_STATES else set(node.members)
@@ -110,6 +110,15 @@ def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
     absent = (peer for peer in state.nodes.values() if peer.state in ("SILENT", "DOWN") or peer.state_text in _DEPARTED)
     failed = (peer for peer in state.nodes.values() if peer.info.nodeid in node.failed)
     return state.nodes.keys() - {peer.info.nodeid for peer in (*absent, *failed) if peer.ring_id != node.ring_id}
+
+
+def list_possibly_gathering(state: ClusterState, now_ns: int) -> list[int]:
+    """Return the IDs of the nodes that logs last showed as operational, although their ring is forming a membership.
+
+    A node that enters gather because of a join message logs that only at the debug level.
+    """
+    forming = (ring for ring in find_rings(state, now_ns) if ring.status is RingStatus.FORMING and state.is_from_logs)
+    return [nodeid for ring in forming for nodeid in ring.nodeids if state.nodes[nodeid].state == "OPERATIONAL"]
 
 
 def is_unheard_in_gather(state: ClusterState, node: NodeSnapshot, ring: RingGroup) -> bool:

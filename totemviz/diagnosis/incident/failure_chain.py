@@ -179,8 +179,8 @@ def find_omitted_losses(diagnosis: Diagnosis, reported: Iterable[tuple[Sequence[
     return [group for group in groups if any(lasting[node] in group for node in omitted)]
 
 
-def find_unreported_absentees(diagnosis: Diagnosis, reported: Iterable[Finding]) -> frozenset[str]:
-    """Return the names of the removed nodes that the last merge lacks, unless a `reported` finding explains that.
+def find_unreported_missing_nodes(diagnosis: Diagnosis, reported: Iterable[Finding]) -> frozenset[str]:
+    """Return the removed nodes that didn't rejoin in the last merge, unless a `reported` finding explains that.
 
     A partition can hide that a node failed at the same time. The other nodes' recovery would then seem complete.
     """

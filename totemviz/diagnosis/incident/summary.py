@@ -21,7 +21,7 @@ from totemviz.diagnosis.incident.failure_chain import (
     find_captured_restarts,
     find_omitted_losses,
     find_recoveries,
-    find_unreported_absentees,
+    find_unreported_missing_nodes,
 )
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
@@ -644,7 +644,7 @@ def _describe_lasting_losses(diagnosis: Diagnosis, reported: _Reported) -> str:
     dated = [(step, _find_last_onset(diagnosis.history, step).began_ns) for step in reported]
     omitted = find_omitted_losses(diagnosis, dated)
     text = _describe_in_sequence(diagnosis, omitted)
-    if absent := find_unreported_absentees(diagnosis, (each for step in (*reported, *omitted) for each in step)):
+    if absent := find_unreported_missing_nodes(diagnosis, (each for step in (*reported, *omitted) for each in step)):
         text += f" The last membership in these logs doesn't include {format_nodes(diagnosis.history, absent)}."
     return text.strip()
 

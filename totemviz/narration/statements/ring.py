@@ -13,7 +13,7 @@ from totemviz.state.cluster_facts import is_sync_stalled
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import group_rings
+from totemviz.state.rings import group_rings, list_possibly_gathering
 from totemviz.state.stall_detection import (
     STALL_NS,
     find_process_stall,
@@ -85,6 +85,7 @@ class NodeGathering(Statement, frozen=True):
         gathering: The IDs of all nodes that are in gather and whose corosync isn't stalled.
         is_contested: Whether another node's consensus timeout expires much earlier, or first with another result.
         is_inferred: Whether logs only imply that one of the `gathering` nodes is in gather.
+        is_incomplete: Whether other nodes are probably in gather too, although their logs don't show it.
     """
 
     node: int
@@ -97,6 +98,7 @@ class NodeGathering(Statement, frozen=True):
     gathering: tuple[int, ...] = ()
     is_contested: bool = False
     is_inferred: bool = False
+    is_incomplete: bool = False
 
 
 class RingFormed(Statement, frozen=True):
@@ -149,7 +151,10 @@ def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> It
         active = tuple(other for other in gathering if not find_process_stall(state.nodes[other], "corosync", now_ns))
         is_contested = bool(silent) and _is_exclusion_contested(state, nodeid, active, now_ns)
         inferred = any(state.nodes[other].is_gather_unlogged for other in active)
-        yield NodeGathering(nodeid, reason, token_ms, failed, silent, left_ns, is_late, active, is_contested, inferred)
+        is_incomplete = bool(list_possibly_gathering(state, now_ns))
+        yield NodeGathering(
+            nodeid, reason, token_ms, failed, silent, left_ns, is_late, active, is_contested, inferred, is_incomplete
+        )
     elif node.state in ("COMMIT", "RECOVERY"):
         resent = state.multicasts.list_recovery_resends(nodeid, node.ring_id) if node.state == "RECOVERY" else ()
         yield MembershipForming(

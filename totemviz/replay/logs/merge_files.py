@@ -246,7 +246,7 @@ def _iter_ring_times(
 ) -> Iterator[tuple[str, int]]:
     """Yield the ID and the time of each membership that several nodes logged, according to the reference clocks.
 
-    If the clocks disagree, one that is behind an earlier line in its own log has been set back, so it doesn't count.
+    A clock that was set back is ignored. That shows as a timestamp that is earlier than that of a previous line.
     """
     rewound = {(source, ring_id) for source, entries in lines.items() for ring_id in _iter_rewound_rings(entries)}
     for ring_id, times in rings.items():

@@ -162,7 +162,7 @@ class CorosyncLabels:
             waited = format_countdown(waited_ns)
             wordings = [f"no token for {waited}"]
             if self._now_ns - node.hold_ended_ns < waited_ns:  # The timeout also runs while the node holds the token.
-                wordings = [f"got the token {waited} ago", f"token {waited} ago"]
+                wordings = [f"got the token {waited} ago", f"last token {waited} ago", f"token {waited} ago"]
             status = create_label("no_token", Tone.TEXT, *wordings, "no token")
             if "token_timeout" in self._state.missing_rules or self._state.are_timeouts_assumed:
                 return status, NO_LABEL

@@ -22,7 +22,7 @@ from totemviz.narration.formatting import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import CLEAN_EXIT_REASONS, read_power_off
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import FORMING_STATES
+from totemviz.state.rings import FORMING_STATES, list_possibly_gathering
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.watchdog import read_watchdog
 from totemviz.totem.effects import TotemTimer
@@ -185,6 +185,8 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     is_inherited = node.state == "OPERATIONAL" and node.is_ring_inherited
     if state.is_from_logs or node.is_inferred or is_inherited or not node.state:  # It might have begun earlier.
         since = " (inferred)" if node.state and node.is_inferred else ""
+    if node.info.nodeid in list_possibly_gathering(state, now_ns):
+        state_name, since = "probably gather, which only a debug log would show", ""
     lines = [_draw_field("state", state_name + reason + since, tone), _draw_membership(node, context)]
     if node.proc and node.state in FORMING_STATES:
         lines.append(_draw_field("proc set", format_nodes(state, sorted(node.proc))))
@@ -197,7 +199,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     if node.is_blocked and node.queued_packets:
         lines.append(_draw_field("", f"{format_count(node.queued_packets, 'packet')} queued", Tone.PROBLEM))
     if find_process_stall(node, "corosync", now_ns):
-        lines.append(_draw_field("", "Its view of the membership and quorum might be out of date.", Tone.DIM))
+        lines.append(_draw_field("", "This node's membership and quorum status might be out of date.", Tone.DIM))
     if node.state == "DOWN" or state.is_from_logs:
         return lines
     lines += _draw_timers(node, context)

@@ -151,7 +151,9 @@ def is_in_minority(history: LogHistory, host: HostLog, ring: RingChange, gone: f
     if ring.size is None:
         # A log might not mention the remaining members. Node IDs usually count up, so the highest suggests the size.
         return len(gone) > 1 and 2 * len(gone) > max(map(parse_number, (*gone, *history.ids)))
-    others = [node for node in gone if not _was_paused(history, node, ring)]  # A paused node is on neither side.
+    others = frozenset(node for node in gone if not _was_paused(history, node, ring))
+    if any(did_node_keep_running(history, node, ring) for node in others):
+        others = gone  # The network has split, and a paused node is on one of the sides.
     return len(others) > ring.size and not all(_was_silent(history, node, ring) for node in others)
 
 

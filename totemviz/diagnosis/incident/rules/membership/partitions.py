@@ -90,7 +90,7 @@ def _make_partition_finding(
         losses = (entry for entry in history.iter_entries(TOKEN_DELAYED) if entry.values[0] == "lost")
         if any(0 < ring.time_ns - entry.time_ns < 2 * since_ms * MS for entry in losses):
             since_ms = 0  # The token then stops long before the nodes split, and it can stop anywhere.
-    elif has_working_links(history, host, ring, gone) or _has_far_side_kept_links(history, ring, alive):
+    elif has_working_links(history, host, ring, gone) or _has_other_partition_kept_links(history, ring, alive):
         values["might_be_reachable"] = True
     elif stalls and float(stalls[0].values[3]) > 0:  # Otherwise, the end is unknown.
         values |= {"since": stalls[0], "until": TimeRelativeToEntry(stalls[0], -float(stalls[0].values[3]))}
@@ -118,8 +118,8 @@ def _make_partition_finding(
     return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)
 
 
-def _has_far_side_kept_links(history: LogHistory, ring: RingChange, alive: frozenset[str]) -> bool:
-    """Return whether one of the nodes that a membership lost logged that it still had a link to a node that it lost."""
+def _has_other_partition_kept_links(history: LogHistory, ring: RingChange, alive: frozenset[str]) -> bool:
+    """Return whether a removed node logged a working link to a node in the other partition."""
     window_s = get_failure_detection_s(history)
     return any(
         has_working_links(history, log, change, find_unclean_leavers(history, log, change))
