@@ -617,3 +617,10 @@ async def test_the_node_page_says_that_a_paused_corosync_can_be_out_of_date() ->
         await user.press("down")
         await user.command("tab.node")
         assert "This node's membership and quorum status might be out of date." in user.text
+
+
+def test_the_wait_for_a_failed_node_is_not_traced_to_an_earlier_action() -> None:
+    session = simulate(130, "add_node at=17s", "power_loss node=3 at=58s", nodes=5, seed=20)
+    waits = [event for event in session.timeline if getattr(event.body, "new", "") in ("unknown", "fence")]
+    assert len(waits) == 3
+    assert all("cut the power to C" in explain_event(session.timeline, event.id)[0] for event in waits)

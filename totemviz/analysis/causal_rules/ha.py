@@ -111,7 +111,7 @@ class HaRules(WatchdogRules):
             if expired < 0 and self._is_simulated:  # The node failed before it had a lock.
                 return Cause(self._find_membership(event, lambda change: self._node_ids.get(body.name) in change.left))
             return Cause(expired, "so it can be taken")
-        if (body.subject, body.new) == ("node", "fence") and self._is_simulated:
+        if body.subject == "node" and body.new in ("unknown", "fence") and self._is_simulated:
             return self._find_reason_to_fence(event, self._node_ids.get(body.name, ev.UNKNOWN))
         if body.subject == "node" and body.new in AVAILABILITY_STATES and self._is_simulated:
             return self._find_change_of_availability(event, body)
@@ -284,8 +284,9 @@ class HaRules(WatchdogRules):
         if body.new == "error" and self._is_simulated:
             failure = self._find_previous(_GUEST_FAILURES, body.name, event)
             return self._find_removal_of_config(event, body.name) or Cause(failure, "HA can't start it again")
-        if body.new == "fence":
-            return None
+        if body.new == "fence":  # The master marks the guests before their node.
+            start = self._find_previous(ev.GuestStarted, body.name, event) if self._is_simulated else -1
+            return self._find_reason_to_fence(event, self.timeline[start].node) if start >= 0 else None
         previous = self._find_previous(ev.HaStateChanged, body.name, event)
         if body.old == "request_start" and (stop := self._find_previous(ev.GuestStopped, body.name, event)) > previous:
             return Cause(stop, "the guest should be running")  # A power loss has rolled the master's status back.
