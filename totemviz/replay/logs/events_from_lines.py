@@ -459,12 +459,19 @@ class _LineReader:
         return self._hosts[entry.node].select(*catalog.WATCHDOG_EXPIRED).has_any_within(entry.time_ns, 0, 1)
 
     def _is_failed_renewal(self, entry: LogEntry) -> bool:
-        """Return whether a line begins the LRM's attempts to renew its lock, and the log shows that it gave up."""
+        """Return whether a line begins the LRM's attempts to renew its lock, and no retry seems to have succeeded.
+
+        That is the case if the LRM gives up, or if it logs nothing more about its lock or its state.
+        """
         if entry.template not in catalog.NO_HA_WRITE or not entry.values[0].startswith("ha_agent_"):
             return False
         changes = self._hosts[entry.node].select(*catalog.HA_STATUS)
         following = changes.find_within(entry.time_ns, 0, LOCK_RETRY_TIMEOUT_S + 2)
-        return any(change.values[1] == "lost_agent_lock" for change in following)
+        later = self._hosts[entry.node].select(*catalog.HA_STATUS, *catalog.HA_LOCK_TAKEN).iter_since(entry.time_ns)
+        is_last = not any(
+            (line.process, line.pid) == (entry.process, entry.pid) and line.follows(entry) for line in later
+        )
+        return is_last or any(change.values[1] == "lost_agent_lock" for change in following)
 
     def _is_only_sign_of_lost_master(self, entry: LogEntry) -> bool:
         """Return whether a CRM loses the manager lock, and then neither gets it back nor reports its new state in time.

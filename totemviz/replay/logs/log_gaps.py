@@ -117,7 +117,10 @@ def find_unlogged_returns(events: LogEvents) -> Iterator[DraftEvent]:
 
 def _iter_missed_deadlines(own: list[DraftEvent], last: DraftEvent, max_forming_ns: int) -> Iterator[int]:
     """Yield the times by which a node should have logged a new membership, or the outcome of a lost HA lock."""
-    for types, limit_ns in ((_COROSYNC_CHANGES, max_forming_ns), (_LRM_CHANGES, _MAX_LOST_LOCK_NS)):
+    for types, limit_ns in (
+        (_COROSYNC_CHANGES, max_forming_ns),
+        ((*_LRM_CHANGES, ev.HaLockChanged), _MAX_LOST_LOCK_NS),
+    ):
         for change, following in pairwise([*(draft for draft in own if isinstance(draft.body, types)), last]):
             if _is_temporary(change.body) and following.time_ns > change.time_ns + limit_ns:
                 yield change.time_ns + limit_ns
@@ -146,6 +149,8 @@ def _iter_missed_boots(own: list[DraftEvent], last: DraftEvent) -> Iterator[int]
 def _is_temporary(body: ev.Body) -> bool:
     if isinstance(body, StateEntered):
         return body.state != "OPERATIONAL"
+    if isinstance(body, ev.HaLockChanged):
+        return body.state == "lost"
     return isinstance(body, ev.LrmStateChanged) and body.new == "lost_agent_lock"
 
 

@@ -36,7 +36,7 @@ _UNCOUNTED_KINDS = frozenset({"reformed", "watchdog_warned"})
 """The verb of the first kind already says that it is repeated, and one countdown has a warning for each HA daemon."""
 
 _INFERABLE_KINDS = frozenset(
-    {"fenced", "powered_off", "quorum_lost", "quorum_regained", "guest_crashed", "corosync_restarted"}
+    {"fenced", "powered_off", "quorum_lost", "quorum_regained", "guest_crashed", "corosync_restarted", "pmxcfs_blocked"}
 )
 """The steps, other than silences and findings, whose time might have to be inferred from a capture."""
 
