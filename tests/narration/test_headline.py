@@ -68,7 +68,7 @@ def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
         ),
         ("set vm:130 --state stopped", {150: "", 200: ""}),
         ("crm-command disarm-ha ignore", {150: "No other node starts the guest. Start C"}),
-        ("crm-command disarm-ha freeze", {150: "until HA is armed again (state “freeze”)"}),
+        ("crm-command disarm-ha freeze", {150: "until HA is armed and active on C again (state “freeze”)"}),
     ],
 )
 def test_no_restart_is_promised_for_guest_that_ha_will_not_start(command: str, expected: dict[int, str]) -> None:

@@ -380,7 +380,9 @@ def test_a_loss_of_quorum_is_not_traced_to_a_node_whose_vote_would_not_help() ->
 def test_a_frozen_guest_is_not_said_to_wait_for_quorum() -> None:
     disarm = 'ha_manager node=1 command="crm-command disarm-ha freeze" at=5s'
     session = simulate(50, disarm, "fail_switch duration=90s at=35s", "crash_guest node=2 at=45s")
-    assert "HA won't restart the guest until HA is armed again (state “freeze”)." in read_headline(session)
+    assert "HA won't restart the guest until HA is armed and active on B again (state “freeze”)." in read_headline(
+        session
+    )
 
 
 def test_a_node_that_still_reaches_the_qdevice_is_not_called_isolated() -> None:

@@ -624,3 +624,53 @@ def test_the_wait_for_a_failed_node_is_not_traced_to_an_earlier_action() -> None
     waits = [event for event in session.timeline if getattr(event.body, "new", "") in ("unknown", "fence")]
     assert len(waits) == 3
     assert all("cut the power to C" in explain_event(session.timeline, event.id)[0] for event in waits)
+
+
+def test_explain_why_traces_an_outage_to_the_guest_s_stop_while_ha_waits() -> None:
+    faults = (
+        "disk_fault node=1 fault=stuck at=8s",
+        "delay nodes=3 delay=900ms jitter=300ms at=15s",
+        "repair_disk node=1 at=50s",
+    )
+    session = simulate(130, *faults, seed=9139)
+    event_id = find_event_to_explain(index_world(session.world), session.cursor.state)
+    assert "set the delay" in explain_event(session.timeline, event_id)[0]
+
+
+def test_a_slow_fsync_is_traced_to_the_current_load_instead_of_a_stall_that_is_over() -> None:
+    faults = (
+        "disk_load node=2 at=8s duration=40s",
+        "write node=1 at=10s count=20 interval=500ms",
+        "stall_disk node=2 at=15s duration=9s",
+    )
+    options = ClusterOptions(fault=faults, seed=9155, host_model="article", disk=("2=sd-card",))
+    session = Simulation(*build_scenario(options))
+    session.advance(70 * SECOND)
+    event_id = find_event_to_explain(index_world(session.world), session.cursor.state)
+    assert "with a backup" in explain_event(session.timeline, event_id)[0]
+
+
+def test_the_node_with_the_forced_quorum_is_among_those_that_replace_their_files() -> None:
+    faults = "partition nodes=1,2,3 at=10s", "expected_votes node=2 votes=3 at=30s", "heal at=170s"
+    history = index_world(simulate(175, *faults, nodes=7, seed=9138).world)
+    assert sorted(history.data.chain.get_latest("changes_adopted").nodes) == [1, 2, 3]
+
+
+def test_a_master_that_regains_quorum_is_not_said_to_wait_for_its_own_lock() -> None:
+    faults = "qdevice_power power=off at=12s", "power_loss node=2 at=30s", "qdevice_power power=on at=62s"
+    assert "waiting for a node to take over" in read_headline(simulate(65, *faults, nodes=2, qdevice=True, seed=9126))
+
+
+def test_a_failed_renewal_at_the_end_of_a_log_is_not_shown_as_a_held_lock() -> None:
+    faults = "fail_switch duration=25s at=14s", "power_loss node=5 at=25s"
+    session = Session(
+        export_run(ClusterOptions(nodes=6, ha=True, fault=faults, seed=9182), 30).open_logs(range(1, 7)).timeline
+    )
+    session.cursor.move_to(session.timeline.position_at(30 * SECOND))
+    assert session.cursor.state.nodes[5].ha_lock == "lost"
+
+
+async def test_the_files_page_says_that_an_added_node_is_missing_from_corosync_conf() -> None:
+    async with drive(TotemvizApp(simulate(20, "add_node at=10s"))) as user:
+        await user.command("tab.files")
+        assert "The simulator doesn't list added nodes" in user.text

@@ -113,9 +113,18 @@ def _list_subjects(history: History, statement: Statement, current: ev.Event, st
         case nodes.NodeBlocked() | nodes.PmxcfsHung() | nodes.PmxcfsUnavailable():
             return _list_obstacles(history, [statement.node], current)
         case guests.GuestsDown():
-            return list_beginnings(Component.GUEST, statement.guests)
+            return [_prefer_stop(history, each) for each in list_beginnings(Component.GUEST, statement.guests)]
         case _:
             return []
+
+
+def _prefer_stop(history: History, event_id: int) -> int:
+    """Return the ID of a guest's stop instead of that of a stage of its recovery, which doesn't explain the outage."""
+    event = history.timeline[event_id]
+    if not (isinstance(event.body, ev.HaStateChanged) and event.body.new in ("fence", "recovery")):
+        return event_id
+    stop = history.graph.find_guest_stop(event.body.name, event)
+    return stop if stop >= 0 else event_id
 
 
 def _follows(history: History, event: ev.Event, cause_id: int) -> bool:

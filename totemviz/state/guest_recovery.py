@@ -232,8 +232,13 @@ def is_lock_timeout_restarted(node: NodeSnapshot, lock: str) -> bool:
 
 
 def is_manager_lock_valid(state: ClusterState, now_ns: int) -> bool:
-    """Return whether the quorate partition has an HA master's lock that hasn't expired."""
+    """Return whether the quorate partition has an HA master's lock that hasn't expired and is in the way.
+
+    A CRM that hasn't tried since quorum returned might be the old master, which can simply renew its lock.
+    """
     members = _find_quorate_partition(state, now_ns)
+    if any(node.crm_state in ("wait_for_quorum", "lost_manager_lock") for node in members):
+        return False
     return bool(members) and _find_lock_expiry_ns(members, MANAGER_LOCK) > now_ns
 
 

@@ -59,6 +59,7 @@ def on_node_added(state: ClusterData, event: ev.Event, body: ev.NodeAdded) -> No
         state.run = msgspec.structs.replace(state.run, nodes=(*state.run.nodes, body.info))
     state.nodes[event.node] = NodeSnapshot(body.info, state.get_initial_token_ms(), disk=body.info.disk)
     state.nodes[event.node].is_booting = state.is_simulated
+    state.nodes[event.node].is_added = True
     _reset_ha(state, state.nodes[event.node])
 
 

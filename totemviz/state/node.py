@@ -226,6 +226,8 @@ class NodeSnapshot(msgspec.Struct):
     """When the HA master noticed that the node is offline, or -1 if it considers the node to be online."""
     ha_last_seen_ns: int = -1
     """When the HA master last saw a missing node online, which began the fence delay, or -1 if that isn't known."""
+    is_added: bool = False
+    """Whether the node was added during the run. A simulation doesn't write such a node to corosync.conf."""
     is_in_ha_maintenance: bool = False
     """Whether the HA master lists the node as in maintenance mode, which it keeps doing if the node fails."""
     fence_requested_by: int = 0

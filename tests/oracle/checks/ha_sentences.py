@@ -514,7 +514,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     r"HA won't restart <guests> until HA is active on <nodes> again \(state “freeze”\)": lambda claim: (
         "freeze" in claim.ha_states
     ),
-    r"HA won't restart <guests> until HA is armed again \(state “freeze”\)": lambda claim: (
+    r"HA won't restart <guests> until HA is armed and active on <nodes> again \(state “freeze”\)": lambda claim: (
         "freeze" in claim.ha_states and claim.sample.is_ha_in_state("disarmed")
     ),
     "HA is moving <guests> to another node": lambda claim: claim.ha_states & {"migrate", "relocate"},

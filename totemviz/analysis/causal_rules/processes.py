@@ -65,8 +65,9 @@ class ProcessRules(CausalIndex):
         if change < 0 or event.cause < 0:
             return -1
         request = self.timeline[event.cause]
-        causes = (self.timeline[index].body for index in (request.id, request.cause) if index >= 0)
-        if any(isinstance(cause, ev.DiskFaulted | ev.DiskChanged | ev.DiskLoadStarted) for cause in causes):
+        causes = (self.timeline[index] for index in (request.id, request.cause) if index >= 0)
+        current = (cause.body for cause in causes if not _has_stall_ended(cause, event.time_ns))
+        if any(isinstance(cause, ev.DiskFaulted | ev.DiskChanged | ev.DiskLoadStarted) for cause in current):
             return -1
         resumes = self._event_ids.get((ev.ProcessResumed, (body.processes[0], event.node)), [])
         end = bisect_left(resumes, event.id)
@@ -129,3 +130,8 @@ class ProcessRules(CausalIndex):
         if not (isinstance(last_step, corosync.DaemonExited) or self._is_simulated) or isinstance(last_step, _BOOTS):
             return None
         return Cause(self._find_previous(ev.Intervened, ("shutdown", event.node), event))
+
+
+def _has_stall_ended(event: Event, now_ns: int) -> bool:
+    """Return whether an event began a stall of a disk that was over before the virtual time `now_ns`."""
+    return isinstance(event.body, ev.DiskChanged) and 0 < event.body.stall_ns < now_ns - event.time_ns

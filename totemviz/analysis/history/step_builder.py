@@ -126,7 +126,7 @@ class StepBuilder:
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
         """For each node, the latest event in which knet chose one of several links to or from it, and that link."""
         self._forced_quorums: dict[int, IncidentStep] = {}
-        """Maps each node to the latest successful `pvecm expected` on another node, until the node adopts a tree."""
+        """Maps each node to the latest successful `pvecm expected` on any node, until the node adopts a tree."""
         self._supported_by_qdevice: set[int] = set()
         self._updating: set[int] = set()
         """The nodes whose pmxcfs is waiting for the leader's copies of the files that differ."""
@@ -340,7 +340,7 @@ class StepBuilder:
             step = self._chain.add_on_node("command_failed", event)
             step.process, step.detail = body.command, verb
         elif action is not None and action.kind == "expected_votes":
-            self._forced_quorums = dict.fromkeys(self._data.names.keys() - {event.node}, action)
+            self._forced_quorums = dict.fromkeys(self._data.names, action)
 
     def _on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
         if self._chain.find_causing_action(event) is None:

@@ -83,8 +83,8 @@ class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
 
     The node gets the next node ID and the cluster's corosync.conf. It starts with an empty /etc/pve, and synchronizes
     it from the other nodes. Network faults that are in effect also apply to its links. In a partition, it is on the
-    side of the nodes that weren't listed. Unlike `pvecm add`, this action doesn't need quorum, and it updates
-    corosync.conf on both sides of a partition.
+    side of the nodes that weren't listed. Unlike `pvecm add`, this action doesn't need quorum, and it changes
+    the configuration of every corosync directly, even in a partition. The file corosync.conf stays as it is.
     """
 
     settle_ns = IPC_NS

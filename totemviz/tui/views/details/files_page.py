@@ -15,13 +15,14 @@ from totemviz.tui.drawing import node_glyphs
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.palette import CURSOR_BACKGROUND, Tone
-from totemviz.tui.drawing.text import Line
+from totemviz.tui.drawing.text import Line, wrap_text
 from totemviz.tui.views.details.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 
 MIN_TREE_WIDTH, MAX_TREE_WIDTH = 36, 64
 SAME, DIFFERS, ONLY_LOCAL, ONLY_ON_PEER = " ", "≠", "+", "−"
 MARK_TONES = {SAME: Tone.FAINT, DIFFERS: Tone.PROBLEM, ONLY_LOCAL: Tone.SUCCESS, ONLY_ON_PEER: Tone.PROBLEM}
 MAX_CONTENT_LINES = 400
+ADDED_NODE_NOTE = "The simulator doesn't list added nodes in this file. On a real cluster, pvecm add does."
 
 
 def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
@@ -91,7 +92,11 @@ class FilesPage(ScrollingPage):
             canvas.put_right(tree_width, y, details, Tone.DIM)
             if row == selected_index:
                 canvas.shade(0, y, tree_width, 1, CURSOR_BACKGROUND)
-        for y, line in zip_longest(range(1, height), self._draw_content(tree, peer_tree, rows)[:rows]):
+        content = self._draw_content(tree, peer_tree, rows)
+        if self.selected_path == "corosync.conf" and any(node.is_added for node in context.nodes):
+            note = wrap_text(ADDED_NODE_NOTE, width - tree_width - SCROLLBAR_WIDTH - 2, rows)
+            content[:0] = ([(line, Tone.DIM)] for line in (*note, ""))
+        for y, line in zip_longest(range(1, height), content[:rows]):
             canvas.put_line(tree_width, y, [("│ ", Tone.FAINT), *(line or [])], width - SCROLLBAR_WIDTH)
         return canvas
 
