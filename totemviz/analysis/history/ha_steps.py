@@ -74,7 +74,7 @@ class HaSteps:
         """Add the step for an LRM that has its lock again. That doesn't save a node whose watchdog has expired."""
         causes = find_recovery_causes(self._chain, event)
         watchdog = self._data.facts.get_fact(event.node, Component.WATCHDOG)
-        if self._data.is_simulation and watchdog.status is Status.EXPIRED:
+        if watchdog.status is Status.EXPIRED or (watchdog.status is Status.RESET_DUE and not self._data.is_simulation):
             expiries = [one for one in self._chain.steps if one.kind == "watchdog_expired" and event.node in one.nodes]
             self._chain.add("lock_regained_late", event, [event.node], causes=causes or expiries[-1:])
         else:

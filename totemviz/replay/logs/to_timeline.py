@@ -75,6 +75,7 @@ def build_log_timeline(events: LogEvents) -> Timeline:
     writer = _DraftWriter(Timeline(), drafts[0].time_ns)
     writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not has_known_timeouts(history))
     if events.has_times:
+        _put_expiries_first(drafts)
         mark_continued_waits(drafts, started.timeouts_ms)
         finders = (find_log_gaps, find_unexplained_waits, find_unlogged_gathers)
         drafts += [draft for find in finders for draft in find(drafts, started.timeouts_ms)]
@@ -82,6 +83,18 @@ def build_log_timeline(events: LogEvents) -> Timeline:
     for draft in _add_implied_membership(sorted(drafts, key=attrgetter("order"))):
         writer.write(draft)
     return writer.timeline
+
+
+def _put_expiries_first(drafts: list[DraftEvent]) -> None:
+    """Move an LRM's return to the active state behind an expiry of its watchdog that has the same timestamp.
+
+    If the LRM had come first, it would have updated the watchdog.
+    """
+    expiries = {(draft.node, draft.time_ns): draft for draft in drafts if isinstance(draft.body, ev.WatchdogExpired)}
+    for draft in drafts:
+        is_return = draft.body == ev.LrmStateChanged("lost_agent_lock", "active")
+        if is_return and (expiry := expiries.get((draft.node, draft.time_ns))):
+            draft.position = max(draft.position, expiry.position + 0.5)
 
 
 def _add_implied_membership(drafts: list[DraftEvent]) -> list[DraftEvent]:
