@@ -159,3 +159,8 @@ def test_a_lost_write_depends_on_the_forced_quorum():
         20,
         25,
     ]
+
+
+def test_a_start_without_quorum_is_not_matched_with_a_later_loss_of_quorum():
+    faults = "power_loss node=1 at=11s", "expected_votes node=2 votes=1 at=35s", "kill node=2 process=pmxcfs at=60s"
+    assert find_effects(simulate(240, *faults, nodes=2, seed=9232), "quorum_changed", 2) == {}

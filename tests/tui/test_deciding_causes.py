@@ -674,3 +674,26 @@ async def test_the_files_page_says_that_an_added_node_is_missing_from_corosync_c
     async with drive(TotemvizApp(simulate(20, "add_node at=10s"))) as user:
         await user.command("tab.files")
         assert "The simulator doesn't list added nodes" in user.text
+
+
+def test_a_later_failure_is_no_cause_of_fencing_a_node_that_a_partial_cut_has_excluded() -> None:
+    faults = (
+        "partition_one_way source=1 target=2 at=10s",
+        "kill node=3 process=corosync at=35s",
+        "restart node=3 at=60s",
+    )
+    fenced = next(step for step in index_world(simulate(80, *faults, seed=9228).world).steps if step.kind == "fenced")
+    assert [step.kind for step in trace_ancestors(fenced) if step.type.role == "action"] == ["partition_one_way"]
+
+
+def test_logs_show_late_renewals_and_do_not_mistake_two_resets_for_a_split() -> None:
+    options = ClusterOptions(nodes=5, ha=True, fault=("fail_switch duration=52s at=21s",), seed=9279)
+    inputs = export_run(options, 160).open_logs(range(1, 6))
+    assert "Half of the members" not in render(inputs.diagnosis)
+    late = (node for step in read_history(inputs).steps if step.kind == "lock_regained_late" for node in step.nodes)
+    assert sorted(late) == [1, 3, 5]
+
+
+def test_a_slow_loop_of_an_ha_daemon_is_reported_if_nothing_explains_it() -> None:
+    options = ClusterOptions(ha=True, fault=("stall_disk node=2 duration=45s at=18s",), seed=9282)
+    assert "loop took too long" in render(export_run(options, 60).open_logs(range(1, 4)).diagnosis)

@@ -14,7 +14,7 @@ from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
 from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.causal_rules.writes import is_prompt_write
-from totemviz.analysis.counterfactuals import ActionEffect
+from totemviz.analysis.counterfactuals import ActionEffect, find_ruled_out_actions
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted
@@ -198,6 +198,9 @@ def narrate_chain(
     before_ns, past = chain.first.time_ns, cursor.fork(cursor.timeline, chain.first.id)
     effects = effects or {}
     remarks = {event_id: effect.text for event_id, effect in effects.items() if effect.matters}
+    roles = {
+        event_id: effects[event_id].text for event_id in (*remarks, *find_ruled_out_actions(effects, chain.first.id))
+    }
     needed = [cursor.timeline[event_id] for event_id in remarks]
     yield from _narrate_causes_outside_chain(
         (*chain.preconditions, *needed), range(chain.first.id), remarks, past.state
@@ -215,7 +218,7 @@ def narrate_chain(
         for action in actions:
             if action.id in cause_ids:
                 before_ns = action.time_ns
-                yield action, _describe_other_cause(action, cursor, state, remarks.get(action.id, "another cause"))
+                yield action, _describe_other_cause(action, cursor, state, roles.get(action.id, "another cause"))
             elif not is_too_long:
                 is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
                 doubt = "; this might have contributed" if is_suspected else ""

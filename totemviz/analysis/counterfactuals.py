@@ -57,6 +57,8 @@ class Problem:
     def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
         """Compare this problem with a rerun without `action`, or return None if the rerun allows no conclusion."""
         step, label = self.step, f"“{' '.join(self.history.describe(self.step))}”"
+        if step.kind == "quorum_lost" and step.detail:
+            return None  # A node always starts without quorum, and that has a step only if it lasts.
         subjects = _list_subjects(step)
         shifts_ns = {subject: self._find_shift_ns(rerun, subject, action.time_ns) for subject in subjects}
         found_ns = [shift_ns for shift_ns in shifts_ns.values() if shift_ns is not None]

@@ -154,13 +154,24 @@ class WatchdogRules(MembershipRules, WriteRules):
         losses = (self._find_latest(kind, [node], overdue, LRM_OVERDUE_NS) for kind in _LOCK_LOSSES)
         lost = min((loss for loss in losses if loss >= 0), default=overdue.id)
         joint = self._list_joint_failures(node, obstacle, last_chance)
-        yield from (self._resolve_to_fault(start) for start in obstacle if start > lost or start in joint)
+        if not self._is_excluded_by_partial_cut(node, obstacle, self.timeline[lost]):
+            yield from (self._resolve_to_fault(start) for start in obstacle if start > lost or start in joint)
         keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == node]
         decision = self._find_latest(ev.HaStateChanged, keys, event, silent_ns)
         if decision >= 0 and self.is_working_member(node, self.timeline[decision]):
             yield decision
         if not obstacle:
             yield from self._find_faults_of_cluster(event, body, last_chance)
+
+    def _is_excluded_by_partial_cut(self, node: int, obstacle: list[int], loss: Event) -> bool:
+        """Return whether a cut in `obstacle` had cost a node its quorum by `loss`, although it reached a majority.
+
+        As long as that cut lasts, the failure of another peer makes no difference.
+        """
+        has_cut = any(start < loss.id and isinstance(self.timeline[start].body, ev.LinkChanged) for start in obstacle)
+        verdict = self._find_previous(corosync.QuorumChanged, node, loss)
+        is_inquorate = verdict >= 0 and not self.timeline[verdict].body.quorate
+        return has_cut and is_inquorate and not self._find_absent_majority(node, loss)
 
     def _find_oldest_obstacle(self, node: int, before: Event) -> list[int]:
         """Return the IDs of the failures behind the oldest obstacle to the renewal of a node's HA lock, if any.
