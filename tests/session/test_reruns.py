@@ -12,8 +12,9 @@ from totemviz.session import reruns
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import CutPower
+from totemviz.trace.events import NodeFenced
 from totemviz.tui.app import TotemvizApp
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 pytestmark = pytest.mark.slow
 
@@ -164,3 +165,11 @@ def test_a_lost_write_depends_on_the_forced_quorum():
 def test_a_start_without_quorum_is_not_matched_with_a_later_loss_of_quorum():
     faults = "power_loss node=1 at=11s", "expected_votes node=2 votes=1 at=35s", "kill node=2 process=pmxcfs at=60s"
     assert find_effects(simulate(240, *faults, nodes=2, seed=9232), "quorum_changed", 2) == {}
+
+
+def test_an_action_after_the_first_occurrence_of_a_problem_is_not_said_to_cause_it():
+    session = simulate(100, "power_loss node=1 at=8s", "power_loss node=2 at=8s", nodes=4)
+    first, *_ = (event for event in session.timeline if isinstance(event.body, NodeFenced))
+    skew = f"skew_clock node=1 offset=1s at={first.time_ns // MS + 1}ms"
+    session = simulate(100, "power_loss node=1 at=8s", "power_loss node=2 at=8s", skew, nodes=4)
+    assert list_needed(find_effects(session, "node_fenced")) == [8]

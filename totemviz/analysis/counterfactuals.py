@@ -57,6 +57,8 @@ class Problem:
     def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
         """Compare this problem with a rerun without `action`, or return None if the rerun allows no conclusion."""
         step, label = self.step, f"“{' '.join(self.history.describe(self.step))}”"
+        if action.time_ns > step.time_ns:
+            return None  # The explained event is a repetition, and the rerun still has the first occurrence.
         if step.kind == "quorum_lost" and step.detail:
             return None  # A node always starts without quorum, and that has a step only if it lasts.
         subjects = _list_subjects(step)

@@ -22,7 +22,7 @@ MIN_TREE_WIDTH, MAX_TREE_WIDTH = 36, 64
 SAME, DIFFERS, ONLY_LOCAL, ONLY_ON_PEER = " ", "≠", "+", "−"
 MARK_TONES = {SAME: Tone.FAINT, DIFFERS: Tone.PROBLEM, ONLY_LOCAL: Tone.SUCCESS, ONLY_ON_PEER: Tone.PROBLEM}
 MAX_CONTENT_LINES = 400
-ADDED_NODE_NOTE = "The simulator doesn't list added nodes in this file. On a real cluster, pvecm add does."
+ADDED_NODE_NOTE = "The simulator doesn't list added nodes in this file. A real cluster lists all of its nodes here."
 
 
 def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
