@@ -697,3 +697,12 @@ def test_logs_show_late_renewals_and_do_not_mistake_two_resets_for_a_split() -> 
 def test_a_slow_loop_of_an_ha_daemon_is_reported_if_nothing_explains_it() -> None:
     options = ClusterOptions(ha=True, fault=("stall_disk node=2 duration=45s at=18s",), seed=9282)
     assert "loop took too long" in render(export_run(options, 60).open_logs(range(1, 4)).diagnosis)
+
+
+def test_a_capture_shows_that_a_killed_pmxcfs_misses_a_write_and_is_updated_later(tmp_path: Path) -> None:
+    faults = "kill node=2 process=pmxcfs at=21s", "write node=1 at=30s", "restart node=2 at=45s"
+    inputs = open_capture(simulate(50, *faults, seed=9383).world.timeline, tmp_path)
+    assert "Node 2 received updates" in render(inputs.diagnosis)
+    session = Session(inputs.timeline)
+    session.cursor.move_to(session.timeline.position_at(35 * SECOND))
+    assert read_cluster(session).count("≈ from node 1") == 2

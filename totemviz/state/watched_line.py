@@ -175,6 +175,8 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
         if entry is None or entry.is_directory:
             return WatchedValue(Presence.NO_FILE)
         content, writer = entry.data, entry.writer
+    elif nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT":
+        return WatchedValue(Presence.UNKNOWN)  # corosync still receives the writes, but pmxcfs doesn't.
     elif watched is not None and (captured := state.files.captured.get((nodeid, watched.path))):
         content, writer = captured
     else:
