@@ -173,3 +173,15 @@ def test_an_action_after_the_first_occurrence_of_a_problem_is_not_said_to_cause_
     skew = f"skew_clock node=1 offset=1s at={first.time_ns // MS + 1}ms"
     session = simulate(100, "power_loss node=1 at=8s", "power_loss node=2 at=8s", skew, nodes=4)
     assert list_needed(find_effects(session, "node_fenced")) == [8]
+
+
+def test_a_problem_that_the_rerun_had_earlier_is_only_said_not_to_occur_again():
+    session = simulate(
+        70, "partition nodes=3 at=10s", "heal at=25s", "skew_clock node=1 offset=1s at=30s", "partition nodes=3 at=50s"
+    )
+    assert "“C no quorum” doesn't occur again in the first" in find_effects(session, "quorum_changed", 3)[50].text
+
+
+def test_a_repair_without_which_a_guest_stays_down_is_not_ruled_out():
+    session = simulate(200, "power_loss node=1 at=10s", "power_loss node=2 at=12s", "restart node=2 at=30s")
+    assert 30 not in find_effects(session, "guest_started", 2)

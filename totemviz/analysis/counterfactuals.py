@@ -74,13 +74,12 @@ class Problem:
             return None
         if rerun.end_ns < self.check_times_ns[0]:  # The user's next action has cut the rerun short.
             return None
-        until = format_seconds(rerun.end_ns)
-        if not found_ns:
-            return ActionEffect(
-                True, f"without this action, {label} doesn't occur in the first {until}", is_decisive=True
-            )
-        spared = join_with_and([self._name(subject) for subject in subjects if shifts_ns[subject] is None])
-        return ActionEffect(True, f"without this action, {label} doesn't affect {spared} in the first {until}")
+        spared = [subject for subject in subjects if shifts_ns[subject] is None]
+        same = (other for other in rerun.steps if other.kind == step.kind)
+        again = "again " if any(_list_times_ns(other, subject) for other in same for subject in spared) else ""
+        verb = f"affect {join_with_and([*map(self._name, spared)])}" if found_ns else "occur"
+        text = f"without this action, {label} doesn't {verb} {again}in the first {format_seconds(rerun.end_ns)}"
+        return ActionEffect(True, text, is_decisive=not found_ns)
 
     def _find_shift_ns(self, rerun: History, subject: int | str, since_ns: int) -> int | None:
         """Return how much later the problem affects a node or guest in the rerun, or None if it doesn't."""
@@ -118,16 +117,17 @@ def _list_times_ns(step: IncidentStep, subject: int | str) -> list[int]:
 
 @dataclass(frozen=True)
 class Outage:
-    """An outage of a guest, such as `vm:130`, between two virtual times. If it isn't over, `end_ns` is the present."""
+    """An outage of a guest, such as `vm:130`, between two virtual times. Unless `is_over`, `end_ns` is the present."""
 
     guest: str
     start_ns: int
     end_ns: int
+    is_over: bool
 
     @property
     def check_times_ns(self) -> tuple[int, ...]:
-        """The virtual times at which to call `compare`."""
-        return (self.end_ns,)
+        """The virtual times at which to call `compare`. In a rerun, the guest can start a few rounds later."""
+        return (self.end_ns, self.end_ns + 2 * MARGIN_NS) if self.is_over else (self.end_ns,)
 
     def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
         """Compare this outage with the same period in a rerun without `action`, or return None for no conclusion."""
@@ -146,7 +146,8 @@ class Outage:
             return ActionEffect(True, text, is_decisive=True) if guest.runs_on and own_ns > MARGIN_NS / 2 else None
         if guest.down_since_ns > self.start_ns + MARGIN_NS:
             return ActionEffect(True, f"without this action, {name} runs until {format_seconds(guest.down_since_ns)}")
-        return ActionEffect(False, f"{name} goes down even without this action")
+        # If the guest doesn't start again in the rerun, the action might have helped to end the outage.
+        return None if self.is_over else ActionEffect(False, f"{name} goes down even without this action")
 
 
 @dataclass(frozen=True)
@@ -214,7 +215,8 @@ def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int
     is_ongoing = 0 <= guest.down_since_ns <= event.time_ns
     start_ns = guest.down_since_ns if is_ongoing else guest.recovered_ns - guest.last_downtime_ns
     end_ns = now_ns if is_ongoing else guest.recovered_ns
-    return Outage(guest.name, start_ns, end_ns) if start_ns <= event.time_ns <= end_ns and start_ns < end_ns else None
+    is_affected = start_ns <= event.time_ns <= end_ns and start_ns < end_ns
+    return Outage(guest.name, start_ns, end_ns, not is_ongoing) if is_affected else None
 
 
 def find_ruled_out_actions(effects: Mapping[int, ActionEffect], root_id: int) -> set[int]:
