@@ -591,6 +591,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         make_random_run(214035)._replace(duration_s=122),
         check_qdevice_lane,
     ),
+    "a new master fences a node that has been away for two minutes": (make_random_run(217063),),
     "commands wait for a lock": (
         make_run(
             20,

@@ -40,7 +40,7 @@ def test_a_fencing_that_needs_two_faults_depends_on_both_and_on_nothing_else():
     before = session.timeline.digest(), session.cursor.position, len(session.branches)
     effects = find_effects(session, "node_fenced", 3)
     assert list_needed(effects) == [8, 20]
-    assert effects[8].text.startswith("without this action, “C fenced” doesn't occur in the first ")
+    assert effects[8].text.startswith("without this action, “C fenced” doesn't occur in a rerun up to ")
     assert effects[9].text == "“C fenced” occurs even without this action"
     assert find_last_event(simulate(200, *TWO_FAILURES[1:]).timeline, "node_fenced") is None
     assert (session.timeline.digest(), session.cursor.position, len(session.branches)) == before
@@ -179,7 +179,7 @@ def test_a_problem_that_the_rerun_had_earlier_is_only_said_not_to_occur_again():
     session = simulate(
         70, "partition nodes=3 at=10s", "heal at=25s", "skew_clock node=1 offset=1s at=30s", "partition nodes=3 at=50s"
     )
-    assert "“C no quorum” doesn't occur again in the first" in find_effects(session, "quorum_changed", 3)[50].text
+    assert "“C no quorum” doesn't recur in a rerun up to" in find_effects(session, "quorum_changed", 3)[50].text
 
 
 def test_a_repair_without_which_a_guest_stays_down_is_not_ruled_out():

@@ -33,6 +33,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
+from totemviz.state.guest_recovery import find_guest_nodes
 from totemviz.totem.effects import MembershipInstalled, TokenReceived
 from totemviz.trace.events import DatagramDropped, GuestStopped, NodeFenced
 from totemviz.trace.timeline import Timeline
@@ -706,3 +707,48 @@ def test_a_capture_shows_that_a_killed_pmxcfs_misses_a_write_and_is_updated_late
     session = Session(inputs.timeline)
     session.cursor.move_to(session.timeline.position_at(35 * SECOND))
     assert read_cluster(session).count("≈ from node 1") == 2
+
+
+def test_a_pmxcfs_that_has_not_returned_receives_no_updates(tmp_path: Path) -> None:
+    kills = "kill node=2 process=pmxcfs at=15s", "kill node=3 process=pmxcfs at=20s"
+    session = simulate(45, *kills, "write node=1 at=25s", "restart node=3 at=35s", nodes=4, seed=9402)
+    report = render(open_capture(session.world.timeline, tmp_path).diagnosis)
+    assert "Node 3 received updates" in report
+    assert "node 3 left its CPG group until" in report
+
+
+def test_a_held_token_is_no_wait_if_a_join_interrupts_the_hold(tmp_path: Path) -> None:
+    faults = "kill node=2 process=pmxcfs at=21s", "write node=1 at=30s", "restart node=2 at=45s"
+    session = simulate(80, *faults, "stop_services node=3 at=60s", "restart node=3 at=75s", seed=9383)
+    captured, true = read_history(open_capture(session.world.timeline, tmp_path)), index_world(session.world)
+    period_ns = 70 * SECOND, 80 * SECOND
+    assert captured.data.token_waits.get_peak(*period_ns) <= true.data.token_waits.get_peak(*period_ns) + MS
+
+
+def test_a_corosync_that_resumes_before_its_timeout_keeps_waiting_for_the_token() -> None:
+    faults = "partition nodes=3 at=9s", "edit_conf node=1 key=totem.token value=10000 at=10s", "heal at=25s"
+    history = index_world(simulate(59, *faults, "pause node=2 duration=6s at=50s", seed=9355).world)
+    assert history.data.token_waits.get_peak(58 * SECOND, 59 * SECOND) > 9 * SECOND
+
+
+def test_an_action_on_a_node_that_is_off_has_no_effect() -> None:
+    session = simulate(20, "power_loss node=3 at=5s", "kill node=3 at=15s")
+    assert list_arrows(index_world(session.world))[-1] == "kill on C has no effect"
+
+
+def test_a_rejoin_is_attributed_to_the_repair_that_it_had_to_wait_for() -> None:
+    faults = "delay nodes=7 delay=700ms at=10s", "pause node=3 duration=8s at=20s", "delay nodes=7 delay=50us at=55s"
+    assert "G's links delay ends" in list_known_causes(simulate(60, *faults, nodes=7, seed=9338), "rejoined")
+
+
+def test_an_lrm_that_gives_up_its_lock_for_fencing_is_certain_to_be_reset() -> None:
+    faults = "loss nodes=6 percent=45 at=10s", "disk_fault node=2 fault=full at=20s", "repair_disk node=2 at=50s"
+    session = simulate(200, *faults, nodes=6, seed=9330)
+    assert "B marked for fencing" in list_known_causes(session, "lock_lost")
+    assert "The watchdog will reset B in 37 s." in read_headline(session)
+
+
+def test_an_unmanaged_guest_belongs_to_the_node_that_has_its_configuration() -> None:
+    move = "rename node=2 path=nodes/pve3/qemu-server/130.conf to=nodes/pve2/qemu-server/130.conf at=20s"
+    state = simulate(22, "power_loss node=3 at=5s", move, ha=False).cursor.state
+    assert find_guest_nodes(state, state.guests["vm:130"]) == (2,)

@@ -256,8 +256,8 @@ def _narrate_causes_outside_chain(
 def _describe_root(root: ev.Event, effects: Mapping[int, ActionEffect]) -> str:
     """Return a remark about the rerun without a chain's first action, or an empty string.
 
-    There is no remark if that action is simply the only cause. If none of several actions is needed, each might be
-    enough, so a remark would wrongly single out the first one.
+    The remark is omitted if the action is the only cause. It is also omitted if removing any one action changes
+    nothing, because each action might then be a sufficient cause.
     """
     if (effect := effects.get(root.id)) is None:
         return ""

@@ -60,7 +60,7 @@ class Problem:
         if action.time_ns > step.time_ns:
             return None  # The explained event is a repetition, and the rerun still has the first occurrence.
         if step.kind == "quorum_lost" and step.detail:
-            return None  # A node always starts without quorum, and that has a step only if it lasts.
+            return None  # Every node starts without quorum, so the rerun has this problem too, but no step for it.
         subjects = _list_subjects(step)
         shifts_ns = {subject: self._find_shift_ns(rerun, subject, action.time_ns) for subject in subjects}
         found_ns = [shift_ns for shift_ns in shifts_ns.values() if shift_ns is not None]
@@ -76,9 +76,11 @@ class Problem:
             return None
         spared = [subject for subject in subjects if shifts_ns[subject] is None]
         same = (other for other in rerun.steps if other.kind == step.kind)
-        again = "again " if any(_list_times_ns(other, subject) for other in same for subject in spared) else ""
-        verb = f"affect {join_with_and([*map(self._name, spared)])}" if found_ns else "occur"
-        text = f"without this action, {label} doesn't {verb} {again}in the first {format_seconds(rerun.end_ns)}"
+        has_occurred = any(_list_times_ns(other, subject) for other in same for subject in spared)
+        verb = "recur" if has_occurred else "occur"
+        if found_ns:
+            verb = f"affect {join_with_and([*map(self._name, spared)])}{' again' if has_occurred else ''}"
+        text = f"without this action, {label} doesn't {verb} in a rerun up to {format_seconds(rerun.end_ns)}"
         return ActionEffect(True, text, is_decisive=not found_ns)
 
     def _find_shift_ns(self, rerun: History, subject: int | str, since_ns: int) -> int | None:

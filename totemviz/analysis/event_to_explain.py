@@ -119,7 +119,7 @@ def _list_subjects(history: History, statement: Statement, current: ev.Event, st
 
 
 def _prefer_stop(history: History, event_id: int) -> int:
-    """Return the ID of a guest's stop instead of that of a stage of its recovery, which doesn't explain the outage."""
+    """If an event is a stage of a guest's recovery, return the ID of the guest's stop. Otherwise, return `event_id`."""
     event = history.timeline[event_id]
     if not (isinstance(event.body, ev.HaStateChanged) and event.body.new in ("fence", "recovery")):
         return event_id

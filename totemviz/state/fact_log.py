@@ -93,7 +93,9 @@ SLOW_EVENTS = frozenset(
 )
 """The types of the event bodies that a slow fact can depend on."""
 
-_WATCHDOG_EVENTS = frozenset({ev.WatchdogChanged, ev.HaLockChanged, ev.LrmStateChanged, pmxcfs.DfsmModeChanged})
+_WATCHDOG_AND_PMXCFS_EVENTS = frozenset(
+    {ev.WatchdogChanged, ev.HaLockChanged, ev.LrmStateChanged, pmxcfs.DfsmModeChanged}
+)
 """The events that can change only the facts about the watchdog and pmxcfs of a simulated node."""
 _FSYNC_EVENTS = ev.FsyncStarted, ev.FsyncFinished
 _EVENTS_WITHOUT_NODE_FACTS = frozenset(
@@ -317,7 +319,9 @@ class FactLog:
 
     def _read_node(self, node: NodeSnapshot, now_ns: int, event: ev.Event | None) -> None:
         nodeid, previous = node.info.nodeid, self._node_facts.get(node.info.nodeid, {})
-        is_watchdog_event = event is not None and type(event.body) in _WATCHDOG_EVENTS and self.state.is_simulated
+        is_watchdog_event = (
+            event is not None and type(event.body) in _WATCHDOG_AND_PMXCFS_EVENTS and self.state.is_simulated
+        )
         if is_watchdog_event and previous and not node.is_powered_off and now_ns < self._wake_ups_ns[nodeid]:
             facts = previous | {Component.WATCHDOG: read_watchdog_fact(self.state, node, now_ns)}
             if event is not None and type(event.body) is pmxcfs.DfsmModeChanged:

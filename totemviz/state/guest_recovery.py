@@ -185,6 +185,9 @@ def _find_last_known_home(state: ClusterState, guest: GuestSnapshot) -> int:
     has_failed = guest.stop_reason == "host" or (guest.stop_reason == "crashed" and guest.problem)
     if state.is_from_logs and (has_failed or (guest.stop_reason, guest.state) == ("stopped", "freeze")):
         return guest.previous_node  # Logs don't show where the configuration is.
+    if state.is_simulated and guest.home and guest.state == "ignored":  # Without HA, the file decides who owns a guest.
+        witness = next((nodeid for nodeid in state.files.replicas if state.nodes[nodeid].quorate), 0)
+        return _find_moved_config(state, guest, witness) or guest.home
     return guest.home
 
 
@@ -232,9 +235,9 @@ def is_lock_timeout_restarted(node: NodeSnapshot, lock: str) -> bool:
 
 
 def is_manager_lock_valid(state: ClusterState, now_ns: int) -> bool:
-    """Return whether the quorate partition has an HA master's lock that hasn't expired and is in the way.
+    """Return whether the CRMs of the quorate partition must wait for the previous master's lock to expire.
 
-    A CRM that hasn't tried since quorum returned might be the old master, which can simply renew its lock.
+    The result is false until every CRM has requested the lock, because the previous master can still renew it.
     """
     members = _find_quorate_partition(state, now_ns)
     if any(node.crm_state in ("wait_for_quorum", "lost_manager_lock") for node in members):
@@ -267,7 +270,7 @@ def find_misplaced_config(state: ClusterState, guest: GuestSnapshot, now_ns: int
 def _find_moved_config(state: ClusterState, guest: GuestSnapshot, witness: int) -> int:
     """Return the ID of the node that has a guest's configuration although HA expects it elsewhere, or else 0."""
     replica = state.files.replicas.get(witness)
-    if replica is None or guest.state not in ("started", "freeze", "fence", "recovery"):
+    if replica is None or guest.state not in ("ignored", "started", "freeze", "fence", "recovery"):
         return 0
     paths = {nodeid: get_guest_config_path(guest.name, node.info.name) for nodeid, node in state.nodes.items()}
     owner = next((nodeid for nodeid, path in paths.items() if path in replica.entries), guest.home)

@@ -169,13 +169,14 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     is_urgent = report.reset_ns - now_ns < URGENT_NS
     has_begun = reset_ns <= node.announced_reset_ns
     is_ready = node.quorate and node.dcdb_mode == "SYNCED" and not (is_inferred or node.disk_fault)
-    if cause is FenceCause.UNKNOWN and is_ready:
-        if node.fence_requested_by in node.members and node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0:
-            return Watchdog(WatchdogState.COUNTING, reset_ns, FenceCause.FENCE_REQUESTED)
-        cause = FenceCause.NEXT_ROUND if has_begun else cause
+    has_lost_lock = node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0
+    is_healthy = is_ready and cause in (FenceCause.UNKNOWN, FenceCause.NO_MEMBERSHIP)
+    if is_healthy and has_lost_lock and node.fence_requested_by in node.members:
+        return Watchdog(WatchdogState.COUNTING, reset_ns, FenceCause.FENCE_REQUESTED)
+    if cause is FenceCause.UNKNOWN and is_ready and has_begun:
+        cause = FenceCause.NEXT_ROUND
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, _refine_cause(node, report, cause, now_ns), is_inferred)
-    has_lost_lock = node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0
     is_pmxcfs_paused = cause is FenceCause.PAUSED and "pmxcfs" in node.waits and not node.waits["pmxcfs"].is_for_disk
     cannot_renew = cause in _LASTING_CAUSES or node.dcdb_mode in UNJOINED_MODES
     is_at_risk = (cannot_renew or has_lost_lock or is_pmxcfs_paused) and not is_inferred

@@ -265,13 +265,11 @@ class HaRules(WatchdogRules):
         if not has_left and ended > latest:
             return Cause(self._resolve_to_reset(ended), "the HA master no longer sees the node")
         # If the node is back, it has returned too late or too briefly for the master to notice.
-        left = (
-            latest
-            if has_left
-            else self._find_latest(
-                totem.MembershipInstalled, [(event.node, "left", nodeid)], event, FENCE_DELAY_S * SECOND + HA_DELAY_NS
-            )
-        )
+        recent_ns = event.time_ns - FENCE_DELAY_S * SECOND - HA_DELAY_NS
+        returned = self._find_membership(event, lambda change: nodeid in change.joined)
+        is_recent = returned >= 0 and self.timeline[returned].time_ns >= recent_ns
+        earlier = self._find_previous(totem.MembershipInstalled, (event.node, "left", nodeid), event)
+        left = latest if has_left else earlier if is_recent else -1
         return Cause(left, "the HA master no longer sees the node") if left >= 0 else None
 
     def _find_cause_of_guest_state(self, event: Event, body: ev.HaStateChanged) -> Cause | None:

@@ -37,6 +37,9 @@ MAX_EXPLAINED_GATHERS = 50
 _RECENT_GATHER_NS = 20 * SECOND
 """A node that has entered the gather state this recently might not have had time to renew its HA lock."""
 
+_MAX_MERGE_NS = 15 * SECOND
+"""The longest time that two rings need to merge after they can reach each other, unless another fault interferes."""
+
 STOP_DELAY_NS = 30 * SECOND
 """The longest time from the start of a clean stop to the new membership, in a recording."""
 
@@ -171,6 +174,11 @@ class MembershipRules(NetworkRules):
         if 0 <= reconnection < discovery and (gather := self.timeline[discovery]).node in body.members:
             cause = Cause(discovery, "the nodes agree on a membership")
             reason = self._why_state_entered(gather, gather.body) or reason
+        if reason.event_id >= 0 and event.time_ns - self.timeline[reason.event_id].time_ns > _MAX_MERGE_NS:
+            # The rings could already reach each other, so a fault on another link must have prevented the merge.
+            repair = max(self._find_last_repair(pair, event) for pair in permutations(body.members, 2))
+            if repair >= 0 and event.time_ns - self.timeline[repair].time_ns < _MAX_MERGE_NS:
+                return Cause(repair, "the nodes can agree on a membership again")
         peers = set(body.joined) - {event.node}
         own = self._prefer_own_repair(reason.event_id, event, min(peers, set(body.members) - peers, key=len))
         return cause if own == reason.event_id else Cause(own, "the nodes can reach each other again")

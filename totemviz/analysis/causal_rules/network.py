@@ -115,16 +115,13 @@ class NetworkRules(CausalIndex):
         return Cause(ended, "knet's pings get through again") if ended > max(down, event.cause) else None
 
     def _find_last_repair(self, pair: tuple[int, int], before: Event) -> int:
-        """Return the ID of the latest event that ended the cut or the packet loss of a (source, target) link, or -1."""
+        """Return the ID of the latest event that ended a fault of a (source, target) link, or -1."""
         changes = [
             self.timeline[index] for index in self._event_ids.get((ev.LinkChanged, pair), ()) if index < before.id
         ]
-        repairs = (
-            later.id
-            for earlier, later in pairwise(changes)
-            if earlier.body.cut > later.body.cut or (earlier.body.loss_percent and not later.body.loss_percent)
+        return max(
+            (later.id for earlier, later in pairwise(changes) if _is_repair(earlier.body, later.body)), default=-1
         )
-        return max(repairs, default=-1)
 
     def _find_link_fault(self, pairs: Collection[tuple[int, int]], before: Event) -> int:
         """Return the ID of the latest lasting cut, or else packet loss, on some (source, target) links, or -1."""
@@ -260,6 +257,12 @@ class NetworkRules(CausalIndex):
         """Find the block that kept corosync from reading the token until its timer was overdue."""
         after_deadline = self.timeline[min(event.id, self.timeline.position_at(event.time_ns - body.late_ns) + 1)]
         return Cause(self._find_ongoing_block("corosync", event.node, after_deadline), "corosync can't read the token")
+
+
+def _is_repair(old: ev.LinkChanged, new: ev.LinkChanged) -> bool:
+    """Return whether a change of a link ends a cut, packet loss, or a long delay."""
+    has_loss_ended = bool(old.loss_percent) and not new.loss_percent
+    return old.cut > new.cut or has_loss_ended or old.max_delay_ns > STALL_NS >= new.max_delay_ns
 
 
 def is_random_loss(event: Event) -> bool:

@@ -90,8 +90,10 @@ class WatchdogRules(MembershipRules, WriteRules):
         """Find why an LRM that has quorum and a running pmxcfs no longer gets its lock, or gives it up."""
         node, name = event.node, next(name for name, nodeid in self._node_ids.items() if nodeid == event.node)
         stall = self._find_latest(ev.ProcessResumed, [("stall", node)], event, HA_DELAY_NS)
+        expired = self._find_latest(pmxcfs.LockExpired, [f"priv/lock/ha_agent_{name}_lock"], event, HA_DELAY_NS)
+        acquired = self._find_previous(ev.LrmStateChanged, ("active", node), event)
         changes = (
-            self._find_latest(pmxcfs.LockExpired, [f"priv/lock/ha_agent_{name}_lock"], event, HA_DELAY_NS),
+            expired if expired > acquired else -1,
             self._find_latest(ev.HaStateChanged, [(name, "fence")], event, HA_DELAY_NS),
             self._find_latest(EXIT_EVENTS, [(daemon, node) for daemon in DAEMONS], event, HA_DELAY_NS),
             self.timeline[stall].cause if stall >= 0 else -1,
@@ -154,7 +156,7 @@ class WatchdogRules(MembershipRules, WriteRules):
         losses = (self._find_latest(kind, [node], overdue, LRM_OVERDUE_NS) for kind in _LOCK_LOSSES)
         lost = min((loss for loss in losses if loss >= 0), default=overdue.id)
         joint = self._list_joint_failures(node, obstacle, last_chance)
-        if not self._is_excluded_by_partial_cut(node, obstacle, self.timeline[lost]):
+        if not self._is_inquorate_after_partial_link_failure(node, obstacle, self.timeline[lost]):
             yield from (self._resolve_to_fault(start) for start in obstacle if start > lost or start in joint)
         keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == node]
         decision = self._find_latest(ev.HaStateChanged, keys, event, silent_ns)
@@ -163,10 +165,10 @@ class WatchdogRules(MembershipRules, WriteRules):
         if not obstacle:
             yield from self._find_faults_of_cluster(event, body, last_chance)
 
-    def _is_excluded_by_partial_cut(self, node: int, obstacle: list[int], loss: Event) -> bool:
-        """Return whether a cut in `obstacle` had cost a node its quorum by `loss`, although it reached a majority.
+    def _is_inquorate_after_partial_link_failure(self, node: int, obstacle: list[int], loss: Event) -> bool:
+        """Return whether a node had no quorum at the event `loss` because only some of its links were cut.
 
-        As long as that cut lasts, the failure of another peer makes no difference.
+        The cut must be one of the events in `obstacle`. While it lasts, the failure of another peer changes nothing.
         """
         has_cut = any(start < loss.id and isinstance(self.timeline[start].body, ev.LinkChanged) for start in obstacle)
         verdict = self._find_previous(corosync.QuorumChanged, node, loss)

@@ -17,7 +17,7 @@ from totemviz.totem import effects as totem
 from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.totem.states import TOKEN_LOSS_REASONS, GatherReason
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 JOIN_SETTLING_NS = 2 * SECOND
 """For this long after a node joins, retransmits are normal, because some of its links are still coming up."""
@@ -42,6 +42,8 @@ class PlotBuilder:
         """The nodes affected by each timeout step or lost-token step in a split cluster."""
         self._nodes_with_late_timeout: dict[IncidentStep, set[int]] = {}
         self._stalled: set[int] = set()
+        self._interrupted_waits_ns: dict[int, int] = {}
+        """For each node whose corosync is blocked, when it began to wait for the token."""
         self._unheard: set[int] = set()
         """The nodes whose latest token was dropped. The other nodes only resend duplicates."""
         self._lost_token_id = -1
@@ -96,7 +98,17 @@ class PlotBuilder:
             if status is Status.STALLED:
                 self._stalled.add(int(owner))
             if status is Status.STALLED or status in BLOCKED_STATUSES:
-                self._data.token_waits.open_waits.pop(int(owner), None)
+                if (since_ns := self._data.token_waits.open_waits.pop(int(owner), None)) is not None:
+                    self._interrupted_waits_ns[int(owner)] = since_ns
+            elif (since_ns := self._interrupted_waits_ns.pop(int(owner), None)) is not None:
+                self._resume_wait(int(owner), since_ns, change.time_ns)
+
+    def _resume_wait(self, nodeid: int, since_ns: int, now_ns: int) -> None:
+        """Continue the token wait of a simulated corosync that has resumed, unless its token timer has expired."""
+        node = self._data.facts.state.nodes[nodeid]
+        is_waiting = node.state == "OPERATIONAL" and len(node.members) > 1 and now_ns - since_ns < node.token_ms * MS
+        if self._data.is_simulation and is_waiting:
+            self._data.token_waits.open_waits.setdefault(nodeid, since_ns)
 
     def _on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
         if body.result is not None and body.result >= 0:
@@ -234,6 +246,7 @@ class PlotBuilder:
 
     def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
         data = self._data
+        self._end_wait_for_held_token(event.node, event.time_ns)
         if body.state != "GATHER" or body.reason not in TOKEN_LOSS_REASONS:
             return
         data.token_losses.add(event.time_ns)

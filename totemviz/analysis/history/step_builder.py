@@ -271,7 +271,14 @@ class StepBuilder:
     def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
         if body.action in ROUTINE_ACTIONS:
             self._add_removal_of_config(event, body)
-            return
+        elif body.has_no_effect and body.action not in REPAIR_ACTIONS:  # A repair has its own words for that.
+            nodes = [event.node] if event.node else []
+            subject = f"{body.action} on {self._data.format_nodes(nodes)}" if nodes else body.action
+            self._chain.add_action("no_effect", event, nodes, subject, "")
+        else:
+            self._add_action(event, body)
+
+    def _add_action(self, event: ev.Event, body: ev.Intervened) -> None:
         style, facts = STEP_TYPES[body.action], self._data.facts
         variables = {"cluster": facts.state, "ends_fault": _ends_fault(body), **body.arguments}
         if "jitter" in body.arguments:

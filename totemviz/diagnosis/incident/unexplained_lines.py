@@ -95,7 +95,8 @@ def _is_in_transition(history: LogHistory, entry: LogEntry) -> bool:
 
 def _iter_known_errors(host: HostLog) -> Iterator[LogEntry]:
     """Yield the errors in the catalog that a node logged outside a start or a planned shutdown."""
-    yield from host.iter_entries(*catalog.HA_SLOW_LOOP)  # This is only a warning, but it is the only sign of a block.
+    # A slow HA loop is logged as a warning, but it can be the only sign that pmxcfs was blocked.
+    yield from host.iter_entries(*catalog.HA_SLOW_LOOP)
     for entry in host.entries:
         is_error = entry.process in CLUSTER_DAEMONS and entry.template not in HARMLESS_TEMPLATES
         is_error = is_error and entry.template != UNKNOWN_ERROR and is_error_line(entry.level, entry.text)

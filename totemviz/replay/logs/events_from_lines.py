@@ -23,6 +23,7 @@ from totemviz.replay.logs import (
     CAPTURE_ONLY_TEMPLATES,
     NO_TIME,
     PMXCFS_LEFT,
+    PMXCFS_RETURNED,
     LogEntry,
 )
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
@@ -128,7 +129,7 @@ class LogEvents:
             now_ns = max(now_ns, entry.time_ns)
             time_ns = max(now_ns, boot_times_ns.get(id(entry), NO_TIME))
             self._places[id(entry)] = time_ns, position
-            if entry.template in (*CAPTURE_ONLY_TEMPLATES, CAPTURE_GAP, PMXCFS_LEFT):
+            if entry.template in (*CAPTURE_ONLY_TEMPLATES, CAPTURE_GAP, PMXCFS_LEFT, PMXCFS_RETURNED):
                 continue  # No daemon logs these entries.
             node, is_captured = self.node_ids.get(entry.node, ev.WORLD), entry.channel == CAPTURE_CHANNEL
             drafts = self._by_entry[id(entry)] = [

@@ -27,6 +27,7 @@ from totemviz.replay.logs import (
     FILE_WRITTEN,
     FILES_SYNCED,
     PMXCFS_LEFT,
+    PMXCFS_RETURNED,
     PMXCFS_SILENT,
     TOKEN_DELAYED,
     WRITE_LOST,
@@ -104,8 +105,8 @@ def convert_capture_to_logs(recording: Recording, history: LogHistory | None = N
         # A peer that misses the leave message logs a failure, and only the capture can correct that.
         if isinstance(event.body, DaemonExited) and not (history and history.find_host(str(event.node))):
             lines.append((event.node, catalog.EXITS_NORMALLY[0], ()))
-        if event.body == PmxcfsGroupChanged(is_member=False):
-            lines.append((event.node, PMXCFS_LEFT, ()))
+        if isinstance(event.body, PmxcfsGroupChanged):
+            lines.append((event.node, PMXCFS_RETURNED if event.body.is_member else PMXCFS_LEFT, ()))
         for line in lines:
             add_entry(started.epoch_ns + event.time_ns, describe_event(replace(event, inferred=False), state), line)
     for block in recording.pmxcfs_blocks:

@@ -86,9 +86,9 @@ def build_log_timeline(events: LogEvents) -> Timeline:
 
 
 def _put_expiries_first(drafts: list[DraftEvent]) -> None:
-    """Move an LRM's return to the active state behind an expiry of its watchdog that has the same timestamp.
+    """If a watchdog expires in the same second in which its LRM becomes active again, put the expiry first.
 
-    If the LRM had come first, it would have updated the watchdog.
+    In the opposite order, the LRM would have updated the watchdog and prevented the expiry.
     """
     expiries = {(draft.node, draft.time_ns): draft for draft in drafts if isinstance(draft.body, ev.WatchdogExpired)}
     for draft in drafts:

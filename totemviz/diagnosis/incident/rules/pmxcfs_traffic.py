@@ -22,6 +22,7 @@ from totemviz.replay.logs import (
     FILE_WRITTEN,
     FILES_SYNCED,
     PMXCFS_LEFT,
+    PMXCFS_RETURNED,
     PMXCFS_SILENT,
     WRITE_LOST,
     WRITE_RECOVERED,
@@ -70,7 +71,8 @@ def detect_pmxcfs_outside_group(history: LogHistory, host: HostLog) -> Iterator[
     quorum_losses = host.select(*catalog.NOT_QUORATE)
     for entry in host.iter_entries(PMXCFS_LEFT):
         if not quorum_losses.has_any_within(entry.time_ns, SAME_MOMENT_S, 0):
-            yield make_finding([host.name], [entry], "left_group")
+            end = next((one for one in host.iter_entries(PMXCFS_RETURNED) if one.time_ns > entry.time_ns), None)
+            yield make_finding([host.name], [entry], "left_group", returned_at=end)
 
 
 @register_rule("pmxcfs_missing")
@@ -149,7 +151,8 @@ def _iter_syncs(history: LogHistory) -> Iterator[_Sync]:
         candidates = [entry.node for entry in sent] or [entry.values[0].partition("/")[0] for entry in elections]
         leader = history.resolve_names(candidates[:1])
         # Members of one ring have the same files, so the nodes that joined the leader's side are the outdated ones.
-        joined = _find_group_leavers(history, lines[0].time_ns) - leader or _split_by_side(history, leader, lines[0])[1]
+        returned = _find_returned_nodes(history, lines[0].time_ns)
+        joined = returned - leader or _split_by_side(history, leader, lines[0])[1]
         absent = joined - (_find_group(history, lines) or joined)
         outdated = frozenset(entry.node for entry in received) | (joined - absent)
         for entry in synced.find_within(lines[0].time_ns, SETTLING_S, 0)[-1:]:
@@ -160,12 +163,13 @@ def _iter_syncs(history: LogHistory) -> Iterator[_Sync]:
             yield _Sync([*received, *elections, *sent], leader, outdated, updates or None, names, absent)
 
 
-def _find_group_leavers(history: LogHistory, time_ns: int) -> frozenset[str]:
-    """Return the nodes whose pmxcfs a capture shows leaving its group since the last membership change or sync."""
+def _find_returned_nodes(history: LogHistory, time_ns: int) -> frozenset[str]:
+    """Return the nodes whose pmxcfs, in a capture, has rejoined its group since the last membership change or sync."""
     rings = (ring for host in history.hosts if (ring := host.rings.find_last_before(time_ns)) is not None)
     syncs = (entry for entry in _select_captured(history, FILES_SYNCED) if entry.time_ns < time_ns)
     since_ns = max((*(ring.time_ns for ring in rings), *(entry.time_ns for entry in syncs)), default=time_ns)
-    return frozenset(entry.node for entry in history.iter_entries(PMXCFS_LEFT) if since_ns < entry.time_ns < time_ns)
+    returns = history.iter_entries(PMXCFS_RETURNED)
+    return frozenset(entry.node for entry in returns if since_ns < entry.time_ns <= time_ns)
 
 
 def _find_group(history: LogHistory, lines: Sequence[LogEntry]) -> frozenset[str]:

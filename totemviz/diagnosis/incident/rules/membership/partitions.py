@@ -72,13 +72,14 @@ def detect_partition(history: LogHistory) -> Iterator[Finding]:
                     [], ring.entries, "other_links", values, earlier_ms=since_ms, might_be_down=not alive or None
                 )
             elif alive or (
-                len(gone) > 1 and (_might_be_half(history, ring, gone) or is_in_minority(history, host, ring, gone))
+                len(gone) > 1
+                and (_might_be_even_split(history, ring, gone) or is_in_minority(history, host, ring, gone))
             ):
                 yield _make_partition_finding(history, host, ring, gone, alive)
     yield from _detect_node_stuck_outside_ring(history)
 
 
-def _might_be_half(history: LogHistory, ring: RingChange, gone: frozenset[str]) -> bool:
+def _might_be_even_split(history: LogHistory, ring: RingChange, gone: frozenset[str]) -> bool:
     """Return whether half of the members have dropped out, unless their own logs show that all of them were reset."""
     window_s = get_membership_change_s(history)
     logs = map(history.find_host, gone)
