@@ -22,6 +22,7 @@ from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.api.outcome import build_outcome
+from totemviz.api.outcome_text import _describe_token
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.summary import summarize_incident
@@ -752,3 +753,39 @@ def test_an_unmanaged_guest_belongs_to_the_node_that_has_its_configuration() -> 
     move = "rename node=2 path=nodes/pve3/qemu-server/130.conf to=nodes/pve2/qemu-server/130.conf at=20s"
     state = simulate(22, "power_loss node=3 at=5s", move, ha=False).cursor.state
     assert find_guest_nodes(state, state.guests["vm:130"]) == (2,)
+
+
+def test_a_repair_does_not_look_like_a_new_fault_of_the_only_running_peer() -> None:
+    session = simulate(70, "shutdown node=2 reboot=true at=10s", "fail_switch node=3 duration=35s at=30s", seed=9532)
+    changes = index_world(session.world).data.facts.changes
+    assert {change.key.owner for change in changes if change.fact.status is Status.KNET_LINK_DOWN} == {3}
+
+
+def test_a_guest_returns_because_maintenance_ends_and_not_because_of_a_reboot() -> None:
+    command = 'ha_manager node=1 command="crm-command node-maintenance {} pve2" at={}s'
+    faults = command.format("enable", 10), "shutdown node=2 reboot=true at=50s", command.format("disable", 90)
+    causes = list_known_causes(simulate(150, *faults, seed=9551), "guest_migrated")
+    assert any("disable" in cause for cause in causes)
+
+
+def test_nodes_that_have_vanished_from_a_capture_do_not_go_silent_again(tmp_path: Path) -> None:
+    session = simulate(150, "fail_switch duration=75s at=16s", nodes=6, seed=9581)
+    steps = read_history(open_capture(session.world.timeline, tmp_path)).steps
+    assert [step.kind for step in steps if step.kind in ("node_vanished", "node_silent")][-1] == "node_vanished"
+
+
+def test_a_fenced_host_does_not_get_the_id_of_a_working_member(tmp_path: Path) -> None:
+    (tmp_path / "excerpt.log").write_text(
+        "Nov 14 22:14:07 pve1 corosync[7]:   [TOTEM ] A new membership (1.1d) was formed. Members left: 2\n"
+        "Nov 14 22:14:07 pve1 corosync[7]:   [QUORUM] Members[2]: 1 5\n"
+        "Nov 14 22:14:08 pve1 pmxcfs[1001]: [dcdb] notice: members: 1/1001, 5/5001\n"
+        "Nov 14 22:14:09 pve1 pve-ha-crm[9]: node 'pve2': state changed from 'online' => 'unknown'\n"
+        "Nov 14 22:14:49 pve1 pve-ha-crm[9]: node 'pve4': state changed from 'unknown' => 'fence'\n"
+    )
+    names = {node.nodeid: node.name for node in open_files(tmp_path / "excerpt.log").timeline[0].body.nodes}
+    assert (names[2], names[5]) == ("pve2", "node 5")
+
+
+def test_the_summary_does_not_compare_a_wait_with_a_timeout_that_was_raised_later() -> None:
+    session = simulate(30, "power_loss node=3 at=6s", "edit_conf node=2 key=totem.token value=10000 at=20s")
+    assert "which timed out" in _describe_token(build_outcome(session))

@@ -139,7 +139,8 @@ def _is_warning(problem: Statement, *, is_flush: bool) -> bool:
     is_maintenance = isinstance(
         problem, nodes.NodesShuttingDown | guests.MigrationsRequested | guests.MigrationInProgress
     )
-    return isinstance(problem, _WARNINGS) or (is_flush and (is_fenced or is_maintenance))
+    is_split_brain = isinstance(problem, quorum.ClusterPartitioned) and len(problem.quorate_partitions or ()) > 1
+    return is_split_brain or isinstance(problem, _WARNINGS) or (is_flush and (is_fenced or is_maintenance))
 
 
 def _omit_repetitions(problems: list[Statement], leading: list[Statement]) -> list[Statement]:

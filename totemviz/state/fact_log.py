@@ -397,7 +397,7 @@ class FactLog:
         is_interruption = self.state.is_simulated and status in _ROUTINE_IF_BRIEF and old_status in _INTERRUPTIBLE
         if self.state.is_from_logs or not (is_interruption or status in _MEMBERSHIP_CHANGES):
             return 0
-        if old_status is Status.OTHER_LINKS_UP and change.fact.nodes == self.get_fact(*change.key).nodes:
+        if old_status is Status.OTHER_LINKS_UP and change.fact.nodes in ((), self.get_fact(*change.key).nodes):
             return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.
         if status in BLOCKED_STATUSES and node is not None and node.disk_fault == "stuck":
             return 0  # There is no need to wait and see.

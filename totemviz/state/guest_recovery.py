@@ -255,10 +255,12 @@ def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int
     return now_ns - seen_ns if now_ns - seen_ns < FENCE_DELAY_S * SECOND else -1
 
 
-def was_master_reelected(state: ClusterState, since_ns: int, now_ns: int) -> bool:
-    """Return whether the HA master has taken over since the virtual time `since_ns`, and had been the master before."""
+def measure_time_since_reelection_ns(state: ClusterState, since_ns: int, now_ns: int) -> int:
+    """Return how long ago a former HA master took over again, or -1 unless it has since the virtual time `since_ns`."""
     master = find_master(_find_quorate_partition(state, now_ns))
-    return master is not None and master.crm_since_ns >= since_ns and master.crm_since_ns > master.first_master_ns
+    if master is None or master.crm_since_ns < since_ns or master.crm_since_ns <= master.first_master_ns:
+        return -1
+    return now_ns - master.crm_since_ns
 
 
 def find_misplaced_config(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> int:

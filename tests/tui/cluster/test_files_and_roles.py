@@ -30,7 +30,7 @@ def test_master_that_returns_is_not_new() -> None:
     assert "The new HA master first gives" in read_narration(session)
     (master,) = (node for node in state.nodes.values() if node.crm_state == "master")
     master.first_master_ns, state.nodes[1].first_master_ns = 0, -1  # As if it had been the master before.
-    assert "The HA master took over again, so it gives A another minute" in read_narration(session)
+    assert "s ago, so it gives A a minute from then" in read_narration(session)
 
 
 def test_cards_show_the_file_whose_write_they_follow() -> None:

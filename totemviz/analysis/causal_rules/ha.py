@@ -343,6 +343,8 @@ class HaRules(WatchdogRules):
         command = self._find_previous(ev.Intervened, _NODE_COMMAND, event) if body.is_maintenance else -1
         if body.new == "maintenance":
             other = self._find_previous(ev.Intervened, ("shutdown", self._node_ids.get(body.name)), event)
+        elif command > self._find_previous(ev.HaStateChanged, (body.name, "maintenance"), event):
+            other = -1  # A reboot can delay the end of maintenance mode, but only the command ends it.
         else:
             other = self._find_previous(totem.MembershipInstalled, "joined", event)
         return Cause(max(command, other), "the HA master reads the status of the node")

@@ -508,9 +508,18 @@ class StepBuilder:
         are_offline = all(host.status in OFFLINE_STATUSES for host in hosts)
         if cause is not None and body.is_attributed and (are_offline or cause.kind == "corosync_exited"):
             chain.by_event[event.id] = cause  # It goes without saying that a node without corosync is silent.
+        elif body.is_attributed and (vanished := self._find_vanishing(body)):
+            chain.by_event[event.id] = vanished  # Their silence began earlier, but nobody was there to notice it.
         else:
             nodes = body.nodes if body.is_attributed or kind == "token_held" else ()
             chain.add(kind, event, nodes, causes=[] if cause is None else [cause])
+
+    def _find_vanishing(self, silence: ev.NodeSilent) -> IncidentStep | None:
+        """Return the latest step in which a node vanished from a capture, if all silent nodes had already done so."""
+        nodes = self._data.facts.state.nodes
+        times_ns = [nodes[nodeid].vanished_ns for nodeid in silence.nodes if nodeid in nodes]
+        have_vanished = min(times_ns, default=-1) >= 0 and 0 <= silence.heard_ns <= max(times_ns)
+        return self._chain.get_latest("node_vanished") if have_vanished else None
 
     # Quorum
 

@@ -164,6 +164,14 @@ def _match_last_unnamed_id(
     changes = [ring for host in hosts for ring in host.rings]
     if changes and not any(ring.joined or ring.left or ring.host in names for ring in changes):
         return {}  # The host might be the node whose removal these incomplete lines report.
+    reports = (entry for host in hosts for entry in host.iter_entries(*catalog.HA_NODE_STATE))
+    has_failed = any(entry.values[0] in names and entry.values[2] == "fence" for entry in reports)
+    if (
+        has_failed
+        and any(ids <= (ring.members or set()) for ring in changes)
+        and not any(ids & ring.gone for ring in changes)
+    ):
+        return {}  # The ID belongs to a working member, and the host might have left before the excerpt begins.
     peer_ids = {entry.values[0] for host in hosts if host.name in names for entry in host.iter_entries(*PEER_TEMPLATES)}
     rings = (ring for host in hosts if host.name in names for ring in host.rings)
     peer_ids |= {node for ring in rings for node in (*ring.gone, *(ring.unannounced or ()))}
