@@ -393,7 +393,7 @@ def list_changes(events: Iterable[ev.Event]) -> dict[FactKey, list[tuple[int, Fa
 def test_the_shortcuts_record_the_same_facts_as_a_full_read(get_history, monkeypatch):
     events = list(get_history().timeline)
     with_shortcuts = list_changes(events)
-    monkeypatch.setattr(fact_log, "_WATCHDOG_EVENTS", ())
+    monkeypatch.setattr(fact_log, "_WATCHDOG_AND_PMXCFS_EVENTS", ())
     monkeypatch.setattr(FactLog, "_can_change_node_facts", lambda *_: True)
     monkeypatch.setattr(FactLog, "_keeps_forming", lambda *_: False)
     monkeypatch.setattr(FactLog, "_keeps_starting", lambda *_: False)

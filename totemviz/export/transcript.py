@@ -35,6 +35,7 @@ OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
     *((Intervened, "arguments"), (QuorumChanged, "is_undated"), (MembershipInstalled, "is_undated")),
+    (Intervened, "has_no_effect"),
 }
 """The (body type, field) pairs that transcripts omit.
 
