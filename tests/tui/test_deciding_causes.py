@@ -715,7 +715,7 @@ def test_a_pmxcfs_that_has_not_returned_receives_no_updates(tmp_path: Path) -> N
     session = simulate(45, *kills, "write node=1 at=25s", "restart node=3 at=35s", nodes=4, seed=9402)
     report = render(open_capture(session.world.timeline, tmp_path).diagnosis)
     assert "Node 3 received updates" in report
-    assert "node 3 left its CPG group until" in report
+    assert "and it rejoined the group at" in report
 
 
 def test_a_held_token_is_no_wait_if_a_join_interrupts_the_hold(tmp_path: Path) -> None:
@@ -789,3 +789,35 @@ def test_a_fenced_host_does_not_get_the_id_of_a_working_member(tmp_path: Path) -
 def test_the_summary_does_not_compare_a_wait_with_a_timeout_that_was_raised_later() -> None:
     session = simulate(30, "power_loss node=3 at=6s", "edit_conf node=2 key=totem.token value=10000 at=20s")
     assert "which timed out" in _describe_token(build_outcome(session))
+
+
+def test_a_token_that_its_receiver_will_discard_is_not_circulating() -> None:
+    assert "circulating" not in read_headline(simulate(14, "delay nodes=7,8 delay=1100ms at=12s", nodes=8, seed=9613))
+
+
+def test_a_stopped_corosync_is_named_before_the_slow_links_of_another_node() -> None:
+    faults = (
+        "delay nodes=2 delay=900ms jitter=300ms at=10s",
+        "restart_service node=3 process=corosync downtime=8s at=25s",
+    )
+    headline = read_headline(simulate(30, *faults, seed=9636))
+    assert headline.index("corosync isn't running on C") < headline.index("The links to and from B")
+
+
+def test_a_membership_before_a_reset_is_not_reported_as_the_recovery(tmp_path: Path) -> None:
+    (tmp_path / "pve2.log").write_text(
+        "Nov 14 22:14:29 pve2 watchdog-mux[5]: client (PID 7) watchdog is about to expire\n"
+        "Nov 14 22:14:38 pve2 watchdog-mux[5]: client (PID 7) watchdog expired - disable watchdog updates\n"
+        "Nov 14 22:14:39 pve2 corosync[7]:   [TOTEM ] A new membership (1.1d) was formed. Members joined: 1 3\n"
+        "Nov 14 22:14:39 pve2 corosync[7]:   [QUORUM] Members[3]: 1 2 3\n"
+        "Nov 14 22:14:49 pve2 kernel: softdog: Initiating system reboot\n"
+    )
+    summary = summarize_incident(open_files(tmp_path / "pve2.log").diagnosis)
+    assert "pve2 was fenced" in summary
+    assert "in the membership again" not in summary
+
+
+def test_the_report_says_when_a_link_that_the_token_avoids_has_returned() -> None:
+    faults = "partition_one_way source=2 target=4 at=20s", "heal at=55s"
+    inputs = export_run(ClusterOptions(nodes=5, fault=faults, seed=9681), 80).open_logs(range(1, 6))
+    assert "no working corosync link to pve4 until" in summarize_incident(inputs.diagnosis)

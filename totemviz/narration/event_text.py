@@ -230,7 +230,8 @@ def _describe_file_change(change: FileChange) -> str:
 
 def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterState) -> str:
     write = state.writes.get(body.write)
-    name = f"the write to {basename(write.path)}" if write else "a write" if body.write > 0 else "a background write"
+    unnamed = "a write" if body.write > 0 else "a lock request or background write"
+    name = f"the write to {basename(write.path)}" if write else unnamed
     if body.result is None:
         took = formatting.format_duration(body.took_ns)
         return f"{name} on {node} is aborted after {took}, because the host went down"

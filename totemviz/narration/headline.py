@@ -30,6 +30,7 @@ from totemviz.narration.statements import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
 from totemviz.state.guest_recovery import RecoveryObstacle
+from totemviz.state.stall_detection import is_token_link_down
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.watchdog import FenceCause
 from totemviz.state.writes import WriteStage
@@ -302,9 +303,12 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     # A clock that was set back can keep such a node from being fenced, so it matters as much as a broken watchdog.
     is_fence_delayed = any({*clock.nodes} & {*risk.nodes} for clock in clocks for risk in at_risk)
     is_disk_named = any(getattr(statement, "obstacle", None) is RecoveryObstacle.DISK for statement in down)
+    is_total_outage = bool(partitions) and not any(guest.runs_on for guest in state.guests.values())
     return [
         *warnings,
         *losses,
+        *(down[:1] if is_total_outage else ()),
+        *(offline if split_causes and warnings else ()),  # Otherwise, the links would seem to explain every warning.
         *split_causes,
         *repairs,
         *disarmed,
@@ -383,10 +387,13 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
     rings = {tuple(sorted(node.members)) for node in state.nodes.values()}
     hops = {hop for members in rings for hop in pairwise(members + members[:1])}
     is_broken = any(hop[0] in down or (hop in state.links and state.links[hop].cut) for hop in hops)
+    is_broken = is_broken or is_token_link_down(state, state.token)
     is_moving = state.token.status in ("at", "held", "flying") and not is_broken
     if is_moving and (is_brief or not topics.single_steps):
         is_split = is_brief and any(quorum.report_partitions(state, now_ns))  # Each partition has its own token.
         return [] if is_split else [ring.TokenCirculating(any(ring.report_network_faults(state, now_ns)))]
+    if is_brief and is_token_link_down(state, state.token):
+        return []  # The token is still on its way, but its receiver will discard it.
     if not topics.stages:
         return [*ring.report_token_position(state, is_basic=True)]
     return [*ring.report_token_stage(state)] or [

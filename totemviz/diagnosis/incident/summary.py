@@ -615,7 +615,8 @@ def _merge_outages(diagnosis: Diagnosis, outages: Sequence[Finding]) -> Finding:
 def _find_final_recovery(diagnosis: Diagnosis, stops: Sequence[Finding]) -> RingChange | None:
     """Return the membership in which all nodes had rejoined after the failures and `stops`, or None if unknown."""
     history, failures = diagnosis.history, diagnosis.filter_by_category(FindingCategory.FAILURE)
-    times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin or each.kind == "fenced_by_watchdog"]
+    times_ns = [each.time_ns for each in failures if each.type.ends_on_rejoin]
+    times_ns += [max(each.time_ns, each.began_ns) for each in failures if each.kind == "fenced_by_watchdog"]
     if not times_ns or history.latest_ring is None or any(finding.is_current for finding in diagnosis.findings):
         return None
     # Such an exit follows a rejoin.
