@@ -1,4 +1,4 @@
-"""Tests of the reruns that show which actions an outcome depends on. Each claim is checked against a separate run."""
+"""Tests of the reruns that show which actions an outcome depends on."""
 
 from __future__ import annotations
 

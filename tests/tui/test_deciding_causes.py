@@ -35,6 +35,7 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.guest_recovery import find_guest_nodes
+from totemviz.state.rings import list_possibly_gathering
 from totemviz.totem.effects import MembershipInstalled, TokenReceived
 from totemviz.trace.events import DatagramDropped, GuestStopped, NodeFenced
 from totemviz.trace.timeline import Timeline
@@ -821,3 +822,22 @@ def test_the_report_says_when_a_link_that_the_token_avoids_has_returned() -> Non
     faults = "partition_one_way source=2 target=4 at=20s", "heal at=55s"
     inputs = export_run(ClusterOptions(nodes=5, fault=faults, seed=9681), 80).open_logs(range(1, 6))
     assert "no working corosync link to pve4 until" in summarize_incident(inputs.diagnosis)
+
+
+def test_the_upper_bound_of_a_logged_downtime_counts_from_the_last_token() -> None:
+    faults = "shutdown node=4 reboot=true policy=migrate at=20s", "power_loss node=2 at=45s"
+    inputs = export_run(ClusterOptions(nodes=5, ha=True, fault=faults, seed=9782), 200).open_logs(range(1, 6))
+    assert "vm:120 was down for up to 2 min 20 s" in summarize_incident(inputs.diagnosis)
+
+
+def test_logged_nodes_that_keep_forming_memberships_are_not_called_operational() -> None:
+    options = ClusterOptions(fault=("partition_one_way source=1 target=3 at=20s",), seed=9781)
+    session = Session(export_run(options, 60).open_logs(range(1, 4)).timeline)
+    session.cursor.move_to(session.timeline.position_at(45 * SECOND))
+    assert list_possibly_gathering(session.cursor.state, 45 * SECOND)[:2] == [1, 2]
+
+
+def test_an_outage_of_qnetd_that_is_over_is_no_cause_of_a_start_without_quorum() -> None:
+    faults = "qdevice_power power=off at=10s", "partition nodes=1,2 at=25s", "qdevice_power power=on at=55s"
+    history = index_world(simulate(170, *faults, nodes=4, qdevice=True, seed=9727).world)
+    assert "qdevice_lost" not in [cause.kind for cause in history.data.chain.get_latest("quorum_lost").causes]

@@ -303,11 +303,9 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     # A clock that was set back can keep such a node from being fenced, so it matters as much as a broken watchdog.
     is_fence_delayed = any({*clock.nodes} & {*risk.nodes} for clock in clocks for risk in at_risk)
     is_disk_named = any(getattr(statement, "obstacle", None) is RecoveryObstacle.DISK for statement in down)
-    is_total_outage = bool(partitions) and not any(guest.runs_on for guest in state.guests.values())
     return [
         *warnings,
         *losses,
-        *(down[:1] if is_total_outage else ()),
         *(offline if split_causes and warnings else ()),  # Otherwise, the links would seem to explain every warning.
         *split_causes,
         *repairs,

@@ -12,6 +12,8 @@ from totemviz.state.stall_detection import STALL_NS, find_process_stall, is_toke
 from totemviz.state.token import TokenPosition
 from totemviz.state.votes import has_degraded_link, is_cut_off
 from totemviz.totem import effects as totem
+from totemviz.totem.config import RING_SEQ_STEP
+from totemviz.units import SECOND
 
 FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
 """The states that a node goes through while a membership forms, in order."""
@@ -20,6 +22,9 @@ RING_STATES = ("OPERATIONAL", *FORMING_STATES)
 """The states of a node that belongs to a ring or is forming one."""
 
 _DEPARTED = (LEFT_CLEANLY, REMOVED)
+
+_MAX_GATHER_NS = 30 * SECOND
+"""If a log has no new membership for this long, the node is no longer assumed to be forming one after another."""
 
 
 class RingStatus(StrEnum):
@@ -113,12 +118,26 @@ def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
 
 
 def list_possibly_gathering(state: ClusterState, now_ns: int) -> list[int]:
-    """Return the IDs of the nodes that logs last showed as operational, although their ring is forming a membership.
+    """Return the IDs of the nodes that logs last showed as operational, but that have probably entered gather since.
 
-    A node that enters gather because of a join message logs that only at the debug level.
+    A node that enters gather because of a join message logs that only at the debug level. The signs are a peer that is
+    forming a membership, and repeated memberships whose synchronization doesn't complete.
     """
-    forming = (ring for ring in find_rings(state, now_ns) if ring.status is RingStatus.FORMING and state.is_from_logs)
-    return [nodeid for ring in forming for nodeid in ring.nodeids if state.nodes[nodeid].state == "OPERATIONAL"]
+    if not state.is_from_logs:
+        return []
+    rings = (ring.nodeids for ring in find_rings(state, now_ns))
+    forming = {
+        nodeid for ring in rings if any(state.nodes[one].state in FORMING_STATES for one in ring) for nodeid in ring
+    }
+    operational = ((nodeid, node) for nodeid, node in state.nodes.items() if node.state == "OPERATIONAL")
+    return [nodeid for nodeid, node in operational if nodeid in forming or _keeps_interrupting_sync(node, now_ns)]
+
+
+def _keeps_interrupting_sync(node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether a log lacks the end of the synchronization for a node's last two memberships, at least."""
+    synced, current = node.synced_ring_id, node.ring_id
+    is_behind = synced is not None and current is not None and current.seq - synced.seq > RING_SEQ_STEP
+    return is_behind and SECOND < now_ns - node.state_since_ns < _MAX_GATHER_NS
 
 
 def is_unheard_in_gather(state: ClusterState, node: NodeSnapshot, ring: RingGroup) -> bool:

@@ -532,18 +532,19 @@ def _estimate_last_contact_ns(host: HostLog, ids: Iterable[str], missed_ns: int)
             return late_ns[0]  # The token was lost earlier, when another node failed.
     before = host.rings.find_last_before(missed_ns)
     from_ns = max(before.time_ns if before is not None else NO_TIME, missed_ns - _MAX_MEMBERSHIP_DELAY_S * SECOND)
-    times_ns = [missed_ns]
+    times_ns, has_timeout = [missed_ns], False
     for entry in host.select(*catalog.TOKEN_LOST, *catalog.NO_ACTIVE_LINKS).iter_since(from_ns):
         if entry.time_ns > missed_ns:
             break
         if entry.template in catalog.TOKEN_LOST:
             times_ns.append(entry.time_ns - int(parse_number(entry.values[0]) * 1e6))
+            has_timeout = True
         elif entry.values[0] in ids:
             times_ns.append(entry.time_ns)
     # A node logs only the warning if another node's timer expires first.
     warning = host.select(*catalog.TOKEN_LATE).find_last_before(missed_ns)
-    if len(times_ns) == 1 and warning is not None and warning.time_ns > from_ns:
+    if not has_timeout and warning is not None and warning.time_ns > from_ns:
         waited_ns = int(parse_number(warning.values[0]) * 1e6)
         if missed_ns - warning.time_ns < _MAX_WAITS_AFTER_WARNING * waited_ns:
-            return warning.time_ns - waited_ns
+            times_ns.append(warning.time_ns - waited_ns)
     return min(times_ns)

@@ -15,7 +15,7 @@ from totemviz.narration.formatting import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, is_unheard_in_gather
+from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, is_unheard_in_gather, list_possibly_gathering
 from totemviz.state.stall_detection import (
     STALL_NS,
     find_process_stall,
@@ -184,8 +184,7 @@ class CorosyncLabels:
                 # A capture doesn't show which stage a node has reached while it delays the token.
                 return status, NO_LABEL if node.is_suspected(self._now_ns) else self._label_stage(visit)
         if self._state.is_from_logs:
-            if any(self._state.nodes[each].state in FORMING_STATES for each in self._ring.nodeids):
-                # This node has probably entered gather too, but only a debug log would show that.
+            if self._nodeid in list_possibly_gathering(self._state, self._now_ns):
                 word = "≈ running" if node.is_inferred else "running"
                 return create_label("corosync_logged", Tone.DIM, word), NO_LABEL
             count = format_count(len(node.members), "member")
