@@ -282,8 +282,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     bad_links = [*ring.report_network_faults(state, now_ns)]
     splits = () if ring_problems or bad_links else partitions
     repairs = [each for split in splits for each in quorum.report_restored_network(state, split)]
-    # Unless a link is cut, these faults are what keeps the partitions apart.
-    split_causes = bad_links if partitions and not any(link.cut for link in state.links.values()) else []
+    split_causes = _select_causes_of_split(state, partitions, bad_links)
     if losses or repairs or split_causes:
         warnings = _shorten_forecasts(warnings, keep_local_causes=not losses)
     disarmed = [*watchdog.report_disarmed_ha(state, now_ns)]
@@ -341,6 +340,13 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(() if warnings or is_disk_named else nodes.report_latent_disk_problem(state, now_ns)),
         *watchdog.explain_watchdog_timing(state, warnings),
     ]
+
+
+def _select_causes_of_split(
+    state: ClusterState, partitions: list[quorum.ClusterPartitioned], bad_links: list[Statement]
+) -> list[Statement]:
+    """Return `bad_links` if these faults keep the partitions apart, which is the case unless a link is cut."""
+    return bad_links if partitions and not any(link.cut for link in state.links.values()) else []
 
 
 def _report_ha_failures(state: ClusterState, now_ns: int, offline: list[Statement]) -> list[Statement]:
