@@ -17,6 +17,7 @@ from tests.tui.test_lessons import open_lesson
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.screens import start
 from totemviz.tui.settings import Settings
 
@@ -49,6 +50,18 @@ async def test_start_picture_appears_although_the_process_is_held_up(monkeypatch
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.wait_until(lambda: "pve1" in user.text)
         assert "pve1" in user.text
+
+
+async def test_delayed_call_happens_once_although_the_process_is_held_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    calls: list[str] = []
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        # The first two intervals are almost over when a timer of Textual checks them, so it wouldn't wait at all.
+        lags_s, start_s = iter([0, 0.0019, 0.0019, 0.0039, 0.0039]), monotonic()
+        clock = SimpleNamespace(get_time=lambda: start_s + next(lags_s, monotonic() - start_s))
+        monkeypatch.setattr(timer, "_time", clock)
+        call_after_delay(user.app.screen, 0.002, lambda: calls.append("call"))
+        await user.wait_until(lambda: bool(calls))
+        assert calls == ["call"]
 
 
 @ALL_SIZES

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 
 from textual.message_pump import MessagePump
@@ -10,12 +11,7 @@ from textual.message_pump import MessagePump
 def call_after_delay(owner: MessagePump, delay_s: float, callback: Callable[[], object]) -> None:
     """Call a function once, after at least `delay_s` seconds, unless the widget or screen `owner` is closed by then.
 
-    Textual's `set_timer` skips the call if the process is held up for longer than the delay while the timer starts
-    (`Timer._run`). A repeating timer makes the call at its next tick instead.
+    Textual's timers are unreliable if the process is held up for about as long as the delay (`Timer._run`). A one-time
+    timer then skips the call. A repeating timer can tick before `set_interval` returns, or again after it was stopped.
     """
-
-    def call_once() -> None:
-        timer.stop()
-        owner.call_next(callback)
-
-    timer = owner.set_interval(delay_s, call_once)
+    asyncio.get_running_loop().call_later(delay_s, owner.call_later, callback)

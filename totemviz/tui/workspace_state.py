@@ -216,7 +216,9 @@ class Workspace:
             if self.session is session and not self.clock.playing:
                 self.refresh()
 
-        timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, read_events)
+        # A timer that isn't paused can tick before `set_interval` returns.
+        timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, read_events, pause=True)
+        timer.resume()
         if session.is_live:
             self.play()
 
