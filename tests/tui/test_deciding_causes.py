@@ -789,7 +789,7 @@ def test_a_fenced_host_does_not_get_the_id_of_a_working_member(tmp_path: Path) -
 
 def test_the_summary_does_not_compare_a_wait_with_a_timeout_that_was_raised_later() -> None:
     session = simulate(30, "power_loss node=3 at=6s", "edit_conf node=2 key=totem.token value=10000 at=20s")
-    assert "which timed out" in _describe_token(build_outcome(session))
+    assert "The token timed out" in _describe_token(build_outcome(session))
 
 
 def test_a_token_that_its_receiver_will_discard_is_not_circulating() -> None:
@@ -834,7 +834,7 @@ def test_logged_nodes_that_keep_forming_memberships_are_not_called_operational()
     options = ClusterOptions(fault=("partition_one_way source=1 target=3 at=20s",), seed=9781)
     session = Session(export_run(options, 60).open_logs(range(1, 4)).timeline)
     session.cursor.move_to(session.timeline.position_at(45 * SECOND))
-    assert list_possibly_gathering(session.cursor.state, 45 * SECOND)[:2] == [1, 2]
+    assert list_possibly_gathering(session.cursor.state, 45 * SECOND) == [1, 2, 3]
 
 
 def test_an_outage_of_qnetd_that_is_over_is_no_cause_of_a_start_without_quorum() -> None:

@@ -238,6 +238,8 @@ def narrate_chain(
         yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects))
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
+    if isinstance(chain.last.body, ev.Intervened) and chain.last.body.has_no_effect:
+        yield None, "(this action had no effect)"
     yield from ((None, f"({note})") for note in _describe_missing_write(chain.last, past))
     # Later actions can affect how long a guest is down.
     yield from _narrate_causes_outside_chain(

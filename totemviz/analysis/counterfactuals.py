@@ -59,8 +59,6 @@ class Problem:
         step, label = self.step, f"“{' '.join(self.history.describe(self.step))}”"
         if action.time_ns > step.time_ns:
             return None  # The explained event is a repetition, and the rerun still has the first occurrence.
-        if step.kind == "quorum_lost" and step.detail:
-            return None  # Every node starts without quorum, so the rerun has this problem too, but no step for it.
         subjects = _list_subjects(step)
         shifts_ns = {subject: self._find_shift_ns(rerun, subject, action.time_ns) for subject in subjects}
         found_ns = [shift_ns for shift_ns in shifts_ns.values() if shift_ns is not None]
@@ -118,6 +116,33 @@ def _list_times_ns(step: IncidentStep, subject: int | str) -> list[int]:
 
 
 @dataclass(frozen=True)
+class MissingQuorum:
+    """The nodes of a step that have no quorum after their start, at the virtual time `time_ns`.
+
+    Every node starts without quorum, so a rerun must be compared at a later time, when the original still had none.
+    """
+
+    nodes: tuple[int, ...]
+    time_ns: int
+
+    @property
+    def check_times_ns(self) -> tuple[int, ...]:
+        """The virtual times at which to call `compare`."""
+        return (self.time_ns,)
+
+    def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
+        """Compare the quorum with that in a rerun without `action`, or return None for no conclusion."""
+        nodes = rerun.data.facts.state.nodes
+        verdicts = {nodes[nodeid].quorate if nodeid in nodes else None for nodeid in self.nodes}
+        if rerun.end_ns < self.time_ns or verdicts not in ({True}, {False}):
+            return None
+        subject = f"{rerun.data.format_nodes(self.nodes)} {'have' if self.nodes[1:] else 'has'}"
+        if verdicts == {False}:
+            return ActionEffect(False, f"{subject} no quorum even without this action")
+        return ActionEffect(True, f"without this action, {subject} quorum at {format_seconds(self.time_ns)}", True)
+
+
+@dataclass(frozen=True)
 class Outage:
     """An outage of a guest, such as `vm:130`, between two virtual times. Unless `is_over`, `end_ns` is the present."""
 
@@ -142,6 +167,7 @@ class Outage:
             other = format_seconds(guest.last_downtime_ns)
             if guest.last_downtime_ns >= own_ns - 2 * MARGIN_NS:  # Both the CRM and the LRM have rounds.
                 return ActionEffect(False, f"even without this action, {name} is down for {other}")
+            other = other if guest.last_downtime_ns >= SECOND else "a moment"
             return ActionEffect(True, f"without this action, {name} is down for only {other}")
         if guest.down_since_ns < 0:
             text = f"without this action, {name} is still running at {format_seconds(self.end_ns)}"
@@ -195,7 +221,7 @@ class WriteResult:
         return None
 
 
-Topic: TypeAlias = Problem | Outage | WriteResult
+Topic: TypeAlias = Problem | MissingQuorum | Outage | WriteResult
 
 
 def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int) -> Topic | None:
@@ -207,6 +233,10 @@ def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int
     if isinstance(event.body, ev.WriteFinished):
         start = history.graph.find_start_of_write(event)
         return None if step is None or start < 0 else WriteResult(history.timeline[start], event)
+    if step is not None and step.kind == "quorum_lost" and step.detail:
+        time_ns = min(now_ns, step.time_ns + MARGIN_NS)
+        is_lasting = all(state.nodes[nodeid].quorate is False for nodeid in step.nodes)
+        return MissingQuorum(tuple(step.nodes), time_ns) if is_lasting else None
     if step is not None and step.is_problem:
         return Problem(history, step)
     is_recovery = step is not None and step.kind == "guest_recovered"

@@ -355,7 +355,7 @@ def _describe_token(outcome: Outcome) -> str:
         timeout = ", and ".join(parts)
     is_below_timeout = outcome.longest_token_wait_s < max(names, default=outcome.token_timeout_s)
     if is_below_timeout and any(step.kind == "token_timeout" for step in outcome.chain):
-        return f"A node waited up to {wait} for the token, which timed out. At the end, the token timeout is {timeout}."
+        return f"The token timed out, and the longest wait for it was {wait}. The final token timeout is {timeout}."
     if is_below_timeout:
         return f"The longest wait for the token, including idle pauses, was {wait}. The token timeout is {timeout}."
     effect = "" if outcome.blocked_writes_s else ", and couldn't write meanwhile"  # The longer time is what matters.

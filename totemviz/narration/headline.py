@@ -135,13 +135,14 @@ def select_statements(
 
 
 def _is_warning(problem: Statement, *, is_flush: bool) -> bool:
-    """Return whether a statement is a warning. During a flush, a fenced node and planned maintenance also count."""
+    """Return whether a statement is a warning. During a flush, outages and planned maintenance also count."""
     is_fenced = isinstance(problem, nodes.NodesOffline) and problem.cause in ("reset", "reset_on_hung_disk")
     is_maintenance = isinstance(
         problem, nodes.NodesShuttingDown | guests.MigrationsRequested | guests.MigrationInProgress
     )
     is_split_brain = isinstance(problem, quorum.ClusterPartitioned) and len(problem.quorate_partitions or ()) > 1
-    return is_split_brain or isinstance(problem, _WARNINGS) or (is_flush and (is_fenced or is_maintenance))
+    is_outage = is_fenced or isinstance(problem, guests.GuestsDown)
+    return is_split_brain or isinstance(problem, _WARNINGS) or (is_flush and (is_outage or is_maintenance))
 
 
 def _omit_repetitions(problems: list[Statement], leading: list[Statement]) -> list[Statement]:
@@ -391,12 +392,12 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
     rings = {tuple(sorted(node.members)) for node in state.nodes.values()}
     hops = {hop for members in rings for hop in pairwise(members + members[:1])}
     is_broken = any(hop[0] in down or (hop in state.links and state.links[hop].cut) for hop in hops)
-    is_broken = is_broken or is_token_link_down(state, state.token)
-    is_moving = state.token.status in ("at", "held", "flying") and not is_broken
+    is_doomed = is_token_link_down(state, state.token)
+    is_moving = state.token.status in ("at", "held", "flying") and not (is_broken or is_doomed)
     if is_moving and (is_brief or not topics.single_steps):
         is_split = is_brief and any(quorum.report_partitions(state, now_ns))  # Each partition has its own token.
         return [] if is_split else [ring.TokenCirculating(any(ring.report_network_faults(state, now_ns)))]
-    if is_brief and is_token_link_down(state, state.token):
+    if is_brief and is_doomed:
         return []  # The token is still on its way, but its receiver will discard it.
     if not topics.stages:
         return [*ring.report_token_position(state, is_basic=True)]

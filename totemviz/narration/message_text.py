@@ -43,7 +43,8 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
         return f"rename temp file to {name}", "rename temp file", "rename temp"
     if line:
         return (line,) if is_watched else (f"{name}: {line}", f"write {name}", name)
-    return (f"{verb} {name}", verb) if verb == "mkdir" else (f"{verb} {name}", f"{verb} file", verb)
+    can_be_directory = content.operation in ("mkdir", "delete", "rename")
+    return (f"{verb} {name}", verb) if can_be_directory else (f"{verb} {name}", f"{verb} file", verb)
 
 
 def describe_message(contents: Sequence[MessageContent]) -> str:

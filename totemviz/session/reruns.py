@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from totemviz.analysis.counterfactuals import ActionEffect, Outage, Problem, Topic
+from totemviz.analysis.counterfactuals import ActionEffect, MissingQuorum, Outage, Problem, Topic
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS, IncidentStep
 from totemviz.corosync.conf import CorosyncConf
@@ -34,9 +34,7 @@ def list_actions_to_test(session: Simulation, topic: Topic, event_id: int) -> li
         return []
     event_ids = [applied.intervention.after_event + 1 for applied in session.world.applied]
     steps = session.history.data.chain.by_event
-    skipped = {
-        one for one in event_ids if one in steps and isinstance(topic, Problem) and _is_repair(steps[one], topic)
-    }
+    skipped = {one for one in event_ids if one in steps and _is_ignored_repair(steps[one], topic)}
     actions = [session.timeline[one] for one in event_ids if one < end_id and one not in skipped]
     actions.sort(key=lambda action: action.body.action not in ROUTINE_ACTIONS)
     return sorted(actions[-MAX_TESTED_ACTIONS:], key=lambda action: action.id)
@@ -46,9 +44,12 @@ def _find_end_id(session: Simulation, topic: Topic, event_id: int) -> int:
     return session.timeline.position_at(topic.end_ns) if isinstance(topic, Outage) else event_id
 
 
-def _is_repair(action: IncidentStep, problem: Problem) -> bool:
-    """Return whether an action is a repair. A forced quorum is one, unless the problem is a split brain."""
-    return action.is_recovery or (action.can_restore_quorum and problem.step.kind not in _SPLIT_BRAIN_KINDS)
+def _is_ignored_repair(action: IncidentStep, topic: Topic) -> bool:
+    """Return whether an action is a repair and the topic a problem. A forced quorum doesn't repair a split brain."""
+    if not isinstance(topic, Problem | MissingQuorum):
+        return False
+    is_split_brain = isinstance(topic, Problem) and topic.step.kind in _SPLIT_BRAIN_KINDS
+    return action.is_recovery or (action.can_restore_quorum and not is_split_brain)
 
 
 def rerun_without_each_job(

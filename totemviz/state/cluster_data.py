@@ -177,7 +177,7 @@ class ClusterData:
     def is_corosync_reporting(self, nodeid: int) -> bool:
         """Return whether a node's own reports, such as about links or quorum, show that its corosync is running."""
         node = self.nodes[nodeid]
-        has_reported = node.quorate is not None or node.has_corosync_finding
+        has_reported = node.quorate is not None or bool(node.corosync_finding)
         has_reported = has_reported or any(key[0] == nodeid for key in (*self.host_links, *self.links))
         return has_reported and node.state_text not in (REMOVED, LEFT_CLEANLY)
 

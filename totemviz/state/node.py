@@ -255,6 +255,8 @@ class NodeSnapshot(msgspec.Struct):
     """The ring for which the node last calculated quorum."""
     logged_ring_id: totem.RingId | None = None
     """The last ring that the node's own log shows it installing."""
+    repeat_interval_ns: int = 0
+    """If the last logged membership had the same members as the one before it, the time between the two. Else 0."""
     unconfirmed_membership: totem.MembershipInstalled | None = None
     """A logged membership that interrupted a sync. Only its own sync proves that the other members installed it."""
     synced_ring_id: totem.RingId | None = None
@@ -290,8 +292,8 @@ class NodeSnapshot(msgspec.Struct):
     """When each of these services starts, if it has already exited. Copies of the node share both dicts."""
     shutdown_since_ns: int = -1
     """When the simulated node began the clean shutdown that is in progress, or -1."""
-    has_corosync_finding: bool = False
-    """Whether the node's current corosync process has logged one of the `RUNNING_COROSYNC_FINDINGS`."""
+    corosync_finding: str = ""
+    """The latest of the `RUNNING_COROSYNC_FINDINGS` that the node's current corosync process has logged, if any."""
     is_stop_logged: bool = False
     """Whether a log shows a planned stop of the node or its corosync, and the node hasn't come back since."""
     is_rebooting: bool = False

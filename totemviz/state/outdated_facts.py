@@ -36,7 +36,7 @@ def forget_corosync(state: ClusterData, node: NodeSnapshot) -> None:
 
     The mode of pmxcfs becomes unknown too, because it depends on corosync.
     """
-    node.reported_quorate, node.dcdb_mode, node.has_corosync_finding = None, "", False
+    node.reported_quorate, node.dcdb_mode, node.corosync_finding = None, "", ""
     _forget_lost_qdevice(state, node)
     for peer in state.nodes:
         _forget_links(state, node.info.nodeid, peer)
@@ -170,7 +170,10 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
     if node.quorate and body.left and node.synced_ring_id not in (None, body.ring_id):
         node.quorate = None  # corosync reports a loss of quorum only at the end of the synchronization.
     node.are_members_assumed = state.is_from_logs and event.inferred
-    _note_interrupted_sync(node, body, is_logged=state.is_from_logs and not event.inferred)
+    is_logged = state.is_from_logs and not event.inferred
+    is_repeated = is_logged and node.state == "OPERATIONAL" and node.logged_ring_id and not (body.joined or body.left)
+    node.repeat_interval_ns = event.time_ns - node.state_since_ns if is_repeated else 0
+    _note_interrupted_sync(node, body, is_logged=is_logged)
     for nodeid in state.nodes.keys() & {*body.joined}:
         state.nodes[nodeid].is_stop_logged = False
     old_members = {nodeid: peer.members for nodeid, peer in state.nodes.items()}

@@ -83,8 +83,8 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
             continue
         members = set(node.proc) - set(node.failed) if node.state in FORMING_STATES else set(node.members)
         members = (members or set(node.members) or _find_possible_members(state, node)) & state.nodes.keys()
-        if node.state in FORMING_STATES:  # A proposal also names nodes that don't hear it.
-            members -= {peer for peer in members if has_removed(state.nodes[peer], nodeid)}
+        if node.state in FORMING_STATES:  # A proposal also names nodes that don't hear it, or that reject it.
+            members -= {peer for peer in members if _excludes(state.nodes[peer], nodeid)}
         if node.state == "GATHER" and state.is_simulated:
             members |= _find_committed_peers(state, members)
         if nodeid in stalled and state.is_simulated:  # It can't notice that its members have gone down.
@@ -95,6 +95,11 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
             is_forming = any(state.nodes[member].state in FORMING_STATES for member in nodeids)
             groups.append(RingGroup(nodeids, RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL, nodeid))
     return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def _excludes(peer: NodeSnapshot, nodeid: int) -> bool:
+    """Return whether `peer` has formed or is forming a membership without the node with the ID `nodeid`."""
+    return has_removed(peer, nodeid) or (peer.state in FORMING_STATES and nodeid in peer.failed)
 
 
 def _is_unresponsive(node: NodeSnapshot, now_ns: int) -> bool:
@@ -118,10 +123,10 @@ def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
 
 
 def list_possibly_gathering(state: ClusterState, now_ns: int) -> list[int]:
-    """Return the IDs of the nodes that logs last showed as operational, but that have probably entered gather since.
+    """Return the IDs of the nodes that logs last showed as operational, but that might have entered gather since.
 
     A node that enters gather because of a join message logs that only at the debug level. The signs are a peer that is
-    forming a membership, and repeated memberships whose synchronization doesn't complete.
+    forming a membership, and memberships in quick succession that change nothing or don't synchronize.
     """
     if not state.is_from_logs:
         return []
@@ -130,14 +135,16 @@ def list_possibly_gathering(state: ClusterState, now_ns: int) -> list[int]:
         nodeid for ring in rings if any(state.nodes[one].state in FORMING_STATES for one in ring) for nodeid in ring
     }
     operational = ((nodeid, node) for nodeid, node in state.nodes.items() if node.state == "OPERATIONAL")
-    return [nodeid for nodeid, node in operational if nodeid in forming or _keeps_interrupting_sync(node, now_ns)]
+    return [nodeid for nodeid, node in operational if nodeid in forming or _keeps_forming(node, now_ns)]
 
 
-def _keeps_interrupting_sync(node: NodeSnapshot, now_ns: int) -> bool:
-    """Return whether a log lacks the end of the synchronization for a node's last two memberships, at least."""
+def _keeps_forming(node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether a node's last two logged memberships either have the same members or didn't synchronize."""
     synced, current = node.synced_ring_id, node.ring_id
     is_behind = synced is not None and current is not None and current.seq - synced.seq > RING_SEQ_STEP
-    return is_behind and SECOND < now_ns - node.state_since_ns < _MAX_GATHER_NS
+    age_ns = now_ns - node.state_since_ns
+    is_repeating = age_ns < 2 * node.repeat_interval_ns < 2 * _MAX_GATHER_NS
+    return is_repeating or (is_behind and SECOND < age_ns < _MAX_GATHER_NS)
 
 
 def is_unheard_in_gather(state: ClusterState, node: NodeSnapshot, ring: RingGroup) -> bool:

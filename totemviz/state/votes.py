@@ -67,7 +67,13 @@ def count_missing_votes(state: ClusterState, nodeid: int) -> int:
     # Only `two_node` makes half of the votes enough, and it implies `wait_for_all`.
     waits_for_all = _has_option(state, "wait_for_all") or 2 * node.quorum <= node.expected_votes
     needed = node.expected_votes if waits_for_all else node.quorum
-    return needed - count_reachable_votes(state, nodeid) - count_votes(state, returning) - qdevice_votes
+    available = count_reachable_votes(state, nodeid) + count_votes(state, returning)
+    if returning and state.qdevice is not None and not has_qdevice and not waits_for_all:
+        # A node that starts expects the QDevice's votes only on top of those that are present. Once it has quorum, the
+        # others adopt its number (`votequorum.c: recalculate_quorum`).
+        expected = max(count_votes(state, state.nodes), available + count_qdevice_votes(state))
+        needed = min(needed, expected // 2 + 1)
+    return needed - available - qdevice_votes
 
 
 def is_cut_off_from_quorum(state: ClusterState, nodeid: int) -> bool:

@@ -165,7 +165,7 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     reset_ns = get_reset_without_locks_ns(node, report, now_ns) if cause in _LASTING_CAUSES else report.reset_ns
     if reset_ns < 0:
         return Watchdog(WatchdogState.ARMED)
-    is_prevented = cause in _LASTING_CAUSES and _is_update_missed(reset_ns, now_ns)
+    is_prevented = cause in (*_LASTING_CAUSES, FenceCause.HUNG_DISK) and _is_update_missed(reset_ns, now_ns)
     is_urgent = report.reset_ns - now_ns < URGENT_NS
     has_begun = reset_ns <= node.announced_reset_ns
     is_ready = node.quorate and node.dcdb_mode == "SYNCED" and not (is_inferred or node.disk_fault)

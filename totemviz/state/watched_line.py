@@ -58,6 +58,7 @@ class Presence(StrEnum):
     PRESENT = auto()
     EMPTY_FILE = auto()
     NO_FILE = auto()
+    DIRECTORY = auto()
     UNKNOWN = auto()
 
 
@@ -173,7 +174,7 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
     if watched is not None and replica is not None:
         entry = replica.entries.get(find_watched_path(state, nodeid, watched))
         if entry is None or entry.is_directory:
-            return WatchedValue(Presence.NO_FILE)
+            return WatchedValue(Presence.NO_FILE if entry is None else Presence.DIRECTORY)
         content, writer = entry.data, entry.writer
     elif nodeid in state.nodes and state.nodes[nodeid].dcdb_mode == "LEFT":
         return WatchedValue(Presence.UNKNOWN)  # corosync still receives the writes, but pmxcfs doesn't.

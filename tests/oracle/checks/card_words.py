@@ -425,7 +425,8 @@ def list_actions_without_effect(sample: Sample, words: re.Match[str]) -> list[Re
     """List the interventions of the named kind that have caused no change of a process, a host, or a guest."""
     changes = (ev.ProcessKilled, ev.ProcessBlocked, ev.ProcessStarted, ev.NodePoweredOff, ev.GuestStopped, DaemonExited)
     effective = {event.cause for event in sample.list_events(*changes)}
-    actions = (event for event in sample.list_events(ev.Intervened) if event.body.action == words["action"])
+    action = words["action"].replace(" ", "_")
+    actions = (event for event in sample.list_events(ev.Intervened) if event.body.action == action)
     return [
         Report(event.time_ns, (event.node,) if event.node else ()) for event in actions if event.id not in effective
     ]
@@ -536,7 +537,7 @@ REPORTS: dict[str, Reporter] = {
     "(?P<command>(?:qm|pct|pvecm|edit|ha-manager|corosync-cfgtool).*) on NODES fails(?:: (?P<reason>.+))?": reported(
         ev.ToolAnswered, has_command_failed
     ),
-    r"(?P<action>\w+)(?: on NODES)? has no effect": list_actions_without_effect,
+    r"(?P<action>[a-z ]+?)(?: on NODES)? has no effect": list_actions_without_effect,
     "HA master ignores the command": reported(ev.HaCommandIgnored),
 }
 """For the words of each card about an effect, a function that lists when that happened, and to whom."""

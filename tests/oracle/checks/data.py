@@ -34,10 +34,12 @@ def read_content(sample: Sample, node: Actual) -> bytes | None:
 def is_value_true(sample: Sample, node: Actual, value: WatchedValue) -> bool:
     if node.is_blocked("pmxcfs"):  # A blocked process has already changed its tree, but hasn't emitted the events yet.
         return True
+    if (entry := find_file(sample, node)) is not None and entry.is_directory:
+        return value.presence is Presence.DIRECTORY
     content = read_content(sample, node)
     if value.presence is Presence.PRESENT:
         return content is not None and value.text.encode() in content
-    return content == {Presence.EMPTY_FILE: b"", Presence.NO_FILE: None}[value.presence]
+    return content == {Presence.EMPTY_FILE: b"", Presence.NO_FILE: None}.get(value.presence, False)
 
 
 def has_other_value(sample: Sample, node: Actual, peer_id: int) -> bool:

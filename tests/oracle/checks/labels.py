@@ -588,7 +588,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     # Labels for recordings, which are always false in a simulation.
     "corosync_logged corosync_silent left lock_logged membership memdb nic_failed no_packets": lambda _: False,
     "assumed_id pmxcfs_reported pmxcfs_silent silent token_last_seen unrecorded watchdog_not_updated": lambda _: False,
-    "guests_unreachable join_unheard pmxcfs_left quorum_unknown vanished": lambda _: False,
+    "guests_unreachable join_unheard logged_problem pmxcfs_left quorum_unknown vanished": lambda _: False,
 }
 """For each group of label kinds, a function that returns whether such a label is true."""
 

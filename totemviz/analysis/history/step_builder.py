@@ -273,7 +273,8 @@ class StepBuilder:
             self._add_removal_of_config(event, body)
         elif body.has_no_effect and body.action not in REPAIR_ACTIONS:  # A repair has its own words for that.
             nodes = [event.node] if event.node else []
-            subject = f"{body.action} on {self._data.format_nodes(nodes)}" if nodes else body.action
+            name = body.action.replace("_", " ")
+            subject = f"{name} on {self._data.format_nodes(nodes)}" if nodes else name
             self._chain.add_action("no_effect", event, nodes, subject, "")
         else:
             self._add_action(event, body)
@@ -508,13 +509,13 @@ class StepBuilder:
         are_offline = all(host.status in OFFLINE_STATUSES for host in hosts)
         if cause is not None and body.is_attributed and (are_offline or cause.kind == "corosync_exited"):
             chain.by_event[event.id] = cause  # It goes without saying that a node without corosync is silent.
-        elif body.is_attributed and (vanished := self._find_vanishing(body)):
+        elif body.is_attributed and (vanished := self._find_vanished_step(body)):
             chain.by_event[event.id] = vanished  # Their silence began earlier, but nobody was there to notice it.
         else:
             nodes = body.nodes if body.is_attributed or kind == "token_held" else ()
             chain.add(kind, event, nodes, causes=[] if cause is None else [cause])
 
-    def _find_vanishing(self, silence: ev.NodeSilent) -> IncidentStep | None:
+    def _find_vanished_step(self, silence: ev.NodeSilent) -> IncidentStep | None:
         """Return the latest step in which a node vanished from a capture, if all silent nodes had already done so."""
         nodes = self._data.facts.state.nodes
         times_ns = [nodes[nodeid].vanished_ns for nodeid in silence.nodes if nodeid in nodes]

@@ -30,6 +30,7 @@ from totemviz.state.votes import (
     is_qdevice_vote_counted,
     list_returning_peers,
 )
+from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.totem.effects import RingId
 from totemviz.units import SECOND
 
@@ -239,6 +240,7 @@ def suggest_nodes_to_start(state: ClusterState, nodeids: Iterable[int], now_ns: 
         for peer_id, peer in state.nodes.items()
         if peer.state == "DOWN" and not (peer.is_returning or peer.is_boot_stalled or peer.has_outdated_conf)
         if not ("corosync" in peer.restarting or peer.is_disk_hung(now_ns) or peer.disk_fault in ("full", "io_error"))
+        if peer.is_powered_off or read_watchdog(peer, now_ns).state is not WatchdogState.EXPIRED
     }
     # With `ffsplit`, QNetd doesn't vote for a partition with fewer than half of the nodes.
     available = {*state.nodes[nodeid].members, *list_returning_peers(state, nodeid)}

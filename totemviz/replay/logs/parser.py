@@ -150,8 +150,9 @@ Its values are the kind of silence, the possible holders, the duration in millis
 silence ended.
 """
 PMXCFS_LEFT = "(pmxcfs left its group while the token kept passing)"
-PMXCFS_RETURNED = "(pmxcfs returned to its group)"
 """The template that is used when a capture shows that pmxcfs left its CPG group."""
+PMXCFS_RETURNED = "(pmxcfs returned to its group)"
+"""The template that is used when a capture shows that pmxcfs joined its CPG group again."""
 PMXCFS_SILENT = "(pmxcfs sent nothing while the token kept passing)"
 """The template of a blocked pmxcfs in a capture. Its values are the milliseconds, and "1" if it resumed or else ""."""
 FILE_WRITTEN, FILE_DELETED = "(a file was written)", "(a file was deleted)"

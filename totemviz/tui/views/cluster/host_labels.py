@@ -380,7 +380,7 @@ class HostLabels:
             return NO_LABEL
         if is_lock_renewal_failing(self._node):
             return create_label("lock_not_renewed", Tone.PROBLEM, "renewal failed", "not renewed", "failed")
-        if self._node.ha_lock == "released" and "pve-ha-lrm" in self._node.killed_ha_daemons:
+        if self._node.ha_lock == "released" and "pve-ha-lrm" in list_fatal_kills(self._node):
             return create_label("lock_free", Tone.PROBLEM, "not renewed")  # The lock remains until it expires.
         if self._node.ha_lock != "held" or self._node.ha_lock_renewed_ns < 0:
             return _LOCK_LABELS.get(self._node.ha_lock) or create_not_recorded_label(self._state)

@@ -13,7 +13,7 @@ from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import LEFT_CLEANLY, NodeSnapshot
 from totemviz.state.order_table import list_order_blocks
-from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated
+from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated, was_removed
 from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
 from totemviz.state.watched_line import WatchedLine, choose_lost_line, find_watched_line
 from totemviz.state.write_checklist import MAX_CHECKLIST_MESSAGES, WriteChecklist, create_checklist, is_safe_everywhere
@@ -54,6 +54,12 @@ DEFAULT_DISK = "nvme"
 
 SAFE_WRITE_VISIBLE_NS = 10 * SECOND
 """How long the picture follows a write after it has become durable on all nodes, or has failed."""
+
+_FINDING_WORDINGS = {
+    "stranger_refused": ("has rejected packets", "rejected packets"),
+    "message_never_arrived": ("logged a stuck retransmit list", "retransmits"),
+}
+"""The label for each of the `RUNNING_COROSYNC_FINDINGS`."""
 
 
 def is_too_fast_to_follow(context: RenderContext) -> bool:
@@ -220,13 +226,17 @@ class _SceneBuilder:
             and node.state not in ("STARTING", "DOWN")
             and (node.members or node.state_text)
         ):
-            return create_label("removed", Tone.PROBLEM, "removed from membership", "removed")
+            is_pending = self._state.is_simulated and not was_removed(self._state, node.info.nodeid, self._now_ns)
+            wordings = ["being removed", "excluded"] if is_pending else ["removed from membership", "removed"]
+            return create_label("removed", Tone.PROBLEM, *wordings)
         if not node.quorate and is_isolated(self._state, node, self._now_ns):
             wordings = ["isolated, no quorum", "no quorum"] if node.quorate is False else ["isolated"]
             return create_label("isolated", Tone.PROBLEM, *wordings)
         # corosync has no quorum until its first notification.
         if node.quorate is False or (node.quorate is None and node.state == "OPERATIONAL" and self._state.is_simulated):
             return create_label("no_quorum", Tone.PROBLEM, "no quorum")
+        if node.corosync_finding and not node.state:  # The log shows nothing else about this corosync.
+            return create_label("logged_problem", Tone.PROBLEM, *_FINDING_WORDINGS[node.corosync_finding])
         return NO_LABEL
 
     def _label_role(self, node: NodeSnapshot) -> Label:

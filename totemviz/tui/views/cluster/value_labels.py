@@ -15,6 +15,12 @@ from totemviz.tui.views.cluster.scene import NO_LABEL, Label, create_label
 _MIN_KEY_LENGTH, _MAX_KEY_LENGTH = 3, 24
 """How many characters of a key remain if it has to be shortened."""
 
+_WORDINGS_WITHOUT_LINE = {
+    Presence.EMPTY_FILE: ("the file is empty", "empty"),
+    Presence.NO_FILE: ("no such file", "no file"),
+    Presence.DIRECTORY: ("a directory", "directory"),
+}
+
 
 class NodeValue(NamedTuple):
     """The watched line on a node, the name of its writer, and a remark. Each label can be `NO_LABEL`."""
@@ -70,9 +76,7 @@ class ValueLabels:
         notice = self._label_difference(nodeid) or self._label_loss(nodeid) or self._label_delay(nodeid)
         tone = self._tones.get(writer, Tone.DATA)
         if presence is not Presence.PRESENT:
-            wordings = (
-                ["the file is empty", "empty"] if presence is Presence.EMPTY_FILE else ["no such file", "no file"]
-            )
+            wordings = _WORDINGS_WITHOUT_LINE[presence]
             text_tone = Tone.PROBLEM if notice.kind == "value_differs" else Tone.DIM
             return NodeValue(create_label("no_value", text_tone, *wordings, value=value), NO_LABEL, notice)
         name, mark = format_node(self._state, writer), "" if self._state.is_simulated else "≈ "

@@ -347,7 +347,7 @@ class PanelRenderer:
         if place in ("token", "tokens_resent") and self._token_plot is not None:
             return self._token_plot.find_y(column, is_timeout=step.kind == "token_timeout")
         owners = {*step.guests} if place == Component.GUEST else {*step.marked_nodes}
-        if place == Component.GUEST and not owners and self.surface.data.is_simulation:
+        if place == Component.GUEST and not owners:
             return None  # The lane could be that of another guest.
         # The block of a node that is offline covers all of its lanes. Otherwise, another lane would be misleading.
         is_offline = any(self._is_offline(node, step.time_ns) for node in step.marked_nodes)

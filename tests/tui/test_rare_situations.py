@@ -1,0 +1,94 @@
+"""Tests that labels and sentences stay true in situations that the demos and lessons don't have."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.replay.exported_runs import export_run
+from tests.session.test_reruns import find_effects
+from tests.tui.cluster.test_recorded_faults import build_cards
+from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, simulate
+from tests.tui.test_deciding_causes import read_history
+from tests.tui.timeline.situations import show
+from tests.tui.timeline.test_pictures import get_text
+from totemviz.analysis.causal_chain import find_last_event
+from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.state.rings import find_rings
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+from totemviz.units import SECOND
+
+pytestmark = pytest.mark.slow
+
+PAUSE_AND_OUTAGE = "pause node=3 duration=14s at=10s", "fail_switch duration=20s at=15s"
+
+
+def test_a_node_that_the_others_exclude_does_not_decide_how_they_are_grouped() -> None:
+    faults = "loss nodes=5 percent=40 at=10s", "flap_link node=2 duration=40s interval=12s downtime=7s at=18s"
+    state = simulate(47, *faults, nodes=6, seed=9827).cursor.state
+    assert [ring.nodeids for ring in find_rings(state, 47 * SECOND)] == [(1, 2, 3, 4, 6), (5,)]
+
+
+def test_a_node_is_not_called_removed_before_the_membership_has_formed() -> None:
+    assert "being removed" in read_cluster(simulate(18, *PAUSE_AND_OUTAGE, nodes=7, seed=9834))
+
+
+def test_a_forecast_includes_a_node_whose_corosync_waits_for_a_hung_disk() -> None:
+    session = simulate(25, *PAUSE_AND_OUTAGE, "disk_fault node=6 fault=stuck at=17s", nodes=7, seed=9834)
+    assert "will fence A, B and D–G" in read_headline(session)
+
+
+def test_a_directory_is_not_shown_as_missing() -> None:
+    actions = "mkdir node=1 path=d at=10s", "write node=2 path=d/a at=11s", "delete node=3 path=d at=12s"
+    picture = read_cluster(simulate(13, *actions))
+    assert ("a directory" in picture, "no such file" in picture, "delete file" in picture) == (True, False, False)
+
+
+def test_no_node_needs_to_be_started_if_a_booting_one_expects_fewer_votes() -> None:
+    faults = "add_node at=5s", "qdevice_power at=15s", "power_loss node=1 at=40s"
+    session = simulate(150, *faults, nodes=2, qdevice=True, seed=9765)
+    assert "To restore quorum" not in read_headline(session)
+    session.advance(40 * SECOND)
+    assert session.cursor.state.nodes[3].quorate
+
+
+def test_the_user_is_not_advised_to_start_corosync_on_a_node_that_is_about_to_be_reset() -> None:
+    headline = read_headline(simulate(75, "kill node=1 process=corosync at=7s", nodes=1, seed=9802))
+    assert ("Nothing can prevent the reset" in headline, "To restore quorum" in headline) == (True, False)
+
+
+@pytest.mark.parametrize(("at_s", "is_held"), [(20, True), (0.2, False)])
+def test_only_a_killed_lrm_that_held_its_lock_stops_renewing_it(at_s: float, is_held: bool) -> None:
+    session = simulate(int(at_s) + 2, f"kill node=3 process=pve-ha-lrm at={at_s}s")
+    assert ("not renewed" in read_cluster(session)) == is_held
+
+
+def test_an_action_without_effect_is_explained_as_such() -> None:
+    assert "this action had no effect" in explain_last(simulate(10, "restart node=1 at=5s"), "intervened")
+
+
+def test_a_drop_waits_for_a_message_from_another_node() -> None:
+    session = simulate(10, "drop_message target=1 at=4.598715s")
+    assert find_last_event(session.timeline, "datagram_dropped") is not None
+
+
+def test_a_rerun_shows_which_action_keeps_a_started_node_without_quorum() -> None:
+    faults = "partition nodes=3 at=10s", "skew_clock node=1 offset=1s at=30s", "power_loss node=3 at=40s"
+    effects = find_effects(simulate(70, *faults, "restart node=3 at=50s", ha=False), "quorum_changed", 3)
+    assert effects[10].text == "without this action, C has quorum at 62 s"
+    assert effects[30].text == "C has no quorum even without this action"
+
+
+def test_a_node_that_has_only_logged_rejected_packets_is_marked(tmp_path: Path) -> None:
+    line = "10:00:00+00:00 pve1 corosync[1]:   [KNET  ] rx: Packet rejected from 192.0.2.22:5405"
+    (card,) = build_cards(tmp_path, (line,) * 3, 1).values()
+    assert card.status.wordings[0] == "has rejected packets"
+
+
+def test_logged_maintenance_is_not_marked_in_the_lane_of_another_guest() -> None:
+    faults = "ha_manager node=1 command='crm-command node-maintenance enable pve3' at=12s", "crash_guest node=2 at=40s"
+    history = read_history(export_run(ClusterOptions(ha=True, fault=faults), 80).open_logs(range(1, 4)))
+    assert history.steps[0].kind == "maintenance_began"
+    lines = get_text(draw_timeline(show(history), 200, 54).canvas).splitlines()
+    assert not [line for line in lines if line.split()[:3] == ["VM", "120", "1"]]
