@@ -41,7 +41,9 @@ _BOOTED_S = 15
 _NODE_LIST = r"(?:pve|[Nn]odes? )\d+(?:(?:, | and )(?:pve|nodes? )?\d+(?: more)?)*"
 _CLOCK = r"(?:about )?(\d\d):(\d\d):(\d\d)(?:\.\d)?"
 _DURATION = r"(?:(\d+) min)? ?(?:([\d.]+) s)?"
-_OPENING = re.compile(rf"(?:Earlier, |Separately, |In addition, )?((?:[Aa]t|After|Between|[Bb]y) [^,]*{_CLOCK}, )?(.*)")
+_OPENING = re.compile(
+    rf"(?:Earlier, |Separately, |In addition, )?((?:[Aa]t|After|Between|From|[Bb]y) [^,]*{_CLOCK}, )?(.*)"
+)
 _LOSES_PEERS = "loses peers, is removed"
 _NO_LINK = f"{SILENT}, {STOPPED}, starts"
 _DISTURBED = f"{NOT_WRITABLE}, {_LOSES_PEERS}, times out, token_timeout"

@@ -6,15 +6,19 @@ from pathlib import Path
 
 import pytest
 
+from tests.analysis.histories import index_world, list_arrows
 from tests.replay.exported_runs import export_run
 from tests.session.test_reruns import find_effects
 from tests.tui.cluster.test_recorded_faults import build_cards
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, simulate
-from tests.tui.test_deciding_causes import read_history
+from tests.tui.test_deciding_causes import open_capture, read_history
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import find_last_event
 from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.state.cluster_facts import read_network_facts
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import find_rings
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
@@ -92,3 +96,41 @@ def test_logged_maintenance_is_not_marked_in_the_lane_of_another_guest() -> None
     assert history.steps[0].kind == "maintenance_began"
     lines = get_text(draw_timeline(show(history), 200, 54).canvas).splitlines()
     assert not [line for line in lines if line.split()[:3] == ["VM", "120", "1"]]
+
+
+def test_a_node_that_was_already_removed_does_not_remove_a_member_of_the_other_side() -> None:
+    faults = "delay nodes=3 delay=800ms at=10s", "write node=1 at=16s", "kill node=2 process=corosync at=17s"
+    history = index_world(simulate(30, *faults, seed=9933).world)
+    removals = [(step.nodes, step.time_ns // SECOND) for step in history.steps if step.kind == "removed"]
+    assert removals == [([3], 16), ([2], 23)]
+    assert not [arrow for arrow in list_arrows(history) if "B removed" in arrow and "C no quorum" in arrow]
+
+
+def test_a_token_that_was_lost_elsewhere_is_reported_before_a_paused_node() -> None:
+    faults = "partition_one_way source=2 target=3 at=10s", "pause node=4 duration=8s at=11s"
+    headline = read_headline(simulate(12, *faults, nodes=4, seed=9923))
+    assert headline.startswith("The token was lost on its way from B to C.")
+    assert "corosync on D is paused" in headline
+
+
+@pytest.mark.parametrize(("fault", "causes"), [("kill node=1 process=pmxcfs", []), ("power_loss node=1", ["removed"])])
+def test_a_logged_removal_causes_a_new_master_only_if_the_lock_had_time_to_expire(
+    fault: str, causes: list[str]
+) -> None:
+    run = export_run(ClusterOptions(nodes=4, ha=True, fault=(f"{fault} at=13s",), seed=9965), 150)
+    change = read_history(run.open_logs(range(1, 5))).data.chain.get_latest("master_changed")
+    assert [cause.kind for cause in change.causes] == causes
+
+
+def test_the_reboot_of_a_node_that_is_cut_off_is_no_new_fault_of_its_peers() -> None:
+    run = export_run(ClusterOptions(nodes=5, ha=True, fault=("partition nodes=1,4 at=14s",), seed=9960), 220)
+    session = run.open_logs(range(1, 6)).open_session()
+    session.cursor.move_to(len(session.timeline) - 1)
+    facts = read_network_facts(session.cursor.state, session.cursor_time_ns)
+    statuses = [facts[FactKey(nodeid, Component.NETWORK)].status for nodeid in (2, 4)]
+    assert statuses == [Status.OTHER_LINKS_UP, Status.KNET_LINK_DOWN]
+
+
+def test_the_last_failed_membership_is_not_presented_as_the_end_of_the_problem(tmp_path: Path) -> None:
+    session = simulate(50, "loss target=3 percent=30 at=10s", "write node=1 count=10 at=12s", "heal at=30s", seed=9966)
+    assert "until at least" in summarize_incident(open_capture(session.timeline, tmp_path).diagnosis)

@@ -30,7 +30,7 @@ from totemviz.narration.statements import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
 from totemviz.state.guest_recovery import RecoveryObstacle
-from totemviz.state.stall_detection import is_token_link_down
+from totemviz.state.stall_detection import is_token_link_down, is_token_lost_between_running_nodes
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.watchdog import FenceCause
 from totemviz.state.writes import WriteStage
@@ -222,9 +222,12 @@ def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
     """Return the statements about the ring's most important problem, or an empty list."""
     gathering = [nodeid for nodeid, node in state.nodes.items() if node.state == "GATHER"]
     gathering = [nodeid for nodeid in gathering if not nodes.is_blocked_outside_ring(state, nodeid, now_ns)]
+    blocked = [*nodes.report_blocked_corosync(state, now_ns)]
+    if blocked and not gathering and is_token_lost_between_running_nodes(state):
+        blocked[:0] = ring.report_lost_token(state, now_ns)  # The token doesn't even reach the blocked node.
     problems = (
         [*ring.report_forming_ring(state, now_ns)]
-        or [*nodes.report_blocked_corosync(state, now_ns)]
+        or blocked
         or [*ring.report_gathering_node(state, now_ns, gathering)]
         or [*ring.report_silent_nodes(state, now_ns)]
         or [*ring.report_lost_token(state, now_ns)]

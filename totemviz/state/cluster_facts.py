@@ -227,6 +227,17 @@ class _Network:
                     # A process that has since been replaced made this report.
                     is_current = event.time_ns >= state.nodes[witness].corosync_started_ns
                     self._add_report(witness, peer, number, is_down=is_current)
+        if state.is_from_logs:
+            self._leave_old_reports_to_restarted_peers()
+
+    def _leave_old_reports_to_restarted_peers(self) -> None:
+        """Show a link that stays down when a peer restarts only on that peer, because its witness logs no new fault."""
+        state = self._state
+        for (witness, peer, _), event in state.host_links.items():
+            is_old = peer in state.nodes and event.time_ns < state.nodes[peer].corosync_started_ns
+            if is_old and peer in self._reports[witness] and state.nodes[witness].quorate:
+                del self._reports[witness][peer]
+                self._unanswered[witness].add(peer)
 
     def _is_connecting(self, witness: int, peer: int) -> bool:
         """Return whether the links between two simulated nodes haven't changed since one of them started or resumed.

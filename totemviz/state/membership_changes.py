@@ -180,11 +180,16 @@ def _has_joined_others(state: ClusterState, nodeid: int, observer: int) -> bool:
 
 
 def _is_in_rival_membership(state: ClusterState, nodeid: int, members: set[int]) -> bool:
-    """Return whether a simulated node is in a membership without `members` that has at least as many votes."""
-    node = state.nodes[nodeid] if state.is_simulated else None
-    if node is None or not node.corosync_alive or not members.isdisjoint(node.members):
+    """Return whether a simulated node is in a membership without `members` that has at least as many votes.
+
+    A node whose corosync has ended stays in its membership until the other members remove it.
+    """
+    if not state.is_simulated:
         return False
-    return count_votes(state, node.members) >= count_votes(state, members)
+    node = state.nodes[nodeid]
+    witnesses = [node] if node.corosync_alive else [peer for peer in state.nodes.values() if nodeid in peer.members]
+    rivals = (peer.members for peer in witnesses if peer.corosync_alive and members.isdisjoint(peer.members))
+    return any(count_votes(state, rival) >= count_votes(state, members) for rival in rivals)
 
 
 def _has_other_side(state: ClusterState, body: MembershipInstalled, running: set[int]) -> bool:

@@ -112,3 +112,10 @@ def measure_silence_ns(state: ClusterData, node: NodeSnapshot, now_ns: int) -> i
         return max(1, now_ns - event.time_ns)
     is_silent = node.state == "SILENT" and (state.is_from_logs or node.get_silence(now_ns))
     return max(1, now_ns - node.state_since_ns) if is_silent else 0
+
+
+def is_token_lost_between_running_nodes(state: ClusterData) -> bool:
+    """Return whether a simulated token was lost between two nodes on which corosync isn't blocked."""
+    ends = [state.nodes.get(nodeid) for nodeid in (state.token.node, state.token.target)]
+    is_lost = state.is_simulated and state.token.status == "lost"
+    return is_lost and all(node is not None and "corosync" not in node.waits for node in ends)

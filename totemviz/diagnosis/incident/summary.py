@@ -556,7 +556,9 @@ def _format_bare_time(finding: Finding, dates: bool) -> str:
 
 def _format_period(first: Finding, last: Finding, dates: bool) -> str:
     """Return a phrase such as `between 06:01:06 and 06:02:10, `."""
-    return f"between {_format_bare_time(first, dates)} and {_format_bare_time(last, dates)}, "
+    start, end = _format_bare_time(first, dates), _format_bare_time(last, dates)
+    # The last evidence of an unstable membership is a failed attempt, so it doesn't show the end of the problem.
+    return f"from {start} until at least {end}, " if first.kind == "no_stable_ring" else f"between {start} and {end}, "
 
 
 def _find_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> list[list[Finding]]:
