@@ -592,6 +592,9 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
         check_qdevice_lane,
     ),
     "a new master fences a node that has been away for two minutes": (make_random_run(217063),),
+    "the answer to a renewal arrives while pmxcfs starts to synchronize": (
+        make_random_run(218012)._replace(duration_s=60),
+    ),
     "commands wait for a lock": (
         make_run(
             20,

@@ -160,7 +160,7 @@ def shows_lock_age(shown: Shown) -> bool:
     own = (event for event in shown.sample.list_events(ChangeApplied, DfsmModeChanged) if event.node == node.nodeid)
     for event in reversed([event for event in own if event.time_ns <= renewed_ns]):
         if isinstance(event.body, DfsmModeChanged):
-            if event.body.machine == "dcdb":
+            if event.body.machine == "dcdb" and event.body.mode != "START_SYNC":  # That mode changes no file yet.
                 break
         elif event.body.path.endswith(f"ha_agent_{node.host.info.name}_lock") and event.body.entry is not None:
             renewed_ns = event.time_ns
