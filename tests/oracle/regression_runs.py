@@ -595,6 +595,9 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "the answer to a renewal arrives while pmxcfs starts to synchronize": (
         make_random_run(218012)._replace(duration_s=60),
     ),
+    "a card with an earlier time hides the cause of a slow write": (make_busy_run(218011),),
+    "a routine event follows the resending of a held token": (make_busy_run(218041),),
+    "a spare copy of a token is dropped while its receiver is blocked": (make_busy_run(218046),),
     "commands wait for a lock": (
         make_run(
             20,

@@ -134,3 +134,16 @@ def test_the_reboot_of_a_node_that_is_cut_off_is_no_new_fault_of_its_peers() -> 
 def test_the_last_failed_membership_is_not_presented_as_the_end_of_the_problem(tmp_path: Path) -> None:
     session = simulate(50, "loss target=3 percent=30 at=10s", "write node=1 count=10 at=12s", "heal at=30s", seed=9966)
     assert "until at least" in summarize_incident(open_capture(session.timeline, tmp_path).diagnosis)
+
+
+def test_a_loss_of_quorum_is_not_forecast_for_only_one_of_two_nodes_that_face_it() -> None:
+    session = simulate(30, "delay nodes=2 delay=900ms at=6s", "fail_switch node=3 duration=20s at=25s", seed=10034)
+    assert "C will lose quorum" not in read_headline(session)
+    session.advance(3 * SECOND)
+    assert "A, B and C have no quorum" in read_headline(session)
+
+
+def test_maintenance_that_ends_in_the_first_round_of_a_master_has_waited_for_that_master() -> None:
+    faults = "shutdown node=1 policy=migrate reboot=true at=10s", "stall_disk node=2 duration=45s at=18s"
+    explanation = explain_last(simulate(240, *faults, nodes=4, seed=10050), "guest_started")
+    assert ("A becomes the HA master" in explanation, "B joined" in explanation) == (True, False)

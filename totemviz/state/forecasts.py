@@ -350,6 +350,8 @@ def forecast_quorum_loss(state: ClusterState, now_ns: int) -> list[Forecast]:
         for node in state.nodes.values()
     ):
         return []  # A node is already counting the votes of its new membership, so no repair can change the result.
+    if any(node.quorate and _depends_on_degraded_links(state, nodeid) for nodeid, node in state.nodes.items()):
+        return []  # A forecast for only the other nodes would suggest that this one is safe.
     forecasts = []
     for nodeid, node in state.nodes.items():
         if not node.quorate or node.state == "DOWN" or can_keep_quorum(state, nodeid):
@@ -362,6 +364,13 @@ def forecast_quorum_loss(state: ClusterState, now_ns: int) -> list[Forecast]:
             condition = Condition.NETWORK_RECOVERS if unreachable and running == reachable else Condition.NODE_RETURNS
             forecasts.append(Forecast(Outcome.QUORUM_LOST, nodeid, due_ns, condition))
     return forecasts
+
+
+def _depends_on_degraded_links(state: ClusterState, nodeid: int) -> bool:
+    """Return whether a node can keep quorum only if nodes behind lossy or slow links join its membership."""
+    outsiders = state.nodes.keys() - state.nodes[nodeid].members
+    doubtful = {peer for peer in outsiders if has_degraded_link(state, {nodeid, peer})}
+    return bool(doubtful) and can_keep_quorum(state, nodeid) and not can_keep_quorum(state, nodeid, doubtful)
 
 
 def _is_outage_brief(state: ClusterState) -> bool:

@@ -194,6 +194,9 @@ class NetworkRules(CausalIndex):
 
     def _why_timer_expired(self, event: Event, body: ev.TimerExpired) -> Cause | None:
         """Attribute a token retransmit or timeout to the loss of the token, or an early timeout to a lower setting."""
+        if self._blames_spare_copy(event):
+            receiver = self.timeline[event.cause].body.target
+            return Cause(self._find_ongoing_block("corosync", receiver, event), "the token is stuck")
         if body.timer == _TOKEN_LOSS_TIMER:
             changed = max(self._find_previous(ev.TimeoutsChanged, node, event) for node in (ev.WORLD, event.node))
             timeouts_ms = self.timeline[changed].body.timeouts_ms if changed >= 0 else {}
@@ -235,6 +238,11 @@ class NetworkRules(CausalIndex):
             return latest if latest > expiry.cause else -1
         newest = max(token_seqs, key=token_seqs.__getitem__)
         return newest if token_seqs[newest] >= getattr(self.timeline[expiry.cause].body, "token_seq", 0) else -1
+
+    def _blames_spare_copy(self, expiry: Event) -> bool:
+        """Return whether the recorded cause of a timer's expiry is the loss of a token that had already arrived."""
+        is_drop = expiry.cause >= 0 and isinstance(self.timeline[expiry.cause].body, ev.DatagramDropped)
+        return is_drop and self._is_spare_copy(expiry.cause, expiry)
 
     def _is_spare_copy(self, drop_id: int, expiry: Event) -> bool:
         """Return whether a dropped token was a repetition, and an earlier copy was still intact at a timer's expiry."""
