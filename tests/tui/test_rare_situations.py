@@ -1,4 +1,4 @@
-"""Tests that labels and sentences stay true in situations that the demos and lessons don't have."""
+"""Tests that labels and sentences stay true in situations that the demos and lessons don't cover."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from tests.tui.test_deciding_causes import open_capture, read_history
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import find_last_event
+from totemviz.analysis.counterfactuals import find_topic
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.state.cluster_facts import read_network_facts
@@ -35,7 +36,10 @@ def test_a_node_that_the_others_exclude_does_not_decide_how_they_are_grouped() -
 
 
 def test_a_node_is_not_called_removed_before_the_membership_has_formed() -> None:
-    assert "being removed" in read_cluster(simulate(18, *PAUSE_AND_OUTAGE, nodes=7, seed=9834))
+    session = simulate(18, *PAUSE_AND_OUTAGE, nodes=7, seed=9834)
+    assert "being removed" in read_cluster(session)
+    session.advance(5 * SECOND)
+    assert ("being removed" in read_cluster(session), "removed" in read_cluster(session)) == (False, True)
 
 
 def test_a_forecast_includes_a_node_whose_corosync_waits_for_a_hung_disk() -> None:
@@ -74,7 +78,8 @@ def test_an_action_without_effect_is_explained_as_such() -> None:
 
 def test_a_drop_waits_for_a_message_from_another_node() -> None:
     session = simulate(10, "drop_message target=1 at=4.598715s")
-    assert find_last_event(session.timeline, "datagram_dropped") is not None
+    drop = session.timeline[find_last_event(session.timeline, "datagram_dropped")].body
+    assert (drop.source, drop.target, drop.reason) == (2, 1, "dropped by hand")
 
 
 def test_a_rerun_shows_which_action_keeps_a_started_node_without_quorum() -> None:
@@ -84,10 +89,18 @@ def test_a_rerun_shows_which_action_keeps_a_started_node_without_quorum() -> Non
     assert effects[30].text == "C has no quorum even without this action"
 
 
+def test_no_rerun_is_compared_with_a_time_at_which_a_started_node_had_quorum() -> None:
+    faults = "fail_switch node=3 duration=46s at=10s", "power_loss node=3 at=40s", "restart node=3 at=50s"
+    session = simulate(90, *faults, "partition nodes=3 at=75s", ha=False)
+    session.history.update(session.now_ns)
+    (step,) = (step for step in session.history.steps if step.detail == "no quorum at start")
+    assert find_topic(session.history, step.event_id, session.cursor.state, session.cursor_time_ns) is None
+
+
 def test_a_node_that_has_only_logged_rejected_packets_is_marked(tmp_path: Path) -> None:
     line = "10:00:00+00:00 pve1 corosync[1]:   [KNET  ] rx: Packet rejected from 192.0.2.22:5405"
     (card,) = build_cards(tmp_path, (line,) * 3, 1).values()
-    assert card.status.wordings[0] == "has rejected packets"
+    assert card.status.wordings[0] == "logged rejected packets"
 
 
 def test_logged_maintenance_is_not_marked_in_the_lane_of_another_guest() -> None:
@@ -95,7 +108,8 @@ def test_logged_maintenance_is_not_marked_in_the_lane_of_another_guest() -> None
     history = read_history(export_run(ClusterOptions(ha=True, fault=faults), 80).open_logs(range(1, 4)))
     assert history.steps[0].kind == "maintenance_began"
     lines = get_text(draw_timeline(show(history), 200, 54).canvas).splitlines()
-    assert not [line for line in lines if line.split()[:3] == ["VM", "120", "1"]]
+    (lane,) = (line.split() for line in lines if line.lstrip().startswith("VM 120  "))
+    assert "1" not in lane
 
 
 def test_a_node_that_was_already_removed_does_not_remove_a_member_of_the_other_side() -> None:

@@ -55,12 +55,13 @@ async def test_start_picture_appears_although_the_process_is_held_up(monkeypatch
 async def test_delayed_call_happens_once_although_the_process_is_held_up(monkeypatch: pytest.MonkeyPatch) -> None:
     calls: list[str] = []
     async with drive(TotemvizApp(started()), (80, 24)) as user:
-        # The first two intervals are almost over when a timer of Textual checks them, so it wouldn't wait at all.
+        # The first two intervals are almost over when a Textual timer checks them, so it wouldn't wait at all.
         lags_s, start_s = iter([0, 0.0019, 0.0019, 0.0039, 0.0039]), monotonic()
         clock = SimpleNamespace(get_time=lambda: start_s + next(lags_s, monotonic() - start_s))
         monkeypatch.setattr(timer, "_time", clock)
         call_after_delay(user.app.screen, 0.002, lambda: calls.append("call"))
         await user.wait_until(lambda: bool(calls))
+        await user.pilot.pause(0.05)  # A second call would follow within a few intervals.
         assert calls == ["call"]
 
 

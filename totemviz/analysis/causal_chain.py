@@ -238,9 +238,7 @@ def narrate_chain(
         yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects))
         if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
             yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
-    if isinstance(chain.last.body, ev.Intervened) and chain.last.body.has_no_effect:
-        yield None, "(this action had no effect)"
-    yield from ((None, f"({note})") for note in _describe_missing_write(chain.last, past))
+    yield from ((None, f"({note})") for note in _describe_result(chain.last, past))
     # Later actions can affect how long a guest is down.
     yield from _narrate_causes_outside_chain(
         needed, range(chain.last.id + 1, len(cursor.timeline)), remarks, past.state
@@ -308,6 +306,13 @@ def _summarize_actions(count: int, suspected: int) -> str:
     which = " that" if suspected == count else f", and {suspected} of them"
     doubt = f"{which} might have contributed" if suspected else ""
     return f"(meanwhile, there were {count} other actions{doubt})"
+
+
+def _describe_result(event: ev.Event, cursor: Cursor) -> Iterator[str]:
+    """Yield the notes that follow the last event of a chain. `cursor` must be on that event."""
+    if isinstance(event.body, ev.Intervened) and event.body.has_no_effect:
+        yield "this action had no effect"
+    yield from _describe_missing_write(event, cursor)
 
 
 def _describe_missing_write(event: ev.Event, cursor: Cursor) -> Iterator[str]:

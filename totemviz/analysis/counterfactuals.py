@@ -16,6 +16,7 @@ from totemviz.analysis.history.step_builder import SLOW_WRITE_NS
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import format_duration, format_guest, format_seconds, join_with_and
 from totemviz.state.cluster import ClusterState
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -117,7 +118,7 @@ def _list_times_ns(step: IncidentStep, subject: int | str) -> list[int]:
 
 @dataclass(frozen=True)
 class MissingQuorum:
-    """The nodes of a step that have no quorum after their start, at the virtual time `time_ns`.
+    """Nodes that have started, but still have no quorum at the virtual time `time_ns`.
 
     Every node starts without quorum, so a rerun must be compared at a later time, when the original still had none.
     """
@@ -235,7 +236,9 @@ def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int
         return None if step is None or start < 0 else WriteResult(history.timeline[start], event)
     if step is not None and step.kind == "quorum_lost" and step.detail:
         time_ns = min(now_ns, step.time_ns + MARGIN_NS)
-        is_lasting = all(state.nodes[nodeid].quorate is False for nodeid in step.nodes)
+        keys = {FactKey(nodeid, Component.QUORUM) for nodeid in step.nodes}
+        later = (each for each in history.data.facts.changes if step.time_ns < each.time_ns <= time_ns)
+        is_lasting = not any(each.key in keys and each.fact.status is not Status.NO_QUORUM for each in later)
         return MissingQuorum(tuple(step.nodes), time_ns) if is_lasting else None
     if step is not None and step.is_problem:
         return Problem(history, step)

@@ -132,7 +132,7 @@ def _follows(history: History, event: ev.Event, cause_id: int) -> bool:
 
 
 def _loses_root(history: History, event: ev.Event, cause_id: int) -> bool:
-    """Return whether the chain of an event begins with one of its causes, although that has a longer chain."""
+    """Return whether an event's chain stops at `cause_id`, although that event has causes of its own."""
     trace_back = history.graph.trace_back
     return trace_back(event.id, MAX_SEARCH_STEPS)[-1][0].id == cause_id and len(trace_back(cause_id, 2)) > 1
 

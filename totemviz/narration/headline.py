@@ -135,7 +135,10 @@ def select_statements(
 
 
 def _is_warning(problem: Statement, *, is_flush: bool) -> bool:
-    """Return whether a statement is a warning. During a flush, outages and planned maintenance also count."""
+    """Return whether a statement is a warning.
+
+    If the current step flushes a write to disk, fenced nodes, guest outages, and planned maintenance also count.
+    """
     is_fenced = isinstance(problem, nodes.NodesOffline) and problem.cause in ("reset", "reset_on_hung_disk")
     is_maintenance = isinstance(
         problem, nodes.NodesShuttingDown | guests.MigrationsRequested | guests.MigrationInProgress

@@ -45,7 +45,10 @@ def _find_end_id(session: Simulation, topic: Topic, event_id: int) -> int:
 
 
 def _is_ignored_repair(action: IncidentStep, topic: Topic) -> bool:
-    """Return whether an action is a repair and the topic a problem. A forced quorum doesn't repair a split brain."""
+    """Return whether to skip an action, because it is a repair and the topic is a problem.
+
+    A forced quorum counts as a repair, unless the problem is a split brain.
+    """
     if not isinstance(topic, Problem | MissingQuorum):
         return False
     is_split_brain = isinstance(topic, Problem) and topic.step.kind in _SPLIT_BRAIN_KINDS

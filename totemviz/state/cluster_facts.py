@@ -231,10 +231,12 @@ class _Network:
             self._leave_old_reports_to_restarted_peers()
 
     def _leave_old_reports_to_restarted_peers(self) -> None:
-        """Show a link that stays down when a peer restarts only on that peer, because its witness logs no new fault."""
-        state = self._state
+        """If a link stays down after a peer restarts, show the fault only on that peer."""
+        state, latest_ns = self._state, dict[tuple[int, int], int]()
         for (witness, peer, _), event in state.host_links.items():
-            is_old = peer in state.nodes and event.time_ns < state.nodes[peer].corosync_started_ns
+            latest_ns[witness, peer] = max(event.time_ns, latest_ns.get((witness, peer), -1))
+        for (witness, peer), time_ns in latest_ns.items():
+            is_old = peer in state.nodes and time_ns < state.nodes[peer].corosync_started_ns
             if is_old and peer in self._reports[witness] and state.nodes[witness].quorate:
                 del self._reports[witness][peer]
                 self._unanswered[witness].add(peer)

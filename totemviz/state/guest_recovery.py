@@ -256,7 +256,7 @@ def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int
 
 
 def measure_time_since_reelection_ns(state: ClusterState, since_ns: int, now_ns: int) -> int:
-    """Return how long ago a former HA master was reelected, or -1 if none was after the virtual time `since_ns`."""
+    """Return how long ago a former HA master was reelected, or -1 if no reelection occurred after `since_ns`."""
     master = find_master(_find_quorate_partition(state, now_ns))
     if master is None or master.crm_since_ns < since_ns or master.crm_since_ns <= master.first_master_ns:
         return -1

@@ -182,7 +182,7 @@ def _has_joined_others(state: ClusterState, nodeid: int, observer: int) -> bool:
 def _is_in_rival_membership(state: ClusterState, nodeid: int, members: set[int]) -> bool:
     """Return whether a simulated node is in a membership without `members` that has at least as many votes.
 
-    A node whose corosync has ended stays in its membership until the other members remove it.
+    A node whose corosync has exited stays in its membership until the other members remove it.
     """
     if not state.is_simulated:
         return False

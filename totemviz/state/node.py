@@ -256,7 +256,7 @@ class NodeSnapshot(msgspec.Struct):
     logged_ring_id: totem.RingId | None = None
     """The last ring that the node's own log shows it installing."""
     repeat_interval_ns: int = 0
-    """If the last logged membership had the same members as the one before it, the time between the two. Else 0."""
+    """The time between the last two logged memberships if they had the same members, and otherwise 0."""
     unconfirmed_membership: totem.MembershipInstalled | None = None
     """A logged membership that interrupted a sync. Only its own sync proves that the other members installed it."""
     synced_ring_id: totem.RingId | None = None

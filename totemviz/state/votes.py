@@ -69,8 +69,8 @@ def count_missing_votes(state: ClusterState, nodeid: int) -> int:
     needed = node.expected_votes if waits_for_all else node.quorum
     available = count_reachable_votes(state, nodeid) + count_votes(state, returning)
     if returning and state.qdevice is not None and not has_qdevice and not waits_for_all:
-        # A node that starts expects the QDevice's votes only on top of those that are present. Once it has quorum, the
-        # others adopt its number (`votequorum.c: recalculate_quorum`).
+        # A starting node expects the larger of two totals: the votes of all nodes, or the present votes plus those of
+        # the QDevice (`votequorum.c: recalculate_quorum`). Once it has quorum, the others adopt its number.
         expected = max(count_votes(state, state.nodes), available + count_qdevice_votes(state))
         needed = min(needed, expected // 2 + 1)
     return needed - available - qdevice_votes

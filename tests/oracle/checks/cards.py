@@ -120,8 +120,8 @@ def check_arrows_of_shared_cards(sample: Sample) -> Iterator[str]:
             seen.add((step, event.node))
             found = history.data.chain.find_causes(event, can_add=False)
             true = {earlier for cause in found for earlier in trace_ancestors(cause, includes_ended=True)}
-            # A card that was added later, with an earlier time, can hide the causes behind it.
-            true |= {history.data.chain.by_event.get(cause.id) for cause, _ in history.graph.trace_back(event_id)}
+            if any(cause.kind == "reformed" for cause in found):  # This backdated card hides earlier causes.
+                true |= {history.data.chain.by_event.get(cause.id) for cause, _ in history.graph.trace_back(event_id)}
             for cause in set(step.causes) - true:
                 arrow = " ▶ ".join(" ".join(history.describe(each)) for each in (cause, step))
                 yield f"“{arrow}” at {step.time_ns} ns isn't true for node {event.node}"

@@ -349,7 +349,7 @@ class HaRules(WatchdogRules):
             other = self._find_previous(totem.MembershipInstalled, "joined", event)
             elected = self._find_latest(ev.HaStateChanged, [_MASTER_KEY], event, SECOND)
             if elected > other >= 0 and event.time_ns - self.timeline[other].time_ns > HA_DELAY_NS:
-                other = elected  # The node has long been back, but there was no master to notice that.
+                other = elected  # The node returned long ago, but there was no HA master to notice.
         return Cause(max(command, other), "the HA master reads the status of the node")
 
     def _find_lrm_stop(self, event: Event, guest: str) -> int:

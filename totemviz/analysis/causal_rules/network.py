@@ -196,7 +196,8 @@ class NetworkRules(CausalIndex):
         """Attribute a token retransmit or timeout to the loss of the token, or an early timeout to a lower setting."""
         if self._blames_spare_copy(event):
             receiver = self.timeline[event.cause].body.target
-            return Cause(self._find_ongoing_block("corosync", receiver, event), "the token is stuck")
+            if (stuck := self._find_ongoing_block("corosync", receiver, event)) >= 0:
+                return Cause(stuck, "the token is stuck")
         if body.timer == _TOKEN_LOSS_TIMER:
             changed = max(self._find_previous(ev.TimeoutsChanged, node, event) for node in (ev.WORLD, event.node))
             timeouts_ms = self.timeline[changed].body.timeouts_ms if changed >= 0 else {}
@@ -204,7 +205,8 @@ class NetworkRules(CausalIndex):
                 return Cause(changed, "an idle ring holds the token for longer")
             # The simulator records the lost token as the cause, unless it was resent, or was a commit token.
             start = self.timeline[event.cause].body if event.cause >= 0 else None
-            if not isinstance(start, totem.TokenPassed) and getattr(start, "kind", "") != "memb_commit_token":
+            is_recorded = not isinstance(start, totem.TokenPassed) and getattr(start, "kind", "") != "memb_commit_token"
+            if is_recorded and not self._blames_spare_copy(event):
                 return None
         elif body.timer != _TOKEN_RETRANSMIT_TIMER:
             return None

@@ -149,7 +149,7 @@ class HaSteps:
                 is_explained = self._data.graph.find_causes(event)[0].relation != BECAUSE
                 self._chain.add_on_node("master_changed", event, None if is_explained else [])
         elif previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):
-            # The lock lasts for two minutes, so the old master had stopped renewing it before a more recent removal.
+            # A recent removal can't be the cause, because the old master's lock wouldn't have expired yet.
             removals = self._chain.find_recent(["removed"], since_ns, [previous])
             causes = [step for step in removals if step.time_ns < event.time_ns - FULL_COUNTDOWN_NS]
             self._chain.add_on_node("master_changed", event, causes)

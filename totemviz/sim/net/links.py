@@ -207,7 +207,7 @@ class Network:
         if target == source:
             return
         drop = self.drops.get(datagram[3])
-        if drop is not None and drop.target != source:  # A node's own packets aren't on their way to it.
+        if drop is not None and drop.target != source:  # Don't count packets that the target itself sends.
             drop.count -= 1
             if drop.count <= 0:
                 del self.drops[datagram[3]]

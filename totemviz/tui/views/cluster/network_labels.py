@@ -43,7 +43,7 @@ _OLD_VOTE_WORDINGS = (
     "✕ not connected, last vote still counts",
     "✕ no link, vote still counts",
     "✕ vote still counts",
-    "✕ old vote",
+    "✕ stale vote",
 )
 
 

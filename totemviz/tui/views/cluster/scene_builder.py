@@ -56,10 +56,17 @@ SAFE_WRITE_VISIBLE_NS = 10 * SECOND
 """How long the picture follows a write after it has become durable on all nodes, or has failed."""
 
 _FINDING_WORDINGS = {
-    "stranger_refused": ("has rejected packets", "rejected packets"),
-    "message_never_arrived": ("logged a stuck retransmit list", "retransmits"),
+    "stranger_refused": ("logged rejected packets", "rejected packets"),
+    "message_never_arrived": ("logged a stuck retransmit list", "messages stuck"),
 }
 """The label for each of the `RUNNING_COROSYNC_FINDINGS`."""
+
+
+def _label_finding(node: NodeSnapshot) -> Label:
+    """Return the label for a problem that corosync has logged, if the log shows nothing else about its state."""
+    if node.state or not node.corosync_finding:
+        return NO_LABEL
+    return create_label("logged_problem", Tone.PROBLEM, *_FINDING_WORDINGS[node.corosync_finding])
 
 
 def is_too_fast_to_follow(context: RenderContext) -> bool:
@@ -181,7 +188,7 @@ class _SceneBuilder:
             host_name=node.info.name,
             is_offline=node.is_powered_off,
             is_forming=node.state in FORMING_STATES,
-            status=self._label_problem(node, ring) or self._label_role(node),
+            status=self._label_problem(node, ring) or _label_finding(node) or self._label_role(node),
             guests=host.label_guests(),
             watchdog=watchdog,
             watchdog_share=watchdog_share,
@@ -227,7 +234,7 @@ class _SceneBuilder:
             and (node.members or node.state_text)
         ):
             is_pending = self._state.is_simulated and not was_removed(self._state, node.info.nodeid, self._now_ns)
-            wordings = ["being removed", "excluded"] if is_pending else ["removed from membership", "removed"]
+            wordings = ["being removed", "removing"] if is_pending else ["removed from membership", "removed"]
             return create_label("removed", Tone.PROBLEM, *wordings)
         if not node.quorate and is_isolated(self._state, node, self._now_ns):
             wordings = ["isolated, no quorum", "no quorum"] if node.quorate is False else ["isolated"]
@@ -235,8 +242,6 @@ class _SceneBuilder:
         # corosync has no quorum until its first notification.
         if node.quorate is False or (node.quorate is None and node.state == "OPERATIONAL" and self._state.is_simulated):
             return create_label("no_quorum", Tone.PROBLEM, "no quorum")
-        if node.corosync_finding and not node.state:  # The log shows nothing else about this corosync.
-            return create_label("logged_problem", Tone.PROBLEM, *_FINDING_WORDINGS[node.corosync_finding])
         return NO_LABEL
 
     def _label_role(self, node: NodeSnapshot) -> Label:

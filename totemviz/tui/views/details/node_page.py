@@ -160,7 +160,7 @@ def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         return []
     aru = multicasts.get_aru(nodeid, received.ring_id)
     newest = max((aru, *(seq for ring_id, seq in multicasts.messages if ring_id == received.ring_id)))
-    return [_draw_field("messages", f"aru {_format_if_known(aru)}, highest seq sent {_format_if_known(newest)}")]
+    return [_draw_field("messages", f"aru {_format_if_known(aru)}, highest seq on the ring {_format_if_known(newest)}")]
 
 
 def _draw_membership(node: NodeSnapshot, context: RenderContext) -> Line:
@@ -186,7 +186,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     if state.is_from_logs or node.is_inferred or is_inherited or not node.state:  # It might have begun earlier.
         since = " (inferred)" if node.state and node.is_inferred else ""
     if node.info.nodeid in list_possibly_gathering(state, now_ns):
-        state_name, since = "operational or gather, which only a debug log would tell apart", ""
+        state_name, since = "operational or gather (only a debug log shows which)", ""
     lines = [_draw_field("state", state_name + reason + since, tone), _draw_membership(node, context)]
     if node.proc and node.state in FORMING_STATES:
         lines.append(_draw_field("proc set", format_nodes(state, sorted(node.proc))))

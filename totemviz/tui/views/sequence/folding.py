@@ -77,7 +77,7 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
         texts.append(f"{format_count(joins, 'more join message')} with unchanged sets")
     if seqs := [row.seq for row in rows if row.kind is RowKind.MESSAGE]:
         kind = "is a hidden HA or status message" if len(seqs) == 1 else "are hidden HA or status messages"
-        is_one_ring = len({*seqs}) == len(seqs)  # Each ring has its own sequence numbers.
-        texts.append(f"{format_seqs(seqs)} {kind}" if is_one_ring else f"{len(seqs)} hidden HA or status messages")
+        are_distinct = len({*seqs}) == len(seqs)  # Each ring has its own sequence numbers.
+        texts.append(f"{format_seqs(seqs)} {kind}" if are_distinct else f"{len(seqs)} hidden HA or status messages")
     for text in texts:
         yield Row(RowKind.FOLD, rows[0].event, Tone.FAINT, ((text, Emphasis.NONE),), rows[0].lifelines)
