@@ -76,7 +76,7 @@ def test_summary_says_when_a_link_was_up_again() -> None:
 
 def test_summary_gives_the_period_of_an_unstable_membership() -> None:
     lines = (f"0{index}:00 pve1 [TOTEM ] A new membership (1.{index}0) was formed. Members" for index in range(1, 6))
-    assert "Between 10:01:00 and 10:05:00, pve1 couldn't form" in render(diagnose_lines(*lines))
+    assert "From 10:01:00 until at least 10:05:00, pve1 couldn't form" in render(diagnose_lines(*lines))
 
 
 def test_logged_steps_of_the_ha_master_are_not_marked_as_inferred() -> None:

@@ -161,3 +161,11 @@ def test_maintenance_that_ends_in_the_first_round_of_a_master_has_waited_for_tha
     faults = "shutdown node=1 policy=migrate reboot=true at=10s", "stall_disk node=2 duration=45s at=18s"
     explanation = explain_last(simulate(240, *faults, nodes=4, seed=10050), "guest_started")
     assert ("A becomes the HA master" in explanation, "B joined" in explanation) == (True, False)
+
+
+def test_the_fault_on_the_path_of_a_lost_token_is_named_first() -> None:
+    faults = "loss nodes=2 percent=45 at=10s", "delay nodes=4 delay=400ms jitter=100ms at=20s"
+    session = simulate(22, *faults, nodes=4, seed=10127)
+    session.advance(SECOND // 2)
+    headline = read_headline(session)
+    assert headline.index("lost on its way from D to A") < headline.index("delay") < headline.index("packet loss")

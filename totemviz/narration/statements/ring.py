@@ -563,6 +563,15 @@ def report_network_faults(state: ClusterState, now_ns: int) -> Iterator[Statemen
         yield SwitchFailed(() if 0 in ports else tuple(ports))
     if flapping := sorted(nodeid for nodeid, end_ns in state.flapping_until_ns.items() if now_ns < end_ns):
         yield NicsFlapping(tuple(flapping))
+    degraded = [*_report_degraded_links(state)]
+    # The screen might have room for only one of them, which must be the one that the token has run into.
+    hop = state.links.get((state.token.node, state.token.target))
+    is_delayed = hop is not None and hop.max_delay_ns > STALL_NS and not hop.loss_percent
+    yield from reversed(degraded) if is_delayed else degraded
+
+
+def _report_degraded_links(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement about packet loss, and then one about delays, if they affect links between nodes."""
     lossy = {pair: link for pair, link in state.links.items() if link.loss_percent}
     if any(state.nodes.keys() >= {*pair} for pair in lossy):
         percent, is_maximum = measure_links(lossy.values(), "loss_percent")
