@@ -164,7 +164,11 @@ def test_a_lost_write_depends_on_the_forced_quorum():
 
 def test_a_start_without_quorum_is_not_matched_with_a_later_loss_of_quorum():
     faults = "power_loss node=1 at=11s", "expected_votes node=2 votes=1 at=35s", "kill node=2 process=pmxcfs at=60s"
-    assert find_effects(simulate(240, *faults, nodes=2, seed=9232), "quorum_changed", 2) == {}
+    effects = find_effects(simulate(240, *faults, nodes=2, seed=9232), "quorum_changed", 2)
+    expected = ActionEffect(True, "without this action, B has quorum at 199 s", is_decisive=True)
+    assert effects == {11: expected, 60: expected}
+    for kept in (faults[1:], faults[:2]):
+        assert simulate(199, *kept, nodes=2, seed=9232).cursor.state.nodes[2].quorate
 
 
 def test_an_action_after_the_first_occurrence_of_a_problem_is_not_said_to_cause_it():
