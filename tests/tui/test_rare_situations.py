@@ -10,14 +10,17 @@ from tests.analysis.histories import index_world, list_arrows
 from tests.replay.exported_runs import export_run
 from tests.session.test_reruns import find_effects
 from tests.tui.cluster.test_recorded_faults import build_cards
-from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, simulate
+from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.test_deciding_causes import open_capture, read_history
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import find_last_event
 from totemviz.analysis.counterfactuals import find_topic
-from totemviz.api.scenario_builder import ClusterOptions
+from totemviz.api.outcome import build_outcome
+from totemviz.api.outcome_text import format_outcome
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.session.simulation import Simulation
 from totemviz.state.cluster_facts import read_network_facts
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import find_rings
@@ -169,3 +172,39 @@ def test_the_fault_on_the_path_of_a_lost_token_is_named_first() -> None:
     session.advance(SECOND // 2)
     headline = read_headline(session)
     assert headline.index("lost on its way from D to A") < headline.index("delay") < headline.index("packet loss")
+
+
+def test_a_daemon_that_blocks_again_immediately_is_not_shown_as_running() -> None:
+    faults = "disk_load node=2 duration=40s at=10s", "write node=3 count=20 interval=500ms path=f{n}.cfg at=15s"
+    options = ClusterOptions(seed=10145, host_model="article", disk=("2=sd-card",), fault=faults)
+    session = Simulation(*build_scenario(options))
+    session.advance(20 * SECOND)
+    assert "blocked 181 ms" in read_cluster(session)
+    assert ("now: running" in read_timeline(session), "had resumed" in read_timeline(session)) == (False, True)
+
+
+def test_ownership_is_at_risk_while_two_partitions_have_quorum() -> None:
+    session = simulate(24, "partition nodes=3 at=10s", "expected_votes node=3 votes=1 at=25s", "heal at=40s", ha=False)
+    pictures = []
+    for step_s in 0, 10, 20:
+        session.advance(step_s * SECOND)
+        pictures.append(read_cluster(session))
+    assert ["two owners possible" in picture for picture in pictures] == [False, True, False]
+
+
+def test_a_quorum_that_depends_on_forgetting_the_qdevice_is_explained() -> None:
+    faults = "add_node at=10s", "qdevice_power power=off at=40s", "shutdown node=3 at=60s"
+    headline = read_headline(simulate(200, *faults, nodes=2, qdevice=True, seed=10254))
+    assert "only because expected_votes is 3. corosync recalculates" in headline
+
+
+def test_a_new_master_that_loses_its_role_gets_a_card() -> None:
+    history = index_world(simulate(200, "kill node=2 process=watchdog-mux at=19s", nodes=2, seed=10208).world)
+    roles = [(step.kind, step.time_ns // SECOND) for step in history.steps if step.kind.startswith("master_")]
+    assert roles == [("master_changed", 157), ("master_lost", 172)]
+
+
+def test_two_outages_of_a_guest_are_not_reported_as_one() -> None:
+    faults = "disk_fault node=2 fault=full at=10s", "shutdown node=3 policy=migrate at=30s", "repair_disk node=2 at=50s"
+    text = " ".join(" ".join(format_outcome(build_outcome(simulate(226, *faults, seed=10229)))).split())
+    assert "had been down for a total of 74 s when the run ended" in text

@@ -320,7 +320,7 @@ def _list_downtimes(downtime_s: dict[str, float], still_down: Collection[str]) -
         for time, guests in _group_by_time({guest: round_downtime(time_s) for guest, time_s in times_s.items()}):
             names = join_items(map(format_guest, guests)) if len(guests) <= MAX_LISTED else f"{len(guests)} guests"
             verb = pluralize(guests, "was", "were") if is_over else "had been"
-            parts.append(f"{names} {verb} down for {time}")
+            parts.append(f"{names} {verb} down for {'' if is_over else 'a total of '}{time}")
         if parts:
             sentences.append(f"{join_clauses(parts)}{'' if is_over else ' when the run ended'}.")
     return " ".join(sentences)

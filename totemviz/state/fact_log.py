@@ -401,11 +401,20 @@ class FactLog:
             return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.
         if status in BLOCKED_STATUSES and node is not None and node.disk_fault == "stuck":
             return 0  # There is no need to wait and see.
+        if status in BLOCKED_STATUSES and self._has_just_resumed(change):
+            return change.time_ns + STALL_NS
         if status is Status.KNET_LINK_DOWN and node is not None:
             named = self.get_fact(*change.key).nodes
             if named not in ((), change.fact.nodes) or find_unreachable_peers(self.state, node.info.nodeid):
                 return 0  # The lane would keep naming the wrong peers.
         return change.time_ns + BRIEF_NS
+
+    def _has_just_resumed(self, change: FactChange) -> bool:
+        """Return whether a recorded block ended so recently that a new one continues the same stall."""
+        latest = self._latest.get(change.key)
+        if latest is None or latest.old_fact.status not in BLOCKED_STATUSES:
+            return False
+        return change.time_ns - latest.time_ns < STALL_NS
 
     def _is_reconnecting(self, change: FactChange) -> bool:
         """Return whether a logged link failure only repeats what the lane shows, as it does while links reconnect."""

@@ -31,8 +31,8 @@ class Guarantee(StrEnum):
             that is still online.
         NOTHING_LOST: Every write for which the user got an OK is part of the files, or was overwritten by a later
             write. It is pending while a node lacks the write, and only offline or inquorate nodes have it.
-        ONE_OWNER: No guest runs on two nodes. It is pending while HA takes a guest from a failed node. Once it is
-            broken, it stays broken, because the guest's disks can be damaged.
+        ONE_OWNER: No guest runs on two nodes. It is pending while HA takes a guest from a failed node, and while two
+            partitions have quorum. Once it is broken, it stays broken, because the guest's disks can be damaged.
     """
 
     SAME_ORDER = auto()
@@ -56,7 +56,8 @@ class Verdict(NamedTuple):
     Attributes:
         nodes: Unless the guarantee holds, the IDs of the nodes that stand out: those that disagree, whose files differ
             from the majority's, whose clients made the writes, or that ran the guest.
-        guests: If `ONE_OWNER` is broken, the service IDs of the guests that were started twice.
+        guests: If `ONE_OWNER` is broken, the service IDs of the guests that were started twice. If it is pending, those
+            that each of two quorate partitions could claim.
     """
 
     status: Status
@@ -93,11 +94,14 @@ def _check_files(state: ClusterData) -> Verdict:
         return Verdict(Status.PENDING, behind) if behind else _HOLDING
     if diverged := [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]:
         return Verdict(Status.BROKEN, tuple(diverged))
-    writable = {state.nodes[nodeid].members: nodeid for nodeid in replicas if _has_current_quorum(state, nodeid)}
-    for (members, nodeid), (other_members, other) in combinations(writable.items(), 2):
-        if set(members).isdisjoint(other_members) and replicas[nodeid].fingerprint != replicas[other].fingerprint:
-            return Verdict(Status.BROKEN, outliers)
-    return Verdict(Status.PENDING, outliers)
+    is_split = any(replicas[one].fingerprint != replicas[other].fingerprint for one, other in _list_rivals(state))
+    return Verdict(Status.BROKEN if is_split else Status.PENDING, outliers)
+
+
+def _list_rivals(state: ClusterData) -> list[tuple[int, int]]:
+    """Return a pair of node IDs for every two partitions that both have quorum, and so can both change the files."""
+    writable = {state.nodes[each].members: each for each in state.files.replicas if _has_current_quorum(state, each)}
+    return [(writable[one], writable[other]) for one, other in combinations(writable, 2) if {*one}.isdisjoint(other)]
 
 
 def _find_outliers(state: ClusterData, nodeids: list[int], *, is_exact: bool = False) -> tuple[int, ...]:
@@ -155,6 +159,8 @@ def _check_guests(state: ClusterData) -> Verdict:
         return Verdict(Status.BROKEN, tuple(sorted(owners)), tuple(sorted(started_twice)))
     if not state.is_simulated:
         return _UNKNOWN
+    if guests and (rivals := _list_rivals(state)):
+        return Verdict(Status.PENDING, tuple(sorted(rivals[0])), tuple(sorted(state.guests)))
     failed = {guest.home for guest in guests if guest.state in ("fence", "recovery")}
     return Verdict(Status.PENDING, tuple(sorted(failed))) if failed else _HOLDING
 

@@ -158,6 +158,8 @@ class NodeSnapshot(msgspec.Struct):
     """Whether the latest reload of corosync.conf has failed since corosync started."""
     ring_id: totem.RingId | None = None
     members: tuple[int, ...] = ()
+    members_ring_id: totem.RingId | None = None
+    """The ring ID that belongs to `members`. After a commit, `ring_id` is newer, even if that attempt fails."""
     is_inferred: bool = False
     """Whether a recording shows this node's membership only through other nodes, or only implies that it is down."""
     is_gather_unlogged: bool = False

@@ -279,7 +279,7 @@ def _infer_member(state: ClusterData, event: ev.Event, body: MembershipInstalled
         peer.dcdb_mode = peer.pmxcfs_exit = ""
     peer.is_inferred = peer.corosync_alive = True
     peer.state, peer.state_text, peer.state_since_ns = "OPERATIONAL", "", event.time_ns
-    peer.ring_id, peer.members = body.ring_id, body.members
+    peer.ring_id, peer.members, peer.members_ring_id = body.ring_id, body.members, body.ring_id
     peer.are_members_assumed, peer.unconfirmed_membership = node.are_members_assumed, None
     peer.quorate = carry_over_quorum(state, peer.quorate, body.members)
     peer.forget_token()

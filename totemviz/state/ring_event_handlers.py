@@ -301,7 +301,7 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
     if body.state == "OPERATIONAL":
         node.aru_readings = AruReadings(body.ring_id, ev.UNKNOWN, 0, ev.UNKNOWN, ev.UNKNOWN)
         state.multicasts.install_ring(event.node, body.ring_id, node.aru)
-        node.members = body.proc
+        node.members, node.members_ring_id = body.proc, body.ring_id
         if not state.is_simulated:
             _forget_token_of_silent_node(state, event, body)
             if node.quorate and not state.is_from_logs:  # `proc` is empty if the capture doesn't show the members.
@@ -338,7 +338,7 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
     In a recording, also infer the state of the members and the departed nodes that the recording doesn't show.
     """
     node = state.get_or_add_node(event)
-    node.ring_id = body.ring_id
+    node.ring_id = node.members_ring_id = body.ring_id
     node.members = body.members
     node.corosync_alive = True
     if not state.is_simulated:

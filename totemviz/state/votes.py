@@ -28,7 +28,7 @@ def count_votes(state: ClusterState, nodeids: Collection[int]) -> int:
 
 def find_lowered_expected_votes(state: ClusterState) -> int:
     """Return the expected votes of a simulated node that has quorum only because they are lower than usual, or 0."""
-    total = count_votes(state, state.nodes)
+    total = count_votes(state, state.nodes) + (0 if state.qdevice is None else count_qdevice_votes(state))
     quorate = (node for node in state.nodes.values() if node.quorate and state.is_simulated)
     return next((node.expected_votes for node in quorate if 2 * node.votes <= total > node.expected_votes), 0)
 

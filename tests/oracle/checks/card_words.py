@@ -511,6 +511,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES watchdog warns": reported(ev.WatchdogWarned),
     "NODES watchdog expires": reported(ev.WatchdogExpired),
     "NODES becomes HA master": reported(ev.HaStateChanged, lambda body, _: body.new == "master"),
+    "NODES no longer HA master": reported(ev.HaStateChanged, lambda body, _: body.old == "master"),
     "NODES watchdog updates stop": reported(ev.WatchdogExpired, lambda body, _: not body.silent_s),
     "NODES fenced": reported(ev.NodeFenced),
     "NODES HA lock (?:expires|had already expired)": list_lock_expiries,

@@ -132,6 +132,10 @@ def check_guarantees_are_true(sample: Sample) -> Iterator[str]:
     if runs_twice and statuses[Guarantee.ONE_OWNER] is not Status.BROKEN:
         yield f"a guest runs twice, but “one owner” is {statuses[Guarantee.ONE_OWNER]}"
     named, started_twice = sample.scene.guarantees[Guarantee.ONE_OWNER].guests, find_guests_started_twice(sample)
+    if statuses[Guarantee.ONE_OWNER] is Status.PENDING:
+        if named and len(quorate) < 2:
+            yield "two owners are said to be possible, although only one partition has quorum"
+        named = ()
     if sorted(named) != sorted(started_twice):
         yield f"“one owner” counts {named} as started twice instead of {sorted(started_twice)}"
 

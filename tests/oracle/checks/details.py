@@ -127,7 +127,9 @@ def shows_timer(timer: TotemTimer) -> Callable[[Actual, str], bool]:
 COROSYNC_FIELDS: dict[str, Callable[[Actual, str], bool]] = {
     "state": shows_state,
     "membership": shows_membership,
-    "old membership": lambda node, text: node.ring.state is GATHER and has_members(node, text),
+    "old membership": lambda node, text: (
+        node.ring.state is GATHER and text.startswith(f"{node.ring.old_ring_id} ") and has_members(node, text)
+    ),
     "new membership": lambda node, text: (
         node.ring.state in (COMMIT, RECOVERY) and text.startswith(f"{node.ring.ring_id} ")
     ),

@@ -547,7 +547,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,
-    "(?:To start <guests>, )?<nodes> must wait until (?:its|their) own old HA locks? expires?": lambda claim: (
+    "<nodes> can't acquire (?:its|their) HA locks? until the existing locks? expires?": lambda claim: (
         claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
     "(?:To start <guests>, )?HA needs a master, but the old master's lock hasn't expired": (
@@ -577,7 +577,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         waits_for_lock_age
     ),
     "(?:HA|The HA master) waits for <locks>(?: to expire)?": waits_for_lock,
-    "pmxcfs restarted the 2-minute timeout <seconds> ago": has_restarted_lock_timeout,
+    "The 2-minute timeout began again <seconds> ago": has_restarted_lock_timeout,
     "pmxcfs restarts the timeouts of all locks when it starts or resynchronizes": is_general,
     "The HA master must acquire <locks> to move <guests>": lambda claim: (
         claim.has_master and "fence" in claim.ha_states

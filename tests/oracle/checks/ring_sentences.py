@@ -166,11 +166,11 @@ def are_all_read_only_nodes(sample: Sample, named: Nodes) -> bool:
 
 
 def is_quorate_minority(sample: Sample, expected: str) -> bool:
-    """Return whether a node expects these votes, and has quorum although it lacks a majority of all nodes."""
+    """Return whether a node expects these votes, and has quorum although it lacks a majority of all votes."""
     quorate = (node for node in sample.actual.values() if node.ring and True in node.quorum_verdicts)
     return any(
         node.host.daemon.votequorum.table.us.expected_votes == int(expected)
-        and 2 * len(node.ring.members) <= len(sample.actual)
+        and 2 * len(node.ring.members) <= len(sample.actual) + node.host.daemon.votequorum.table.qdevice.votes
         for node in quorate
     )
 
@@ -448,6 +448,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     r"(.*), and the cluster has quorum only because expected_votes is (\d+)": lambda sample, outage, expected: (
         not find_fault(sample, f"{outage}.") and is_quorate_minority(sample, expected)
     ),
+    "corosync recalculates expected_votes when it restarts": lambda sample: True,
     "/etc/pve is read-only on @": are_all_read_only_nodes,
     "/etc/pve is read-only on all nodes": lambda sample: all(map(is_read_only, sample.actual.values())),
     "@ (?:has|have) no quorum, so /etc/pve is read-only there": each(is_read_only),

@@ -121,6 +121,10 @@ class HaSteps:
             self._chain.add("guest_kept_stopped", event).add_guest(event, body.name)
         elif (body.subject, body.new) == ("crm", "master") and self._data.source is not TimelineSource.CAPTURE:
             self._add_master_change(event)
+        elif (body.subject, body.old) == ("crm", "master"):
+            # Otherwise, the card of the election would seem to say that this node is still the master.
+            if self._chain.find_recent(["master_changed"], 0, [event.node]):
+                self._chain.add_on_node("master_lost", event, self._chain.find_causes(event, can_add=False))
         elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
             self._chain.add("guest_given_up", event).add_guest(event, body.name)
         elif (body.subject, body.new) == ("node", "fence") and self._data.is_simulation:

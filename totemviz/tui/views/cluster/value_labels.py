@@ -102,7 +102,7 @@ class ValueLabels:
         if others := sorted(other for other in peers if not self._has_same_value(nodeid, other)):
             wordings = [f"✕ differs from {format_nodes(self._state, others)}", "✕ differs"]
             return create_label("value_differs", Tone.PROBLEM, *wordings, value=tuple(others))
-        return create_label("files_differ", Tone.PROBLEM, "✕ another file differs", "✕ files differ")
+        return create_label("files_differ", Tone.PROBLEM, "✕ files differ")
 
     def _label_loss(self, nodeid: int) -> Label:
         if self._lost is None or self._watched is None:

@@ -169,9 +169,9 @@ def _draw_membership(node: NodeSnapshot, context: RenderContext) -> Line:
     name = "new membership" if node.state in ("COMMIT", "RECOVERY") else name
     if not nodeids:
         return _draw_field("membership", "?" if context.is_recording and node.state in ("", "SILENT") else "none")
-    ring_id = node.ring_id if node.ring_id is not None and node.ring_id.seq else "?"
+    ring_id = node.members_ring_id if node.state == "GATHER" else node.ring_id
     members = "unknown members" if node.are_members_assumed else format_nodes(context.state, nodeids)
-    return _draw_field(name, f"{ring_id} with {members}")
+    return _draw_field(name, f"{ring_id if ring_id is not None and ring_id.seq else '?'} with {members}")
 
 
 def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:

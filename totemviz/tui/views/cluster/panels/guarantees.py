@@ -15,7 +15,7 @@ _WORDINGS = {
     Guarantee.SAME_ORDER: ("same order", "order"),
     Guarantee.SAME_FILES: ("same files", "files"),
     Guarantee.NOTHING_LOST: ("none of your writes are lost", "writes"),
-    Guarantee.ONE_OWNER: ("one owner per VM", "VMs"),
+    Guarantee.ONE_OWNER: ("one owner per VM", "owner"),
 }
 _BROKEN_WORDINGS = {
     Guarantee.SAME_ORDER: ("the order differs", "order differs"),
@@ -59,7 +59,9 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     pending = [guarantee for guarantee, status in statuses.items() if status is Status.PENDING]
     intact = [guarantee for guarantee in statuses if guarantee not in broken]
     wordings = {Status.BROKEN: _BROKEN_WORDINGS, Status.PENDING: _PENDING_WORDINGS}
-    if (count := len(scene.guarantees[Guarantee.ONE_OWNER].guests)) > 1:
+    if count := len(scene.guarantees[Guarantee.ONE_OWNER].guests):
+        wordings[Status.PENDING] = _PENDING_WORDINGS | {Guarantee.ONE_OWNER: ("two owners possible", "owner at risk")}
+    if count > 1:
         several = f"{count} VMs were started twice", "started twice"
         wordings[Status.BROKEN] = _BROKEN_WORDINGS | {Guarantee.ONE_OWNER: several}
     if any(write.failed for write in scene.state.writes.values()):
