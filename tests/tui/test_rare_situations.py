@@ -20,6 +20,7 @@ from totemviz.api.outcome import build_outcome
 from totemviz.api.outcome_text import format_outcome
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.narration.headline import render_headline
 from totemviz.session.simulation import Simulation
 from totemviz.state.cluster_facts import read_network_facts
 from totemviz.state.facts import Component, FactKey, Status
@@ -208,3 +209,29 @@ def test_two_outages_of_a_guest_are_not_reported_as_one() -> None:
     faults = "disk_fault node=2 fault=full at=10s", "shutdown node=3 policy=migrate at=30s", "repair_disk node=2 at=50s"
     text = " ".join(" ".join(format_outcome(build_outcome(simulate(226, *faults, seed=10229)))).split())
     assert "had been down for a total of 74 s when the run ended" in text
+
+
+def test_logs_of_a_watchdog_that_does_not_reset_its_node_show_no_normal_failover() -> None:
+    faults = "break_watchdog node=3 at=5s", "partition nodes=3 at=16s", "heal at=190s"
+    inputs = export_run(ClusterOptions(ha=True, fault=faults, seed=10369), 50).open_logs(range(1, 4))
+    kinds = [step.kind for step in read_history(inputs).steps]
+    assert kinds.index("watchdog_expired") < kinds.index("finding:watchdog_warning")
+    assert kinds.index("guest_restarted") < kinds.index("finding:guest_ran_twice")
+    session = inputs.open_session()
+    for event in session.timeline:
+        if getattr(event.body, "finding", "") in ("watchdog_warning", "guest_ran_twice"):
+            session.cursor.move_to(event.id)
+            headline = render_headline(session.cursor.state, event.time_ns + 5 * SECOND)
+            assert ("will reset" in headline, "after an outage" in headline) == (False, False)
+
+
+@pytest.mark.parametrize(
+    "action", ["pause node=2 process=host duration=20s", "shutdown node=2 policy=migrate", "disk_load node=2"]
+)
+def test_an_action_that_is_said_to_have_no_effect_changes_nothing(action: str) -> None:
+    def list_events(*actions: str) -> list[tuple[int, int, type]]:
+        timeline = simulate(16, "power_loss node=2 at=3s", *actions, "restart node=2 at=14s").timeline
+        events = (event for event in timeline if not getattr(event.body, "has_no_effect", False))
+        return [(event.time_ns, event.node, type(event.body)) for event in events]
+
+    assert list_events(f"{action} at=6s") == list_events()

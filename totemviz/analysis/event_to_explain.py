@@ -65,7 +65,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
         return latest_id  # The headline reports the reset, and not the routine events that follow it.
     is_background = isinstance(current.body, Log) or getattr(current.body, "kind", "") == MERGE_DETECT
     is_direct = current.time_ns - latest.time_ns <= DIRECT_EFFECT_NS and not is_background
-    if is_direct and _follows(history, current, latest_id) and not _loses_root(history, current, latest_id):
+    if is_direct and _follows(history, current, latest_id) and not _chain_stops_at(history, current, latest_id):
         return current_id
     topic: ev.Event = timeline[_find_outcome(history, current, latest, earlier)]
     step, age_ns = history.data.chain.by_event.get(topic.id), current.time_ns - topic.time_ns
@@ -131,7 +131,7 @@ def _follows(history: History, event: ev.Event, cause_id: int) -> bool:
     return any(cause.id == cause_id for cause, _ in history.graph.trace_back(event.id, MAX_SEARCH_STEPS))
 
 
-def _loses_root(history: History, event: ev.Event, cause_id: int) -> bool:
+def _chain_stops_at(history: History, event: ev.Event, cause_id: int) -> bool:
     """Return whether an event's chain stops at `cause_id`, although that event has causes of its own."""
     trace_back = history.graph.trace_back
     return trace_back(event.id, MAX_SEARCH_STEPS)[-1][0].id == cause_id and len(trace_back(cause_id, 2)) > 1

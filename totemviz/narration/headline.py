@@ -398,12 +398,12 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics,
     rings = {tuple(sorted(node.members)) for node in state.nodes.values()}
     hops = {hop for members in rings for hop in pairwise(members + members[:1])}
     is_broken = any(hop[0] in down or (hop in state.links and state.links[hop].cut) for hop in hops)
-    is_doomed = is_token_link_down(state, state.token)
-    is_moving = state.token.status in ("at", "held", "flying") and not (is_broken or is_doomed)
+    will_be_dropped = is_token_link_down(state, state.token)
+    is_moving = state.token.status in ("at", "held", "flying") and not (is_broken or will_be_dropped)
     if is_moving and (is_brief or not topics.single_steps):
         is_split = is_brief and any(quorum.report_partitions(state, now_ns))  # Each partition has its own token.
         return [] if is_split else [ring.TokenCirculating(any(ring.report_network_faults(state, now_ns)))]
-    if is_brief and is_doomed:
+    if is_brief and will_be_dropped:
         return []  # The token is still on its way, but its receiver will discard it.
     if not topics.stages:
         return [*ring.report_token_position(state, is_basic=True)]

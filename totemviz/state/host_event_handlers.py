@@ -575,6 +575,7 @@ def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemRep
         on_qdevice_voted(state, event, ev.QdeviceVoted("silent", 0))
     if body.finding in RUNNING_COROSYNC_FINDINGS and event.node in state.nodes:
         state.nodes[event.node].corosync_finding = body.finding
+    outdated_facts.apply_missed_reset(state, event, body)
     state.has_stranded_write |= body.finding == WRITE_LOST_FINDING
     if body.finding == SYNC_HANG_FINDING:
         state.sync_hang_ns = event.time_ns

@@ -41,9 +41,7 @@ _PLACEHOLDERS = {
 }
 
 _FENCE_DELAY = "first gives <nodes> a minute to return"
-_MISSING_MINUTE = (
-    r"waits until <nodes> <has> been missing for 60 s(?: \(HA has counted (?:(?P<low>\d+) to )?<seconds>\))?"
-)
+_MISSING_MINUTE = r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> so far\))?"
 _SECOND_DELAY = "The HA master took over again <seconds> ago, so it gives <nodes> a minute from then to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"
 

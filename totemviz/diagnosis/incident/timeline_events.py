@@ -54,6 +54,7 @@ from totemviz.replay.logs.node_history import HostLog
 from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
 from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets, is_reset_confirmed
+from totemviz.state.cluster_data import NOT_RESET_FINDING
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
@@ -123,7 +124,9 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
     findings = [finding for finding in diagnosis.events if not finding.is_current]
     findings = findings or [*diagnosis.events]  # If only status output shows a problem, that is all there is to draw.
     for finding in sorted(findings, key=lambda finding: (ranks.get(finding.kind, len(ranks)), finding.began_ns)):
-        if finding not in episodes.by_finding or (finding.kind, finding.case) == ("watchdog_warning", "not_reset"):
+        if (finding.kind, finding.case) == (NOT_RESET_FINDING, "not_reset"):
+            _add_missed_reset(episodes, finding)
+        elif finding not in episodes.by_finding:
             handlers.get(finding.kind, EpisodeBuilder.add_card)(episodes, finding)
     for host in diagnosis.history.hosts:
         _link_stops_without_leave_message(episodes, host)
@@ -176,6 +179,13 @@ def _add_hung_tasks(episodes: EpisodeBuilder, finding: Finding) -> None:
     lines = sorted(finding.evidence, key=episodes.events.locate)
     for period in split_at_gaps(lines, INCIDENT_S * SECOND):
         episodes.add_card(finding, replace(finding, evidence=period))
+
+
+def _add_missed_reset(episodes: EpisodeBuilder, finding: Finding) -> None:
+    """Add the card for a watchdog that didn't reset its node, directly after the expiry."""
+    for expiry in episodes.events.find_stated(finding.evidence, ev.WatchdogExpired)[-1:]:
+        for card in episodes.create_cards(finding):
+            card.time_ns, card.position, card.cause = expiry.time_ns, expiry.position + 0.25, expiry
 
 
 def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:

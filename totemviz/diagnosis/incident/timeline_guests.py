@@ -23,7 +23,7 @@ from totemviz.replay.logs.guest_outages import (
     find_last_placements,
 )
 from totemviz.replay.logs.node_history import LogHistory
-from totemviz.state.cluster_data import START_FAILED_FINDING
+from totemviz.state.cluster_data import RAN_TWICE_FINDING, START_FAILED_FINDING
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -48,6 +48,7 @@ def add_guest_events(episodes: EpisodeBuilder) -> None:
     Call this after the failures and the boots of the nodes have been added.
     """
     _add_guest_outages(episodes)
+    _add_double_starts(episodes)
     _add_guests_of_silent_nodes(episodes)
     _add_possible_recoveries(episodes.events)
     _link_failed_starts(episodes.events)
@@ -92,6 +93,19 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
             starts = [events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))]
         for start in starts if outage.cause is OutageCause.NODE else ():
             start.cause = _find_cause_of_restart(events, outage, start, boots)
+
+
+def _add_double_starts(episodes: EpisodeBuilder) -> None:
+    """Add a card after each start of a guest whose old node was still running, which would look like a failover."""
+    events = episodes.events
+    for finding in episodes.diagnosis.findings:
+        if finding.kind != "guests_off" or finding.case not in ("ran_twice", "not_reset"):
+            continue
+        for start in events.find_stated(finding.evidence, ev.GuestStarted):
+            guest = _get_guest(start.body)
+            text = f"{guest} might be running on two nodes, because it might not have stopped on its previous node"
+            body = ev.ProblemReported(RAN_TWICE_FINDING, "{guest}", "might run twice", "guest", False, guest, text)
+            events.add_at(start.time_ns, start.position + 0.25, ev.WORLD, body).cause = start
 
 
 def _find_later_onset(episodes: EpisodeBuilder, outage: GuestOutage, node: int) -> DraftEvent | None:

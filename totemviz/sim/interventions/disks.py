@@ -50,7 +50,8 @@ class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
     kind: Literal["backup", "vm-io"] = "backup"
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
+        if world.hosts[self.node].processes.powered:
+            world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
 
 
 class InjectDiskFault(Intervention, frozen=True, kw_only=True, tag="disk_fault"):

@@ -140,7 +140,7 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
         def shut_down(_result: int, cause: EventId) -> None:
             host.shut_down("reboot" if self.reboot else "shutdown", cause)
 
-        if not self.policy:
+        if not (self.policy and host.processes.powered):
             shut_down(0, event)
             return
         process = host.processes.make_client_process()

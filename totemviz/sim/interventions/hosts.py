@@ -151,6 +151,8 @@ class PauseProcess(Intervention, frozen=True, kw_only=True, tag="pause"):
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         processes = world.hosts[self.node].processes
+        if not processes.powered:
+            return
         if self.process == HOST:
             processes.freeze(int(self.duration), event)
         else:
