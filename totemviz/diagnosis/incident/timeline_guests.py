@@ -105,7 +105,7 @@ def _add_double_starts(episodes: EpisodeBuilder) -> None:
             guest = _get_guest(start.body)
             text = f"{guest} might be running on two nodes, because it might not have stopped on its previous node"
             body = ev.ProblemReported(RAN_TWICE_FINDING, "{guest}", "might run twice", "guest", False, guest, text)
-            events.add_at(start.time_ns, start.position + 0.25, ev.WORLD, body).cause = start
+            events.add_at(start.time_ns, start.position + 0.25, ev.WORLD, body).cause = start.cause
 
 
 def _find_later_onset(episodes: EpisodeBuilder, outage: GuestOutage, node: int) -> DraftEvent | None:
