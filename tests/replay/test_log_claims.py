@@ -392,7 +392,7 @@ def test_member_without_a_log_is_not_shown_as_running_while_the_token_is_overdue
     assert "The token is overdue on pve1" in screen
     assert "(inferred)" not in screen.partition("\n")[2] and "≈ running" not in screen
     for time_s in (29, 40):
-        assert "operational (inferred)" in draw_cluster(timeline, time_s)
+        assert "≈ running" in draw_cluster(timeline, time_s)
 
 
 @pytest.mark.parametrize(
@@ -785,7 +785,7 @@ def test_node_is_not_operational_after_its_wait_has_outlasted_the_token_timeout(
     timeline = replay(*UNLOGGED_GATHER)
     assert "gather" not in draw_cluster(timeline, 30.5)
     screen = draw_cluster(timeline, 32)
-    assert "operational" not in screen
+    assert "running" not in screen
     assert "gather (inferred)" in screen
     assert "pve1 is still trying to form a new membership (inferred)." in screen
     assert "gather" not in draw_cluster(timeline, 35)

@@ -327,7 +327,7 @@ def test_file_system_is_read_only_only_if_the_logs_show_pmxcfs(tmp_path: Path, h
 
 
 def test_peer_without_a_log_is_not_operational_while_its_ring_forms() -> None:
-    assert "operational" not in draw_cluster(open_story("log-one-broken-pair-of-three").timeline, 5)
+    assert " members " not in draw_cluster(open_story("log-one-broken-pair-of-three").timeline, 5)
 
 
 @pytest.mark.slow

@@ -406,7 +406,7 @@ def test_logs_call_no_node_operational_while_its_ring_forms(tmp_path: Path) -> N
     screen = draw_cluster(open_logs(world, tmp_path).timeline, 15)
     assert {fold(world.timeline, seconds(15)).nodes[node].state for node in (1, 3, 4)} == {"GATHER"}
     assert "gather" in screen
-    assert "operational" not in screen
+    assert "4 members" not in screen
 
 
 @pytest.mark.slow

@@ -21,6 +21,8 @@ from totemviz.api.outcome_text import format_outcome
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.narration.headline import render_headline
+from totemviz.session.jobs import run_job
+from totemviz.session.reruns import list_actions_to_test, rerun_without_each_job
 from totemviz.session.simulation import Simulation
 from totemviz.state.cluster_facts import read_network_facts
 from totemviz.state.facts import Component, FactKey, Status
@@ -235,3 +237,67 @@ def test_an_action_that_is_said_to_have_no_effect_changes_nothing(action: str) -
         return [(event.time_ns, event.node, type(event.body)) for event in events]
 
     assert list_events(f"{action} at=6s") == list_events()
+
+
+def test_a_later_membership_change_does_not_make_an_old_removal_pending_again() -> None:
+    faults = "loss nodes=3 percent=40 at=10s", "pause node=5 process=host duration=80s at=22s"
+    session = simulate(60, *faults, nodes=5, seed=10427)
+    assert ("being removed" in read_cluster(session), "removed" in read_cluster(session)) == (False, True)
+    session.advance(60 * SECOND)
+    assert "pve5" not in build_outcome(session).blocked_writes_s
+
+
+def test_the_old_quorum_of_a_paused_node_does_not_keep_the_cluster_going() -> None:
+    headline = read_headline(simulate(18, "power_loss node=3 at=1s", "pause node=2 duration=12s at=10s", ha=False))
+    assert ("A has no quorum" in headline, "cluster continues" in headline) == (True, False)
+
+
+def test_a_lost_write_does_not_wait_for_a_flush() -> None:
+    split = "partition nodes=3 at=6s", "expected_votes node=3 votes=1 at=15s", "heal at=30s"
+    writes = "write node=3 path=x.cfg content=C count=3 at=17s", "write node=1 path=x.cfg content=A at=22s"
+    headline = read_headline(simulate(40, *split, *writes, ha=False, seed=10453))
+    assert ("is lost" in headline, "flushes" in headline) == (True, False)
+
+
+def test_a_reset_despite_disarmed_ha_is_explained() -> None:
+    faults = "ha_manager node=1 command='crm-command disarm-ha freeze' at=6s", "partition nodes=3 at=12s"
+    assert "the watchdog on C hadn't been disarmed in time" in read_headline(simulate(100, *faults, seed=10443))
+
+
+def test_a_master_that_regains_its_role_gets_another_card() -> None:
+    faults = "shutdown node=1 reboot=true at=10s", "fail_switch duration=25s at=40s"
+    history = index_world(simulate(85, *faults, seed=10429).world)
+    roles = [step.kind for step in history.steps if step.kind.startswith("master_")]
+    assert roles == ["master_changed", "master_lost", "master_changed"]
+
+
+def test_a_rerun_draws_no_conclusion_about_a_problem_that_keeps_recurring() -> None:
+    faults = "disk_load node=4 duration=25s at=8s", "write node=2 count=20 path=t{n}.txt at=9s"
+    options = ClusterOptions(nodes=5, seed=10445, host_model="article", disk=("4=sd-card",), fault=faults)
+    session = Simulation(*build_scenario(options))
+    session.advance(60 * SECOND)
+    session.history.update(session.now_ns)
+    block = session.history.data.chain.get_latest("corosync_blocked")
+    topic = find_topic(session.history, block.event_id, session.cursor.state, session.cursor_time_ns)
+    actions = list_actions_to_test(session, topic, block.event_id)
+    effects = run_job(rerun_without_each_job(session, topic, block.event_id, actions))
+    assert actions
+    assert not [effect for effect in effects.values() if " later" in effect.text]
+
+
+def test_a_host_that_ha_reports_missing_is_not_a_node_that_has_rejoined() -> None:
+    faults = "power_loss node=1 at=20s", "power_loss node=4 at=50s", "restart node=4 at=100s"
+    run = export_run(ClusterOptions(nodes=6, ha=True, fault=faults, seed=10468), 90)
+    lines = [line for line in run.lines if line.time_ns > 45 * SECOND]
+    inputs = run._replace(lines=lines).cut("whole seconds", [2, 3, 5, 6]).open_logs([2, 3, 5, 6])
+    history = read_history(inputs)
+    assert "pve1" in history.data.names.values()
+    assert history.data.names[4] != "pve1"
+
+
+def test_a_corrected_clock_does_not_put_a_sync_before_the_rejoin() -> None:
+    faults = "skew_clock node=3 offset=45s at=8s", "fail_switch node=3 duration=25s at=30s"
+    timeline = export_run(ClusterOptions(ha=True, fault=faults, seed=10464), 100).open_logs([1, 2, 3]).timeline
+    own = [event for event in timeline if event.node == 3]
+    last = {type(event.body).__name__: event.id for event in own}
+    assert last["MembershipInstalled"] < last["DfsmModeChanged"]

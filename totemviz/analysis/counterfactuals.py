@@ -66,6 +66,10 @@ class Problem:
         if len(found_ns) == len(subjects):
             if min(found_ns) <= MARGIN_NS:
                 return ActionEffect(False, f"{label} occurs even without this action")
+            same = (other for other in rerun.steps if other.kind == step.kind)
+            times_ns = (time_ns for other in same for each in subjects for time_ns in _list_times_ns(other, each))
+            if any(action.time_ns <= time_ns < step.time_ns for time_ns in times_ns):
+                return None  # The problem also occurs earlier in the rerun, so the later occurrence can be unrelated.
             return ActionEffect(True, f"without this action, {label} occurs {format_seconds(min(found_ns))} later")
         # The same separation can appear as another kind of step, such as a split instead of a removal.
         later = (other for other in rerun.steps if other.last_ns >= action.time_ns)

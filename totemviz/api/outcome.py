@@ -100,7 +100,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         stale_quorate: The nodes in `stale_quorum_s` whose status is still stale at the end.
         blocked_writes_s: The longest time for which a membership change blocked the writes of a node that had quorum
             before, if that exceeds `longest_token_wait_s` by more than a second. It omits the nodes whose own pmxcfs
-            was blocked.
+            was blocked, or on which a process was paused.
         partitions: The members of each membership at the end. There are several if the cluster is split.
         forming: The nodes that are still forming a membership or counting its votes at the end. Until they finish,
             their partition and their quorum are provisional.
@@ -233,7 +233,8 @@ def build_outcome(session: Simulation) -> Outcome:
     }
     delays = measure_membership_delays(session.cursor.state, session.timeline, quorum_changes, start_ns, now_ns)
     stale_s = _select_longer_s(delays, attrgetter("stale_quorum_ns"), SECOND)
-    unblocked_delays = {name: each for name, each in delays.items() if name not in list_affected("pmxcfs_blocked")}
+    blocked = {*list_affected("pmxcfs_blocked"), *list_affected("pause")}
+    unblocked_delays = {name: each for name, each in delays.items() if name not in blocked}
     token_wait_ns = history.data.token_waits.get_peak(min(start_ns, now_ns), now_ns)
     return Outcome(
         duration_s=now_ns / SECOND,

@@ -170,6 +170,12 @@ def was_removed(state: ClusterState, nodeid: int, now_ns: int) -> bool:
     return any(has_removed(peer, nodeid) and (peer.members[1:] or not peer.is_starting(now_ns)) for peer in peers)
 
 
+def is_removal_pending(state: ClusterState, nodeid: int) -> bool:
+    """Return whether none of a simulated node's former peers has installed a membership without it yet."""
+    peers = (state.nodes[peer] for peer in state.nodes[nodeid].members if state.is_simulated)
+    return state.is_simulated and all(nodeid in peer.members for peer in peers if peer.members)
+
+
 def find_removed_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
     """Return the IDs of the nodes that were removed from their membership, but can't notice because corosync hangs."""
     nodeids = {

@@ -459,6 +459,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA is disarmed, but the watchdogs? on <nodes> <is> still armed": lambda claim: (
         claim.sample.is_ha_in_state("disarmed") and claim.node.watchdog_states & _WATCHDOG_IN_USE
     ),
+    "HA is disarmed, but the watchdogs? on <nodes> hadn't been disarmed in time": lambda claim: (
+        claim.sample.is_ha_in_state("disarmed")
+        and any(event.node == claim.node.nodeid for event in claim.sample.list_events(ev.NodeFenced))
+    ),
     "HA is disarmed, so it doesn't fence nodes or recover guests": lambda claim: (
         claim.sample.is_ha_in_state("disarmed")
         and not any(node.watchdog_states & _WATCHDOG_IN_USE for node in claim.sample.actual.values() if node.is_powered)

@@ -293,7 +293,7 @@ def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffl
     has_quorate_peer = any(
         can_keep_quorum(state, nodeid) if state.is_simulated else state.is_from_logs or node.state == "OPERATIONAL"
         for nodeid, node in state.nodes.items()
-        if node.quorate and is_corosync_running(node)
+        if node.quorate and is_corosync_running(node) and not find_process_stall(node, "corosync", now_ns)
     )
     lowered_votes = find_lowered_expected_votes(state) if has_quorate_peer else 0
     for (cause, is_powered_off), ages_ns in groups.items():

@@ -122,10 +122,12 @@ class HaDisarmed(Statement, frozen=True):
     """A statement that HA is disarmed or, unless `is_complete`, is being disarmed.
 
     `nodes` has the IDs of the nodes whose watchdogs are still armed, for example because they missed the command.
+    `fenced` has those of the nodes that are rebooting after a reset.
     """
 
     is_complete: bool
     nodes: tuple[int, ...]
+    fenced: tuple[int, ...] = ()
 
 
 class WatchdogsBroken(Statement, frozen=True):
@@ -252,7 +254,8 @@ def report_disarmed_ha(state: ClusterState, now_ns: int) -> Iterator[HaDisarmed]
     if state.ha_stack != "armed":
         in_use = WatchdogState.ARMED, WatchdogState.COUNTING, WatchdogState.EXPIRED
         armed = (nodeid for nodeid, node in state.nodes.items() if read_watchdog(node, now_ns).state in in_use)
-        yield HaDisarmed(state.ha_stack == "disarmed", tuple(armed))
+        fenced = (nodeid for nodeid, node in state.nodes.items() if node.is_fenced)
+        yield HaDisarmed(state.ha_stack == "disarmed", tuple(armed), tuple(fenced))
 
 
 def report_halted_ha_daemons(state: ClusterState, now_ns: int) -> Iterator[HaDaemonsHalted]:

@@ -259,6 +259,8 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
     write = next(reversed(state.writes.values()), None)
     if write is None or write.failed or not write.changes:
         return
+    if (stored := state.files.stored.get(write.write)) is not None and not stored.holders:
+        return  # No node has the write anymore.
     change = write.changes[-1]
     if write.finished_ns < 0 and change.seq < 0 <= change.submitted_ns and state.nodes[write.node].queue > 0:
         yield WritePending(_get_file_name(write), _name_write(write), write.node, True, change.version)

@@ -121,8 +121,10 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
         )
     time_zones = align_time_zones(entries, file_stats)
     _fill_dates(entries, file_stats)
+    delayed = _delay_reactions(entries)  # After a correction, a timestamp might no longer be a whole second.
     ahead_ns, has_majority = _correct_clock_skew(entries, file_stats)
-    merged = remove_false_signs(_remove_duplicates(_sort_entries(entries)))
+    delayed |= _delay_reactions(entries)
+    merged = remove_false_signs(_remove_duplicates(_sort_entries(entries, delayed)))
     relevant = [entry for entry in merged if entry.template != OTHER_ERROR]
     other_errors = [entry for entry in merged if entry.template == OTHER_ERROR]
     return MergedLogs(relevant, file_stats, ahead_ns, {}, time_zones, not has_majority, other_errors=other_errors)
@@ -424,13 +426,13 @@ def _delay_reactions(entries: list[LogEntry]) -> set[int]:
     return delayed
 
 
-def _sort_entries(entries: list[LogEntry]) -> list[LogEntry]:
+def _sort_entries(entries: list[LogEntry], delayed: set[int]) -> list[LogEntry]:
     """Return the entries sorted by time. An entry without a time stays after its predecessor in the file.
 
     Entries with the same timestamp are sorted by ring sequence number, because several memberships can form in one
-    second.
+    second. The entries whose `id` is in `delayed` come last.
     """
-    keys, delayed = [], _delay_reactions(entries)
+    keys = []
     last: dict[int, int] = {}
     seqs: dict[_ClockSource, int] = {}
     for entry in entries:

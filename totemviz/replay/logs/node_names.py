@@ -172,10 +172,22 @@ def _match_last_unnamed_id(
         and not any(ids & ring.gone for ring in changes)
     ):
         return {}  # The ID belongs to a working member, and the host might have left before the excerpt begins.
+    if any(is_member_while_missing(host, *ids, *names) for host in hosts):
+        return {}
     peer_ids = {entry.values[0] for host in hosts if host.name in names for entry in host.iter_entries(*PEER_TEMPLATES)}
     rings = (ring for host in hosts if host.name in names for ring in host.rings)
     peer_ids |= {node for ring in rings for node in (*ring.gone, *(ring.unannounced or ()))}
     return {} if ids & peer_ids else {ids.pop(): names.pop()}
+
+
+def is_member_while_missing(host: HostLog, node: str, name: str) -> bool:
+    """Return whether the ID `node` had already rejoined when HA reported the host `name` missing in a log."""
+    for entry in host.iter_entries(*catalog.HA_NODE_STATE):
+        if (entry.values[0], entry.values[2]) == (name, "unknown"):
+            rings = host.rings.find_within(entry.time_ns, MASTER_TAKEOVER_S, 0)
+            if any(node in ring.joined for ring in rings) and node not in _list_absent_ids(host, rings, entry.time_ns):
+                return True
+    return False
 
 
 def find_candidate_node_ids(host: HostLog) -> set[str]:

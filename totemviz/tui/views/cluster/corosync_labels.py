@@ -184,15 +184,14 @@ class CorosyncLabels:
                 # A capture doesn't show which stage a node has reached while it delays the token.
                 return status, NO_LABEL if node.is_suspected(self._now_ns) else self._label_stage(visit)
         if self._state.is_from_logs:
+            # Only a debug log shows every state, so a node that was operational might be in gather by now.
+            status = create_label("corosync_logged", Tone.DIM, "≈ running" if node.is_inferred else "running")
             if self._nodeid in list_possibly_gathering(self._state, self._now_ns):
-                word = "≈ running" if node.is_inferred else "running"
-                return create_label("corosync_logged", Tone.DIM, word), NO_LABEL
+                return status, NO_LABEL
             count = format_count(len(node.members), "member")
             # A log might omit the ring ID. In corosync 2, the ID begins with an address, which doesn't fit.
             ring_id = node.ring_id if node.ring_id is not None and node.ring_id.rep else None
             wordings = [f"membership {ring_id} with {count}", f"{ring_id}: {count}", count] if ring_id else [count]
-            words = ("operational (inferred)", "≈ running") if node.is_inferred else ("operational", "running")
-            status = create_label("corosync_logged", Tone.DIM, *words)
             is_listed = node.members and not node.are_members_assumed
             return status, create_label("membership", Tone.DIM, *wordings) if is_listed else NO_LABEL
         return NO_LABEL, self._label_between_visits()

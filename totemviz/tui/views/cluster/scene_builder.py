@@ -13,7 +13,7 @@ from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.guarantees import Guarantee, check_guarantees
 from totemviz.state.node import LEFT_CLEANLY, NodeSnapshot
 from totemviz.state.order_table import list_order_blocks
-from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated, was_removed
+from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus, group_rings, is_isolated, is_removal_pending
 from totemviz.state.stall_detection import STALL_NS, measure_silence_ns
 from totemviz.state.watched_line import WatchedLine, choose_lost_line, find_watched_line
 from totemviz.state.write_checklist import MAX_CHECKLIST_MESSAGES, WriteChecklist, create_checklist, is_safe_everywhere
@@ -233,7 +233,7 @@ class _SceneBuilder:
             and node.state not in ("STARTING", "DOWN")
             and (node.members or node.state_text)
         ):
-            is_pending = self._state.is_simulated and not was_removed(self._state, node.info.nodeid, self._now_ns)
+            is_pending = is_removal_pending(self._state, node.info.nodeid)
             wordings = ["being removed", "excluded"] if is_pending else ["removed from membership", "removed"]
             return create_label("removed", Tone.PROBLEM, *wordings)
         if not node.quorate and is_isolated(self._state, node, self._now_ns):

@@ -185,6 +185,8 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     is_inherited = node.state == "OPERATIONAL" and node.is_ring_inherited
     if state.is_from_logs or node.is_inferred or is_inherited or not node.state:  # It might have begun earlier.
         since = " (inferred)" if node.state and node.is_inferred else ""
+    if state.is_from_logs and node.state == "OPERATIONAL" and not node.is_inferred:
+        since = " when last logged"
     if node.info.nodeid in list_possibly_gathering(state, now_ns):
         state_name, since = "operational or gather (only a debug log shows which)", ""
     lines = [_draw_field("state", state_name + reason + since, tone), _draw_membership(node, context)]
