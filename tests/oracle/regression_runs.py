@@ -598,6 +598,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a card with an earlier time hides the cause of a slow write": (make_busy_run(218011),),
     "a routine event follows the resending of a held token": (make_busy_run(218041),),
     "a spare copy of a token is dropped while its receiver is blocked": (make_busy_run(218046),),
+    "two nodes regain their locks too late": (make_random_run(218176), check_arrows_of_shared_cards),
     "commands wait for a lock": (
         make_run(
             20,

@@ -27,6 +27,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.state.cluster_facts import read_network_facts
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import find_rings
+from totemviz.state.watchdog import FenceCause, read_watchdog
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
 
@@ -301,3 +302,54 @@ def test_a_corrected_clock_does_not_put_a_sync_before_the_rejoin() -> None:
     own = [event for event in timeline if event.node == 3]
     last = {type(event.body).__name__: event.id for event in own}
     assert last["MembershipInstalled"] < last["DfsmModeChanged"]
+
+
+def test_a_capture_dates_two_stops_separately_and_does_not_announce_a_rejoin(tmp_path: Path) -> None:
+    stops = "shutdown node=2 at=10s", "restart_service node=4 process=corosync at=40s downtime=4s"
+    inputs = open_capture(
+        simulate(90, *stops, "pause node=5 duration=6s at=60s", nodes=5, seed=10570).timeline, tmp_path
+    )
+    assert "Earlier, between " in summarize_incident(inputs.diagnosis)
+    (pause,) = (event for event in inputs.timeline if getattr(event.body, "finding", "") == "process_not_scheduled")
+    assert "rejoin" not in pause.body.description
+
+
+def test_the_downtime_after_a_logged_crash_is_an_upper_bound() -> None:
+    faults = "shutdown node=1 policy=migrate at=20s", "crash_guest node=3 at=70s can_start=elsewhere"
+    session = export_run(ClusterOptions(ha=True, fault=faults, seed=10568), 90).open_logs([1, 2, 3]).open_session()
+    crash = next(event for event in session.timeline if getattr(event.body, "reason", "") == "crashed")
+    now_ns = crash.time_ns + 20 * SECOND
+    session.cursor.move_to(session.timeline.position_at(now_ns))
+    assert "down for up to 20 s" in render_headline(session.cursor.state, now_ns)
+
+
+def test_a_node_whose_sync_waits_for_a_paused_peer_is_at_risk() -> None:
+    session = simulate(30, "pause node=2 process=pmxcfs duration=100s at=10s", "power_loss node=1 at=16s", seed=10531)
+    assert read_watchdog(session.cursor.state.nodes[3], session.now_ns).risk is FenceCause.SYNCING
+
+
+def test_the_fence_delay_can_end_with_the_return_of_the_node() -> None:
+    headline = read_headline(simulate(135, "disk_fault node=2 fault=full at=7s", nodes=4, seed=10504))
+    assert "so far), unless it rejoins first." in headline
+
+
+def test_a_stall_that_is_over_is_not_blamed_for_a_block_during_a_backup() -> None:
+    disk = "disk_load node=2 duration=40s at=8s", "stall_disk node=2 duration=9s at=25s"
+    faults = *disk, "write node=1 count=20 interval=500ms replace=true at=10s"
+    session = Simulation(
+        *build_scenario(ClusterOptions(seed=10546, host_model="article", disk=("2=usb-stick",), fault=faults))
+    )
+    session.advance(45 * SECOND)
+    block = index_world(session.world).data.chain.get_latest("corosync_blocked")
+    assert (block.time_ns > 34 * SECOND, block.root.kind) == (True, "disk_load")
+
+
+def test_a_lost_move_is_not_shown_as_a_lost_line() -> None:
+    old, new = "nodes/pve3/qemu-server/130.conf", "nodes/pve1/qemu-server/130.conf"
+    split = "partition nodes=3 at=8s", "expected_votes node=3 votes=1 at=22s", "heal at=45s"
+    writes = (
+        f"rename node=1 path={old} to={new} at=20s",
+        f"write node=3 path={old} content='memory: 8192' count=3 at=30s",
+    )
+    picture = read_cluster(simulate(60, *split, *writes, ha=False, seed=10553))
+    assert ("2048 is lost" in picture, "the change to 130.conf is lost" in picture) == (False, True)

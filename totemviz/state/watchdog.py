@@ -26,6 +26,9 @@ MISSED_UPDATE_NS = (ROUND_S + 2) * SECOND
 URGENT_NS = FULL_COUNTDOWN_NS - MISSED_UPDATE_NS - ROUND_S * SECOND
 """A closer reset is a threat, whatever the cause. Two updates are missing, and a new membership delays only one."""
 
+MAX_SYNC_NS = 2 * SECOND
+"""How long after a new membership a synchronization of pmxcfs is still routine. It normally takes milliseconds."""
+
 LATE_RESET_NS = SECOND
 """The time after an inferred deadline from which a recording no longer says anything about the watchdog."""
 
@@ -178,7 +181,9 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, _refine_cause(node, report, cause, now_ns), is_inferred)
     is_pmxcfs_paused = cause is FenceCause.PAUSED and "pmxcfs" in node.waits and not node.waits["pmxcfs"].is_for_disk
-    cannot_renew = cause in _LASTING_CAUSES or node.dcdb_mode in UNJOINED_MODES
+    is_sync_late = cause is FenceCause.SYNCING and now_ns >= node.state_since_ns + MAX_SYNC_NS
+    is_sync_stuck = is_sync_late and _is_update_missed(reset_ns, now_ns)
+    cannot_renew = cause in _LASTING_CAUSES or node.dcdb_mode in UNJOINED_MODES or is_sync_stuck
     is_at_risk = (cannot_renew or has_lost_lock or is_pmxcfs_paused) and not is_inferred
     return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred, cause if is_at_risk else None)
 
@@ -244,6 +249,8 @@ def list_watchdog_change_times_ns(node: NodeSnapshot, now_ns: int) -> list[int]:
         return []
     times_ns = [report.reset_ns - URGENT_NS + 1, report.reset_ns + LATE_RESET_NS + 1, node.stalled_until_ns]
     times_ns += [report.reset_ns - FULL_COUNTDOWN_NS + MISSED_UPDATE_NS]
+    if node.dcdb_mode in ("START_SYNC", "UPDATE"):
+        times_ns.append(node.state_since_ns + MAX_SYNC_NS)
     if node.waits:
         times_ns += [wait.since_ns + STALL_NS + 1 for wait in node.waits.values()]
     if report.lrm_reset_ns != report.reset_ns and _find_fence_cause(node, now_ns) in _LASTING_CAUSES:

@@ -122,6 +122,8 @@ def check_arrows_of_shared_cards(sample: Sample) -> Iterator[str]:
             true = {earlier for cause in found for earlier in trace_ancestors(cause, includes_ended=True)}
             if any(cause.kind == "reformed" for cause in found):  # This backdated card hides earlier causes.
                 true |= {history.data.chain.by_event.get(cause.id) for cause, _ in history.graph.trace_back(event_id)}
+            if step.kind == "lock_regained_late":  # It is too late because the node's own watchdog has expired.
+                true |= {each for each in step.causes if each.kind == "watchdog_expired" and event.node in each.nodes}
             for cause in set(step.causes) - true:
                 arrow = " ▶ ".join(" ".join(history.describe(each)) for each in (cause, step))
                 yield f"“{arrow}” at {step.time_ns} ns isn't true for node {event.node}"

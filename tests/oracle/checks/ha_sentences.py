@@ -560,7 +560,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         lambda claim: is_master_missing(claim) and claim.node.ring is None and "started" in claim.ha_states
     ),
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
-    f"HA {_MISSING_MINUTE}": is_in_fence_delay,
+    f"HA {_MISSING_MINUTE}, unless (?:it rejoins|they rejoin) first": is_in_fence_delay,
     f"HA {_MISSING_MINUTE}{_AND_LOCKS}": lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh,
     "HA gives <nodes> up to a minute to return": is_in_fence_delay,
     f"HA gives <nodes> up to a minute to return{_AND_LOCKS}": (

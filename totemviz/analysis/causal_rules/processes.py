@@ -55,12 +55,19 @@ class ProcessRules(CausalIndex):
             return None
         if (fault := self._find_hang(event)) < 0:
             fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged, ev.DiskLoadStarted), event.node, event)
+            if fault >= 0 and _has_stall_ended(self.timeline[fault], event.time_ns):
+                fault = load if (load := self._find_running_load(event)) >= 0 else fault
         return Cause(fault, "the process has been waiting for the disk")
+
+    def _find_running_load(self, event: Event) -> int:
+        """Return the ID of the disk load that is still running on the event's node, or -1."""
+        load = self._find_previous(ev.DiskLoadStarted, event.node, event)
+        is_running = load >= 0 and event.time_ns - self.timeline[load].time_ns <= self.timeline[load].body.duration_ns
+        return load if is_running else -1
 
     def _find_slowdown(self, event: Event, body: ev.ProcessBlocked) -> int:
         """Return the ID of the disk load or disk replacement that causes a long block without a fault, or -1."""
-        change = self._find_previous(ev.DiskLoadStarted, event.node, event)
-        if change < 0 or event.time_ns - self.timeline[change].time_ns > self.timeline[change].body.duration_ns:
+        if (change := self._find_running_load(event)) < 0:
             change = self._find_previous(ev.DiskChanged, ("replaced", event.node), event)
         if change < 0 or event.cause < 0:
             return -1

@@ -25,15 +25,14 @@ from totemviz.diagnosis.incident.failure_chain import (
 )
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
+from totemviz.diagnosis.incident.summary_times import format_bare_time, format_finding_period, format_finding_time
 from totemviz.diagnosis.incident.templates import (
     DAY_NS,
-    format_date,
     format_duration_ms,
     format_nodes,
     format_occurrence_count,
     format_time,
     get_finding_templates,
-    mark_estimate,
     render_finding,
     sort_nodes,
     uses_variable,
@@ -296,10 +295,10 @@ def _describe_separate_failure(diagnosis: Diagnosis, chain: IncidentChain, repor
         return ""
     worst = min(others, key=lambda finding: (finding.type.rank, finding.time_ns))
     dates = spans_multiple_days(diagnosis.events)
-    when = _format_time(worst, dates)
+    when = format_finding_time(worst, dates)
     last = _find_last_onset(diagnosis.history, [worst])
     if worst.time_ns != NO_TIME and not can_share_time(worst, last):
-        when = f"at different times {_format_period(worst, last, dates)}"
+        when = f"at different times {format_finding_period(worst, last, dates)}"
     reported.append([worst])
     opening = "In addition" if worst.type.is_fault else "Separately"
     return finish_sentence(diagnosis.history, f"{opening}, {when}{describe_briefly(diagnosis, [worst])}")
@@ -338,7 +337,9 @@ def _describe_earlier_failure(
         return ""
     worst = min(earlier, key=lambda finding: (finding.type.rank, finding.time_ns))
     same = [finding for finding in earlier if finding.kind == worst.kind]
-    when = _format_time(worst, spans_multiple_days(diagnosis.events))
+    dates, last = spans_multiple_days(diagnosis.events), max(same, key=lambda finding: finding.time_ns)
+    is_spread = last.time_ns - worst.time_ns > SAME_MOMENT_S * SECOND
+    when = format_finding_period(worst, last, dates) if is_spread else format_finding_time(worst, dates)
     ends = find_recoveries(diagnosis, [same], final, described)
     reported += [same, *ends]
     recoveries = _describe_in_sequence(diagnosis, ends)
@@ -404,12 +405,12 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
         is_spread = first.time_ns != NO_TIME and last.began_ns - first.began_ns > SECOND
         is_vague = is_spread or first.might_be_earlier
         if not states_own_time and (is_vague or stated is None or not can_share_time(stated, first)):
-            when, stated = _format_time(first, dates), None if is_vague else first
+            when, stated = format_finding_time(first, dates), None if is_vague else first
             if is_spread:
                 is_one_period = first.kind in _LASTING_KINDS or can_share_time(first, last)
-                when = f"{'' if is_one_period else 'at different times '}{_format_period(first, last, dates)}"
+                when = f"{'' if is_one_period else 'at different times '}{format_finding_period(first, last, dates)}"
             elif _might_predate_packets(diagnosis.history, first):
-                when = f"by {_format_bare_time(first, dates)}, "
+                when = f"by {format_bare_time(first, dates)}, "
         if merged.kind == "link_down" and "until" in merged.values:  # Its summary ends with a later time.
             stated = None
         sentences.append(finish_sentence(diagnosis.history, f"{when}{describe_briefly(diagnosis, group)}"))
@@ -531,36 +532,6 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str, *, is_routine: bool)
     return " ".join(filter(None, ["No failure is logged.", events, caveat]))
 
 
-def _format_time(finding: Finding, dates: bool) -> str:
-    """Return a phrase such as `on May 30 at 06:01:06, `, or "" if the finding has no time."""
-    first = finding.first_entry
-    if first is None or first.time_ns == NO_TIME:
-        return ""
-    date = f"on {format_date(first)} " if dates and format_date(first) else ""
-    time = format_time(first, finding.earlier_ms).partition(".")[0]
-    if finding.might_be_earlier:
-        return f"{date}by {time}, "
-    # The node's last line can be hours older than its crash.
-    is_later = finding.kind == "node_crashed" and "since" in finding.values and not finding.earlier_ms
-    return f"{date}{'after' if is_later else 'at'} {mark_estimate(finding.is_time_estimated)}{time}, "
-
-
-def _format_bare_time(finding: Finding, dates: bool) -> str:
-    """Return a time without prepositions, such as `May 30 06:01:06`, or "" if the finding has no time."""
-    first = finding.first_entry
-    if first is None or first.time_ns == NO_TIME:
-        return ""
-    date = f"{format_date(first)} " if dates and format_date(first) else ""
-    return f"{date}{mark_estimate(finding.is_time_estimated)}{format_time(first, finding.earlier_ms).partition('.')[0]}"
-
-
-def _format_period(first: Finding, last: Finding, dates: bool) -> str:
-    """Return a phrase such as `between 06:01:06 and 06:02:10, `."""
-    start, end = _format_bare_time(first, dates), _format_bare_time(last, dates)
-    # The last evidence of an unstable membership is a failed attempt, so it doesn't show the end of the problem.
-    return f"from {start} until at least {end}, " if first.kind == "no_stable_ring" else f"between {start} and {end}, "
-
-
 def _find_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> list[list[Finding]]:
     """Return the findings for each later occurrence of the worst failure."""
     groups = [[chain.worst]]
@@ -659,7 +630,7 @@ def _describe_final_absence(diagnosis: Diagnosis, chain: IncidentChain) -> str:
     last_ns = max(onset.began_ns for step in steps for onset in _find_onsets(history, step))
     for finding in diagnosis.events:
         if finding.values.get("stays_outside") and finding.time_ns > last_ns:
-            when = _format_time(finding, spans_multiple_days(diagnosis.events))
+            when = format_finding_time(finding, spans_multiple_days(diagnosis.events))
             return finish_sentence(history, f"{when}{describe_briefly(diagnosis, [finding])}")
     return ""
 

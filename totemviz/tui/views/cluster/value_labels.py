@@ -108,7 +108,9 @@ class ValueLabels:
         if self._lost is None or self._watched is None:
             return NO_LABEL
         name = self._lost.path.rpartition("/")[2]
-        line = self._watched.select(self._lost.content) if self._watched.matches(self._lost.path) else ""
+        request = self._state.writes.get(self._lost.write)
+        is_edit = self._watched.matches(self._lost.path) and (request is None or request.operation != "rename")
+        line = self._watched.select(self._lost.content) if is_edit else ""
         content = read_content(self._state, nodeid, self._watched)
         if line and content == self._lost.content:  # Another write had the same content.
             wordings = [f"✕ the write on {format_node(self._state, self._lost.node)} is lost"]
