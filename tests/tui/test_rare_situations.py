@@ -193,25 +193,25 @@ def test_ownership_is_at_risk_while_two_partitions_have_quorum() -> None:
     for step_s in 0, 10, 20:
         session.advance(step_s * SECOND)
         pictures.append(read_cluster(session))
-    assert ["two owners possible" in picture for picture in pictures] == [False, True, False]
+    assert ["VMs might run twice" in picture for picture in pictures] == [False, True, False]
 
 
-def test_a_quorum_that_depends_on_forgetting_the_qdevice_is_explained() -> None:
+def test_quorum_without_the_qdevice_in_expected_votes_is_explained() -> None:
     faults = "add_node at=10s", "qdevice_power power=off at=40s", "shutdown node=3 at=60s"
     headline = read_headline(simulate(200, *faults, nodes=2, qdevice=True, seed=10254))
-    assert "only because expected_votes is 3. corosync recalculates" in headline
+    assert "only because expected_votes is 3." in headline
 
 
 def test_a_new_master_that_loses_its_role_gets_a_card() -> None:
     history = index_world(simulate(200, "kill node=2 process=watchdog-mux at=19s", nodes=2, seed=10208).world)
     roles = [(step.kind, step.time_ns // SECOND) for step in history.steps if step.kind.startswith("master_")]
-    assert roles == [("master_changed", 157), ("master_lost", 172)]
+    assert roles == [("master_changed", 157), ("master_role_lost", 172)]
 
 
 def test_two_outages_of_a_guest_are_not_reported_as_one() -> None:
     faults = "disk_fault node=2 fault=full at=10s", "shutdown node=3 policy=migrate at=30s", "repair_disk node=2 at=50s"
     text = " ".join(" ".join(format_outcome(build_outcome(simulate(226, *faults, seed=10229)))).split())
-    assert "had been down for a total of 74 s when the run ended" in text
+    assert "had 74 s of downtime" in text and "The outage wasn't over when the run ended." in text
 
 
 def test_logs_of_a_watchdog_that_does_not_reset_its_node_show_no_normal_failover() -> None:
@@ -248,7 +248,7 @@ def test_a_later_membership_change_does_not_make_an_old_removal_pending_again() 
     assert "pve5" not in build_outcome(session).blocked_writes_s
 
 
-def test_the_old_quorum_of_a_paused_node_does_not_keep_the_cluster_going() -> None:
+def test_the_stale_quorum_of_a_paused_node_is_ignored() -> None:
     headline = read_headline(simulate(18, "power_loss node=3 at=1s", "pause node=2 duration=12s at=10s", ha=False))
     assert ("A has no quorum" in headline, "cluster continues" in headline) == (True, False)
 
@@ -262,14 +262,14 @@ def test_a_lost_write_does_not_wait_for_a_flush() -> None:
 
 def test_a_reset_despite_disarmed_ha_is_explained() -> None:
     faults = "ha_manager node=1 command='crm-command disarm-ha freeze' at=6s", "partition nodes=3 at=12s"
-    assert "the watchdog on C hadn't been disarmed in time" in read_headline(simulate(100, *faults, seed=10443))
+    assert "C was fenced by a watchdog that was still armed" in read_headline(simulate(100, *faults, seed=10443))
 
 
 def test_a_master_that_regains_its_role_gets_another_card() -> None:
     faults = "shutdown node=1 reboot=true at=10s", "fail_switch duration=25s at=40s"
     history = index_world(simulate(85, *faults, seed=10429).world)
     roles = [step.kind for step in history.steps if step.kind.startswith("master_")]
-    assert roles == ["master_changed", "master_lost", "master_changed"]
+    assert roles == ["master_changed", "master_role_lost", "master_changed"]
 
 
 def test_a_rerun_draws_no_conclusion_about_a_problem_that_keeps_recurring() -> None:
@@ -309,7 +309,7 @@ def test_a_capture_dates_two_stops_separately_and_does_not_announce_a_rejoin(tmp
     inputs = open_capture(
         simulate(90, *stops, "pause node=5 duration=6s at=60s", nodes=5, seed=10570).timeline, tmp_path
     )
-    assert "Earlier, between " in summarize_incident(inputs.diagnosis)
+    assert "Earlier, at different times between " in summarize_incident(inputs.diagnosis)
     (pause,) = (event for event in inputs.timeline if getattr(event.body, "finding", "") == "process_not_scheduled")
     assert "rejoin" not in pause.body.description
 
@@ -320,7 +320,7 @@ def test_the_downtime_after_a_logged_crash_is_an_upper_bound() -> None:
     crash = next(event for event in session.timeline if getattr(event.body, "reason", "") == "crashed")
     now_ns = crash.time_ns + 20 * SECOND
     session.cursor.move_to(session.timeline.position_at(now_ns))
-    assert "down for up to 20 s" in render_headline(session.cursor.state, now_ns)
+    assert "down for at most 20 s" in render_headline(session.cursor.state, now_ns)
 
 
 def test_a_node_whose_sync_waits_for_a_paused_peer_is_at_risk() -> None:
@@ -330,7 +330,7 @@ def test_a_node_whose_sync_waits_for_a_paused_peer_is_at_risk() -> None:
 
 def test_the_fence_delay_can_end_with_the_return_of_the_node() -> None:
     headline = read_headline(simulate(135, "disk_fault node=2 fault=full at=7s", nodes=4, seed=10504))
-    assert "so far), unless it rejoins first." in headline
+    assert "count), unless B rejoins first." in headline
 
 
 def test_a_stall_that_is_over_is_not_blamed_for_a_block_during_a_backup() -> None:
@@ -353,3 +353,23 @@ def test_a_lost_move_is_not_shown_as_a_lost_line() -> None:
     )
     picture = read_cluster(simulate(60, *split, *writes, ha=False, seed=10553))
     assert ("2048 is lost" in picture, "the change to 130.conf is lost" in picture) == (False, True)
+
+
+def test_the_reason_for_a_long_downtime_comes_before_an_old_outage() -> None:
+    faults = "stall_disk node=2 at=10s duration=100s", "power_loss node=3 at=35s"
+    headline = read_headline(simulate(210, *faults, seed=10621))
+    assert headline.index("HA needs a master") < headline.index("C is offline")
+
+
+def test_a_lock_that_outlasts_two_minutes_is_explained() -> None:
+    headline = read_headline(simulate(200, "pause node=1 process=host duration=47s at=26s", nodes=4, seed=10203))
+    assert ("must expire first" in headline, "The 2-minute timeout restarted " in headline) == (True, True)
+
+
+def test_all_members_wait_for_the_qdevice_and_its_votes_stay_the_same_meanwhile() -> None:
+    faults = "add_node at=10s", "stall_disk node=4 at=11s duration=60s", "write node=2 path=y.cfg content=new at=20s"
+    session = simulate(18, *faults, qdevice=True, seed=10655)
+    assert "QDevice: 3 votes" in read_cluster(session)
+    for step_s in 4, 50, 4:
+        session.advance(step_s * SECOND)
+        assert "A, B and C can't change /etc/pve" in read_headline(session)

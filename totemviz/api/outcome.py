@@ -99,8 +99,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
             that was more than a second. corosync updates the status only when a membership change is complete.
         stale_quorate: The nodes in `stale_quorum_s` whose status is still stale at the end.
         blocked_writes_s: The longest time for which a membership change blocked the writes of a node that had quorum
-            before, if that exceeds `longest_token_wait_s` by more than a second. It omits the nodes whose own pmxcfs
-            was blocked, or on which a process was paused.
+            before, if that exceeds `longest_token_wait_s` by more than a second. It omits a node if its own pmxcfs
+            was blocked or one of its processes was paused.
         partitions: The members of each membership at the end. There are several if the cluster is split.
         forming: The nodes that are still forming a membership or counting its votes at the end. Until they finish,
             their partition and their quorum are provisional.

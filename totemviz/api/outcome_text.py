@@ -319,10 +319,12 @@ def _list_downtimes(downtime_s: dict[str, float], still_down: Collection[str]) -
         parts = []
         for time, guests in _group_by_time({guest: round_downtime(time_s) for guest, time_s in times_s.items()}):
             names = join_items(map(format_guest, guests)) if len(guests) <= MAX_LISTED else f"{len(guests)} guests"
-            verb = pluralize(guests, "was", "were") if is_over else "had been"
-            parts.append(f"{names} {verb} down for {'' if is_over else 'a total of '}{time}")
+            # The time can be the sum of several outages, so it doesn't date the one that is still going on.
+            verb = pluralize(guests, "was", "were")
+            parts.append(f"{names} {verb} down for {time}" if is_over else f"{names} had {time} of downtime")
         if parts:
-            sentences.append(f"{join_clauses(parts)}{'' if is_over else ' when the run ended'}.")
+            sentences.append(f"{join_clauses(parts)}.")
+            sentences += [] if is_over else ["The outage wasn't over when the run ended."]
     return " ".join(sentences)
 
 

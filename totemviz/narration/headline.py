@@ -29,7 +29,7 @@ from totemviz.narration.statements import (
 )
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
-from totemviz.state.guest_recovery import RecoveryObstacle
+from totemviz.state.guest_recovery import LOCK_EXPIRY_NS, RecoveryObstacle
 from totemviz.state.stall_detection import is_token_link_down, is_token_lost_between_running_nodes
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.watchdog import FenceCause
@@ -280,6 +280,17 @@ def _shorten_forecasts(warnings: list[Statement], *, keep_local_causes: bool) ->
     ]
 
 
+def _put_long_downtime_first(outages: list[Statement], down: list[Statement]) -> list[Statement]:
+    """Return the statements about nodes and then those about guests that are `down`, or the other way around.
+
+    After a normal failover would have ended, the reason for the delay matters more than the old outage of a node.
+    """
+    waits = (each for each in down if isinstance(each, guests.GuestsWaiting))
+    is_long = any(isinstance(each, guests.GuestsDown) and each.now_ns - each.first_ns > LOCK_EXPIRY_NS for each in down)
+    is_held_up = any(each.obstacle in (RecoveryObstacle.NO_MASTER, RecoveryObstacle.OWN_LOCK) for each in waits)
+    return [*down, *outages] if is_long and is_held_up else [*outages, *down]
+
+
 def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statement]) -> list[Statement]:
     """Return all problems, with the most urgent one first."""
     warnings = [*watchdog.report_fencing(state, now_ns, has_ring_problem=bool(ring_problems))]
@@ -330,9 +341,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *_report_ha_failures(state, now_ns, offline),
         *(() if down else recovered),
         *nodes.report_blocked_node_outside_ring(state, now_ns),
-        *offline,
-        *at_risk,
-        *down,
+        *_put_long_downtime_first([*offline, *at_risk], down),
         *(recovered if down else ()),
         *watchdog.report_unarmed_watchdogs(state, now_ns),
         *watchdog.report_halted_ha_daemons(state, now_ns),

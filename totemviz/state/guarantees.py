@@ -56,8 +56,8 @@ class Verdict(NamedTuple):
     Attributes:
         nodes: Unless the guarantee holds, the IDs of the nodes that stand out: those that disagree, whose files differ
             from the majority's, whose clients made the writes, or that ran the guest.
-        guests: If `ONE_OWNER` is broken, the service IDs of the guests that were started twice. If it is pending, those
-            that each of two quorate partitions could claim.
+        guests: If `ONE_OWNER` is broken, the service IDs of the guests that were started twice. If it is pending
+            because two partitions have quorum, the service IDs of all guests.
     """
 
     status: Status
@@ -94,12 +94,13 @@ def _check_files(state: ClusterData) -> Verdict:
         return Verdict(Status.PENDING, behind) if behind else _HOLDING
     if diverged := [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]:
         return Verdict(Status.BROKEN, tuple(diverged))
-    is_split = any(replicas[one].fingerprint != replicas[other].fingerprint for one, other in _list_rivals(state))
+    pairs = _list_quorate_pairs(state)
+    is_split = any(replicas[one].fingerprint != replicas[other].fingerprint for one, other in pairs)
     return Verdict(Status.BROKEN if is_split else Status.PENDING, outliers)
 
 
-def _list_rivals(state: ClusterData) -> list[tuple[int, int]]:
-    """Return a pair of node IDs for every two partitions that both have quorum, and so can both change the files."""
+def _list_quorate_pairs(state: ClusterData) -> list[tuple[int, int]]:
+    """Return one node ID from each side, for every pair of separate partitions that both have quorum."""
     writable = {state.nodes[each].members: each for each in state.files.replicas if _has_current_quorum(state, each)}
     return [(writable[one], writable[other]) for one, other in combinations(writable, 2) if {*one}.isdisjoint(other)]
 
@@ -159,7 +160,7 @@ def _check_guests(state: ClusterData) -> Verdict:
         return Verdict(Status.BROKEN, tuple(sorted(owners)), tuple(sorted(started_twice)))
     if not state.is_simulated:
         return _UNKNOWN
-    if guests and (rivals := _list_rivals(state)):
+    if guests and (rivals := _list_quorate_pairs(state)):
         return Verdict(Status.PENDING, tuple(sorted(rivals[0])), tuple(sorted(state.guests)))
     failed = {guest.home for guest in guests if guest.state in ("fence", "recovery")}
     return Verdict(Status.PENDING, tuple(sorted(failed))) if failed else _HOLDING

@@ -254,6 +254,8 @@ class NodeSnapshot(msgspec.Struct):
     has_joined_group: bool = False
     """Whether the current pmxcfs process has ever been a member of its CPG group."""
     quorum_ring_id: totem.RingId | None = None
+    counted_members: tuple[int, ...] = ()
+    """The IDs of the nodes whose votes are part of `votes`."""
     """The ring for which the node last calculated quorum."""
     logged_ring_id: totem.RingId | None = None
     """The last ring that the node's own log shows it installing."""
@@ -632,7 +634,7 @@ class NodeSnapshot(msgspec.Struct):
     def on_quorum_changed(self, event: ev.Event, body: corosync.QuorumChanged) -> None:
         """Record the node's quorum status and vote counts, as reported by votequorum."""
         self.quorate, self.is_quorum_inferred = body.quorate, event.inferred and not body.is_undated
-        self.quorum_ring_id = body.ring_id
+        self.quorum_ring_id, self.counted_members = body.ring_id, body.members
         self.votes = body.votes
         self.expected_votes = body.expected_votes
         self.quorum = body.quorum

@@ -12,7 +12,7 @@ from itertools import pairwise, permutations
 from msgspec.structs import replace
 
 from totemviz.corosync.effects import QuorumChanged, SyncCompleted
-from totemviz.state.cluster_data import NOT_RESET_FINDING, RAN_TWICE_FINDING, ClusterData
+from totemviz.state.cluster_data import MIGHT_RUN_TWICE_FINDING, NOT_RESET_FINDING, ClusterData
 from totemviz.state.guest import MIGRATING_STATES
 from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
 from totemviz.totem.effects import MembershipInstalled, StateEntered
@@ -330,8 +330,8 @@ def _forget_links(state: ClusterData, source: int, target: int) -> None:
 
 
 def apply_missed_reset(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
-    """If a finding says that a node wasn't reset, withdraw the forecast of the reset, or the outage of its guest."""
+    """Withdraw the forecast of a reset that didn't happen, or the outage of a guest that might have kept running."""
     if body.finding == NOT_RESET_FINDING and event.node in state.nodes:
         state.nodes[event.node].watchdog = ev.WatchdogChanged("unknown")
-    elif body.finding == RAN_TWICE_FINDING and body.guest in state.guests:
+    elif body.finding == MIGHT_RUN_TWICE_FINDING and body.guest in state.guests:
         state.guests[body.guest] = replace(state.guests[body.guest], recovered_ns=-1)

@@ -171,7 +171,7 @@ def was_removed(state: ClusterState, nodeid: int, now_ns: int) -> bool:
 
 
 def is_removal_pending(state: ClusterState, nodeid: int) -> bool:
-    """Return whether none of a simulated node's former peers has installed a membership without it yet."""
+    """Return whether all former peers of a simulated node still list it as a member."""
     peers = (state.nodes[peer] for peer in state.nodes[nodeid].members if state.is_simulated)
     return state.is_simulated and all(nodeid in peer.members for peer in peers if peer.members)
 

@@ -180,10 +180,10 @@ def count_qdevice_votes(state: ClusterState) -> int:
     """
     if state.qdevice is None:
         return 0
-    for node in state.nodes.values() if state.is_simulated else ():
-        # A new node can change the number without a new vote, so the votes that corosync counts are more recent.
-        has_counted = node.qdevice_votes and node.state == "OPERATIONAL" and node.quorum_ring_id == node.ring_id
-        if has_counted and (votes := node.votes - sum(state.nodes[peer].info.votes for peer in node.members)) > 0:
+    # A new node can change the number without a new vote, so the votes that corosync counts are more recent.
+    counted = [node for node in state.nodes.values() if state.is_simulated and node.quorum_ring_id is not None]
+    for node in sorted(counted, key=lambda node: node.state != "OPERATIONAL" or node.quorum_ring_id != node.ring_id):
+        if node.qdevice_vote and (votes := node.votes - count_votes(state, node.counted_members)) > 0:
             return votes
     expected = max(node.expected_votes for node in state.nodes.values())
     return state.granted_qdevice_votes or max(1, expected - sum(node.info.votes for node in state.nodes.values()))

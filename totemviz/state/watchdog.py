@@ -27,7 +27,7 @@ URGENT_NS = FULL_COUNTDOWN_NS - MISSED_UPDATE_NS - ROUND_S * SECOND
 """A closer reset is a threat, whatever the cause. Two updates are missing, and a new membership delays only one."""
 
 MAX_SYNC_NS = 2 * SECOND
-"""How long after a new membership a synchronization of pmxcfs is still routine. It normally takes milliseconds."""
+"""The longest time that a routine pmxcfs synchronization takes after a new membership."""
 
 LATE_RESET_NS = SECOND
 """The time after an inferred deadline from which a recording no longer says anything about the watchdog."""

@@ -41,7 +41,9 @@ _PLACEHOLDERS = {
 }
 
 _FENCE_DELAY = "first gives <nodes> a minute to return"
-_MISSING_MINUTE = r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> so far\))?"
+_MISSING_MINUTE = (
+    r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> by HA's count\))?"
+)
 _SECOND_DELAY = "The HA master took over again <seconds> ago, so it gives <nodes> a minute from then to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"
 
@@ -459,9 +461,11 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA is disarmed, but the watchdogs? on <nodes> <is> still armed": lambda claim: (
         claim.sample.is_ha_in_state("disarmed") and claim.node.watchdog_states & _WATCHDOG_IN_USE
     ),
-    "HA is disarmed, but the watchdogs? on <nodes> hadn't been disarmed in time": lambda claim: (
-        claim.sample.is_ha_in_state("disarmed")
-        and any(event.node == claim.node.nodeid for event in claim.sample.list_events(ev.NodeFenced))
+    "HA is disarmed, but <nodes> (?:was|were) fenced by (?:a )?watchdogs? that (?:was|were) still armed": (
+        lambda claim: (
+            claim.sample.is_ha_in_state("disarmed")
+            and any(event.node == claim.node.nodeid for event in claim.sample.list_events(ev.NodeFenced))
+        )
     ),
     "HA is disarmed, so it doesn't fence nodes or recover guests": lambda claim: (
         claim.sample.is_ha_in_state("disarmed")
@@ -549,8 +553,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,
-    "<nodes> can't acquire (?:its|their) HA locks? until the existing locks? expires?": lambda claim: (
-        claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
+    "(?:To start <guests>, )?<nodes> needs? (?:its|their) HA locks?, which <is> still held and must expire first": (
+        lambda claim: claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
     "(?:To start <guests>, )?HA needs a master, but the old master's lock hasn't expired": (
         lambda claim: is_master_missing(claim) and claim.is_manager_lock_fresh
@@ -560,7 +564,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         lambda claim: is_master_missing(claim) and claim.node.ring is None and "started" in claim.ha_states
     ),
     "The HA master on <nodes> isn't responding": lambda claim: claim.node.is_ha_master and claim.node.is_blocked(CRM),
-    f"HA {_MISSING_MINUTE}, unless (?:it rejoins|they rejoin) first": is_in_fence_delay,
+    f"HA {_MISSING_MINUTE}, unless [A-Z][A-Za-z, –]* rejoins? first": is_in_fence_delay,
     f"HA {_MISSING_MINUTE}{_AND_LOCKS}": lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh,
     "HA gives <nodes> up to a minute to return": is_in_fence_delay,
     f"HA gives <nodes> up to a minute to return{_AND_LOCKS}": (
@@ -579,7 +583,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         waits_for_lock_age
     ),
     "(?:HA|The HA master) waits for <locks>(?: to expire)?": waits_for_lock,
-    "The 2-minute timeout began again <seconds> ago": has_restarted_lock_timeout,
+    "The 2-minute timeout restarted <seconds> ago": has_restarted_lock_timeout,
     "pmxcfs restarts the timeouts of all locks when it starts or resynchronizes": is_general,
     "The HA master must acquire <locks> to move <guests>": lambda claim: (
         claim.has_master and "fence" in claim.ha_states

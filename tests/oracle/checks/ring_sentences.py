@@ -448,7 +448,6 @@ SENTENCES: dict[str, Callable[..., object]] = {
     r"(.*), and the cluster has quorum only because expected_votes is (\d+)": lambda sample, outage, expected: (
         not find_fault(sample, f"{outage}.") and is_quorate_minority(sample, expected)
     ),
-    "corosync recalculates expected_votes when it restarts": lambda sample: True,
     "/etc/pve is read-only on @": are_all_read_only_nodes,
     "/etc/pve is read-only on all nodes": lambda sample: all(map(is_read_only, sample.actual.values())),
     "@ (?:has|have) no quorum, so /etc/pve is read-only there": each(is_read_only),

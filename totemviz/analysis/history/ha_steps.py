@@ -125,7 +125,7 @@ class HaSteps:
             # Otherwise, the card of the election would seem to say that this node is still the master.
             if self._chain.find_recent(["master_changed"], 0, [event.node]):
                 self._chain.close("master_changed")
-                self._chain.add_on_node("master_lost", event, self._chain.find_causes(event, can_add=False))
+                self._chain.add_on_node("master_role_lost", event, self._chain.find_causes(event, can_add=False))
         elif (body.subject, body.new) == ("service", "error") and self._data.is_simulation:  # A log has a finding.
             self._chain.add("guest_given_up", event).add_guest(event, body.name)
         elif (body.subject, body.new) == ("node", "fence") and self._data.is_simulation:
@@ -150,7 +150,8 @@ class HaSteps:
         previous, self._master = self._master, event.node
         since_ns = event.time_ns - 2 * MAX_LOCK_EXPIRY_NS
         if self._data.is_simulation:
-            if previous not in (ev.UNKNOWN, event.node) or self._chain.find_recent(["master_lost"], 0, [event.node]):
+            had_lost_role = self._chain.find_recent(["master_role_lost"], 0, [event.node])
+            if previous not in (ev.UNKNOWN, event.node) or had_lost_role:
                 is_explained = self._data.graph.find_causes(event)[0].relation != BECAUSE
                 self._chain.add_on_node("master_changed", event, None if is_explained else [])
         elif previous != event.node and self._chain.find_recent(("removed", "fenced"), since_ns):

@@ -38,7 +38,7 @@ from totemviz.narration.formatting import format_duration
 from totemviz.narration.templates import ENGINE
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.state.cluster_data import PLANNED_STOP_FINDING, RAN_TWICE_FINDING
+from totemviz.state.cluster_data import MIGHT_RUN_TWICE_FINDING, PLANNED_STOP_FINDING
 from totemviz.state.fact_log import BRIEF_NS, FactChange
 from totemviz.state.facts import (
     BLOCKED_STATUSES,
@@ -390,7 +390,7 @@ class StepBuilder:
         role = StepRole.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
         subject, verb = _to_template(body.subject), _to_template(body.summary)
         step.custom_type = StepType(subject, verb, role, weight, body.lane, also_about=body.also_about)
-        if body.finding == RAN_TWICE_FINDING:
+        if body.finding == MIGHT_RUN_TWICE_FINDING:
             step.custom_type = msgspec.structs.replace(STEP_TYPES["guest_duplicated"], verb=verb)
 
     def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:

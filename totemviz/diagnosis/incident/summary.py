@@ -338,8 +338,9 @@ def _describe_earlier_failure(
     worst = min(earlier, key=lambda finding: (finding.type.rank, finding.time_ns))
     same = [finding for finding in earlier if finding.kind == worst.kind]
     dates, last = spans_multiple_days(diagnosis.events), max(same, key=lambda finding: finding.time_ns)
-    is_spread = last.time_ns - worst.time_ns > SAME_MOMENT_S * SECOND
-    when = format_finding_period(worst, last, dates) if is_spread else format_finding_time(worst, dates)
+    when = format_finding_time(worst, dates)
+    if not can_share_time(worst, last):
+        when = f"at different times {format_finding_period(worst, last, dates)}"
     ends = find_recoveries(diagnosis, [same], final, described)
     reported += [same, *ends]
     recoveries = _describe_in_sequence(diagnosis, ends)

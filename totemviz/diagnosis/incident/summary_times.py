@@ -1,4 +1,4 @@
-"""The phrases that date the findings in the summary of an incident. With `dates`, a phrase includes the day."""
+"""Formats the times of findings for an incident summary. If `dates` is true, the times include the date."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ from totemviz.replay.logs.guest_outages import (
     find_last_placements,
 )
 from totemviz.replay.logs.node_history import LogHistory
-from totemviz.state.cluster_data import RAN_TWICE_FINDING, START_FAILED_FINDING
+from totemviz.state.cluster_data import MIGHT_RUN_TWICE_FINDING, START_FAILED_FINDING
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -96,15 +96,17 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
 
 
 def _add_double_starts(episodes: EpisodeBuilder) -> None:
-    """Add a card after each start of a guest whose old node was still running, which would look like a failover."""
+    """Add a warning card for each guest that was started while its old node might still have been running."""
     events = episodes.events
     for finding in episodes.diagnosis.findings:
         if finding.kind != "guests_off" or finding.case not in ("ran_twice", "not_reset"):
             continue
         for start in events.find_stated(finding.evidence, ev.GuestStarted):
             guest = _get_guest(start.body)
-            text = f"{guest} might be running on two nodes, because it might not have stopped on its previous node"
-            body = ev.ProblemReported(RAN_TWICE_FINDING, "{guest}", "might run twice", "guest", False, guest, text)
+            text = f"{guest} might be running on two nodes, because the logs don't show that it stopped"
+            body = ev.ProblemReported(
+                MIGHT_RUN_TWICE_FINDING, "{guest}", "might run twice", lane="guest", guest=guest, description=text
+            )
             events.add_at(start.time_ns, start.position + 0.25, ev.WORLD, body).cause = start.cause
 
 

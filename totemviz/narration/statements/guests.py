@@ -216,6 +216,8 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         waiting = GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all)
         if obstacle is RecoveryObstacle.NODE_LOCK:
             yield _add_lock_timeouts(state, waiting, now_ns)
+        elif obstacle is RecoveryObstacle.OWN_LOCK:
+            yield replace(waiting, restarted_ago_ns=_add_lock_timeouts(state, waiting, now_ns).restarted_ago_ns)
         elif obstacle is RecoveryObstacle.NO_MASTER:
             yield replace(waiting, is_manager_lock_valid=is_manager_lock_valid(state, now_ns))
         elif obstacle is RecoveryObstacle.NO_QUORUM:

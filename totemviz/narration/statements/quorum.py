@@ -357,11 +357,14 @@ def report_awaited_qdevice_vote(state: ClusterState, now_ns: int) -> Iterator[St
     awaiting = vote.nodes if vote.status is Status.AWAITING_VOTE else ()
     # A node that has given up on the QNetd host can still wait seconds for corosync-qdevice to answer.
     asking = [
-        node
+        node.ring_id
         for nodeid, node in state.nodes.items()
         if nodeid in awaiting or (node.qdevice_vote == "asked" and now_ns - node.state_since_ns >= BRIEF_NS)
+        if node.state == "OPERATIONAL" and node.quorum_ring_id != node.ring_id
     ]
-    syncing = [node for node in asking if node.state == "OPERATIONAL" and node.quorum_ring_id != node.ring_id]
+    # No member finishes the synchronization before all of them have their answers.
+    members = (node for node in state.nodes.values() if node.state == "OPERATIONAL" and node.ring_id in asking)
+    syncing = [node for node in members if node.quorum_ring_id != node.ring_id]
     if waiting := tuple(node.info.nodeid for node in syncing if node.quorate):
         yield QdeviceVoteAwaited(waiting)
 

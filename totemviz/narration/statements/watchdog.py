@@ -122,7 +122,7 @@ class HaDisarmed(Statement, frozen=True):
     """A statement that HA is disarmed or, unless `is_complete`, is being disarmed.
 
     `nodes` has the IDs of the nodes whose watchdogs are still armed, for example because they missed the command.
-    `fenced` has those of the nodes that are rebooting after a reset.
+    `fenced` has the IDs of the nodes that are rebooting after being fenced.
     """
 
     is_complete: bool

@@ -121,7 +121,8 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
         )
     time_zones = align_time_zones(entries, file_stats)
     _fill_dates(entries, file_stats)
-    delayed = _delay_reactions(entries)  # After a correction, a timestamp might no longer be a whole second.
+    # This also runs before the clock correction, because it only recognizes timestamps in whole seconds.
+    delayed = _delay_reactions(entries)
     ahead_ns, has_majority = _correct_clock_skew(entries, file_stats)
     delayed |= _delay_reactions(entries)
     merged = remove_false_signs(_remove_duplicates(_sort_entries(entries, delayed)))
@@ -430,7 +431,7 @@ def _sort_entries(entries: list[LogEntry], delayed: set[int]) -> list[LogEntry]:
     """Return the entries sorted by time. An entry without a time stays after its predecessor in the file.
 
     Entries with the same timestamp are sorted by ring sequence number, because several memberships can form in one
-    second. The entries whose `id` is in `delayed` come last.
+    second. Among them, those whose `id` is in `delayed` come last.
     """
     keys = []
     last: dict[int, int] = {}

@@ -10,7 +10,7 @@ from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import QuorumStatus
 from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
-from totemviz.replay.logs.node_names import find_candidate_node_ids, is_member_while_missing
+from totemviz.replay.logs.node_names import find_candidate_node_ids, has_rejoined_before_report
 from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.totem.config import TotemConfig
 from totemviz.trace.events import UNNAMED_NODE, NodeInfo
@@ -178,7 +178,7 @@ def _iter_coinciding_failures(history: LogHistory) -> Iterator[tuple[str, str]]:
         gone = gone or {link.values[0] for link in links.find_within(entry.time_ns, _HA_DETECTION_S, 0)}
         name = entry.values[0]
         for node in sorted(gone):
-            if not any(is_member_while_missing(host, node, name) for host in history.hosts):
+            if not any(has_rejoined_before_report(host, node, name) for host in history.hosts):
                 yield name, node
 
 

@@ -172,7 +172,7 @@ def _match_last_unnamed_id(
         and not any(ids & ring.gone for ring in changes)
     ):
         return {}  # The ID belongs to a working member, and the host might have left before the excerpt begins.
-    if any(is_member_while_missing(host, *ids, *names) for host in hosts):
+    if any(has_rejoined_before_report(host, *ids, *names) for host in hosts):
         return {}
     peer_ids = {entry.values[0] for host in hosts if host.name in names for entry in host.iter_entries(*PEER_TEMPLATES)}
     rings = (ring for host in hosts if host.name in names for ring in host.rings)
@@ -180,7 +180,7 @@ def _match_last_unnamed_id(
     return {} if ids & peer_ids else {ids.pop(): names.pop()}
 
 
-def is_member_while_missing(host: HostLog, node: str, name: str) -> bool:
+def has_rejoined_before_report(host: HostLog, node: str, name: str) -> bool:
     """Return whether the ID `node` had already rejoined when HA reported the host `name` missing in a log."""
     for entry in host.iter_entries(*catalog.HA_NODE_STATE):
         if (entry.values[0], entry.values[2]) == (name, "unknown"):

@@ -234,7 +234,7 @@ class _SceneBuilder:
             and (node.members or node.state_text)
         ):
             is_pending = is_removal_pending(self._state, node.info.nodeid)
-            wordings = ["being removed", "excluded"] if is_pending else ["removed from membership", "removed"]
+            wordings = ["being removed", "dropping"] if is_pending else ["removed from membership", "removed"]
             return create_label("removed", Tone.PROBLEM, *wordings)
         if not node.quorate and is_isolated(self._state, node, self._now_ns):
             wordings = ["isolated, no quorum", "no quorum"] if node.quorate is False else ["isolated"]

@@ -60,7 +60,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     intact = [guarantee for guarantee in statuses if guarantee not in broken]
     wordings = {Status.BROKEN: _BROKEN_WORDINGS, Status.PENDING: _PENDING_WORDINGS}
     if count := len(scene.guarantees[Guarantee.ONE_OWNER].guests):
-        wordings[Status.PENDING] = _PENDING_WORDINGS | {Guarantee.ONE_OWNER: ("two owners possible", "owner at risk")}
+        wordings[Status.PENDING] = _PENDING_WORDINGS | {Guarantee.ONE_OWNER: ("VMs might run twice", "VMs at risk")}
     if count > 1:
         several = f"{count} VMs were started twice", "started twice"
         wordings[Status.BROKEN] = _BROKEN_WORDINGS | {Guarantee.ONE_OWNER: several}
