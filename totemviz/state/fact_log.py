@@ -410,11 +410,10 @@ class FactLog:
         return change.time_ns + BRIEF_NS
 
     def _has_just_resumed(self, change: FactChange) -> bool:
-        """Return whether a recorded block ended so recently that a new one continues the same stall."""
-        latest = self._latest.get(change.key)
-        if latest is None or latest.old_fact.status not in BLOCKED_STATUSES:
-            return False
-        return change.time_ns - latest.time_ns < STALL_NS
+        """Return whether a block of either daemon on a node ended so recently that a new one continues the stall."""
+        latest = (self._latest.get((change.key.owner, daemon)) for daemon in (Component.PMXCFS, Component.COROSYNC))
+        resumes = (each for each in latest if each is not None and each.old_fact.status in BLOCKED_STATUSES)
+        return any(change.time_ns - resume.time_ns < STALL_NS for resume in resumes)
 
     def _is_reconnecting(self, change: FactChange) -> bool:
         """Return whether a logged link failure only repeats what the lane shows, as it does while links reconnect."""
