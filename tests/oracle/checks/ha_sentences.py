@@ -553,7 +553,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,
-    "(?:To start <guests>, )?<nodes> needs? (?:its|their) HA locks?, which <is> still held and must expire first": (
+    "(?:To start <guests>, )?<nodes> must wait until (?:its|their) HA locks? expires? and becomes? available": (
         lambda claim: claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
     ),
     "(?:To start <guests>, )?HA needs a master, but the old master's lock hasn't expired": (
