@@ -599,6 +599,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a routine event follows the resending of a held token": (make_busy_run(218041),),
     "a spare copy of a token is dropped while its receiver is blocked": (make_busy_run(218046),),
     "two nodes regain their locks too late": (make_random_run(218176), check_arrows_of_shared_cards),
+    "a new membership ends a stuck synchronization": (make_random_run(218233)._replace(duration_s=100),),
     "commands wait for a lock": (
         make_run(
             20,

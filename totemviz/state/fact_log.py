@@ -250,7 +250,9 @@ class FactLog:
     def _can_change_node_facts(self, event: ev.Event) -> bool:
         """Return whether a simulated event that isn't applied yet can change a result of `read_node_facts`."""
         if type(event.body) is totem.StateEntered and event.node in self._node_facts:
-            # No fact of a node depends on which of these states it is in.
+            if self._node_facts[event.node][Component.WATCHDOG].status is Status.NOT_UPDATED:
+                return True  # A new membership ends a synchronization that was stuck.
+            # No other fact of a node depends on which of these states it is in.
             return event.body.state not in RING_STATES or self.state.nodes[event.node].state not in RING_STATES
         if type(event.body) is pmxcfs.DfsmModeChanged:
             return event.body.machine == "dcdb"
