@@ -281,9 +281,10 @@ def _shorten_forecasts(warnings: list[Statement], *, keep_local_causes: bool) ->
 
 
 def _put_long_downtime_first(outages: list[Statement], down: list[Statement]) -> list[Statement]:
-    """Return the statements about nodes and then those about guests that are `down`, or the other way around.
+    """Return the statements about nodes and guests, with the most important ones first.
 
-    After a normal failover would have ended, the reason for the delay matters more than the old outage of a node.
+    The guests come first if one has been down for longer than the lock timeout, and HA is waiting for a master or for
+    a node's own HA lock.
     """
     waits = (each for each in down if isinstance(each, guests.GuestsWaiting))
     is_long = any(isinstance(each, guests.GuestsDown) and each.now_ns - each.first_ns > LOCK_EXPIRY_NS for each in down)

@@ -412,7 +412,7 @@ class FactLog:
         return change.time_ns + BRIEF_NS
 
     def _has_just_resumed(self, change: FactChange) -> bool:
-        """Return whether a block of either daemon on a node ended so recently that a new one continues the stall."""
+        """Return whether pmxcfs or corosync on the node resumed so recently that a change is part of the same stall."""
         latest = (self._latest.get((change.key.owner, daemon)) for daemon in (Component.PMXCFS, Component.COROSYNC))
         resumes = (each for each in latest if each is not None and each.old_fact.status in BLOCKED_STATUSES)
         return any(change.time_ns - resume.time_ns < STALL_NS for resume in resumes)

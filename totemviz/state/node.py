@@ -254,9 +254,9 @@ class NodeSnapshot(msgspec.Struct):
     has_joined_group: bool = False
     """Whether the current pmxcfs process has ever been a member of its CPG group."""
     quorum_ring_id: totem.RingId | None = None
+    """The ID of the membership for which the node last calculated quorum."""
     counted_members: tuple[int, ...] = ()
-    """The IDs of the nodes whose votes are part of `votes`."""
-    """The ring for which the node last calculated quorum."""
+    """The IDs of the nodes whose votes are included in `votes`."""
     logged_ring_id: totem.RingId | None = None
     """The last ring that the node's own log shows it installing."""
     repeat_interval_ns: int = 0

@@ -330,7 +330,10 @@ def _forget_links(state: ClusterData, source: int, target: int) -> None:
 
 
 def apply_missed_reset(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
-    """Withdraw the forecast of a reset that didn't happen, or the outage of a guest that might have kept running."""
+    """If a watchdog didn't reset its node, clear the predicted reset.
+
+    If a guest might have kept running, stop reporting that it has recovered from an outage.
+    """
     if body.finding == NOT_RESET_FINDING and event.node in state.nodes:
         state.nodes[event.node].watchdog = ev.WatchdogChanged("unknown")
     elif body.finding == MIGHT_RUN_TWICE_FINDING and body.guest in state.guests:
