@@ -600,6 +600,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a spare copy of a token is dropped while its receiver is blocked": (make_busy_run(218046),),
     "two nodes regain their locks too late": (make_random_run(218176), check_arrows_of_shared_cards),
     "a new membership ends a stuck synchronization": (make_random_run(218233)._replace(duration_s=100),),
+    "a queued token is dropped after its spare copy": (make_busy_run(218346),),
     "commands wait for a lock": (
         make_run(
             20,

@@ -195,6 +195,8 @@ class NetworkRules(CausalIndex):
     def _why_timer_expired(self, event: Event, body: ev.TimerExpired) -> Cause | None:
         """Attribute a token retransmit or timeout to the loss of the token, or an early timeout to a lower setting."""
         if self._blames_spare_copy(event):
+            if (lost := self._find_loss_of_last_copy(event.cause, event)) >= 0:
+                return Cause(lost, "the token didn't arrive")
             receiver = self.timeline[event.cause].body.target
             if (stuck := self._find_ongoing_block("corosync", receiver, event)) >= 0:
                 return Cause(stuck, "the token is stuck")
@@ -210,8 +212,8 @@ class NetworkRules(CausalIndex):
                 return None
         elif body.timer != _TOKEN_RETRANSMIT_TIMER:
             return None
-        if (lost := self._find_lost_token(event)) >= 0 and not self._is_spare_copy(lost, event):
-            return Cause(lost, "the token didn't arrive")
+        if (lost := self._find_lost_token(event)) >= 0 and (last := self._find_loss_of_last_copy(lost, event)) >= 0:
+            return Cause(last, "the token didn't arrive")
         if body.timer != _TOKEN_LOSS_TIMER:
             return None
         block = self._find_block_at_deadline(event, body)
@@ -242,26 +244,31 @@ class NetworkRules(CausalIndex):
         return newest if token_seqs[newest] >= getattr(self.timeline[expiry.cause].body, "token_seq", 0) else -1
 
     def _blames_spare_copy(self, expiry: Event) -> bool:
-        """Return whether the recorded cause of a timer's expiry is the loss of a token that had already arrived."""
+        """Return whether the recorded cause of a timer's expiry is the loss of a token that had an intact copy."""
         is_drop = expiry.cause >= 0 and isinstance(self.timeline[expiry.cause].body, ev.DatagramDropped)
-        return is_drop and self._is_spare_copy(expiry.cause, expiry)
+        return is_drop and self._find_loss_of_last_copy(expiry.cause, expiry) != expiry.cause
 
-    def _is_spare_copy(self, drop_id: int, expiry: Event) -> bool:
-        """Return whether a dropped token was a repetition, and an earlier copy was still intact at a timer's expiry."""
+    def _find_loss_of_last_copy(self, drop_id: int, expiry: Event) -> int:
+        """Return the ID of the last loss among a dropped token and its earlier copies.
+
+        Return -1 if an earlier copy was still intact when the timer expired.
+        """
         drop = self.timeline[drop_id].body
         if not self._is_simulated or drop.kind != "orf_token" or not 0 <= drop.sent < drop_id:
-            return False
+            return drop_id
         send, copies = self.timeline[drop.sent], set()
         for event in map(self.timeline.__getitem__, reversed(range(send.id))):
             if event.node == send.node and event.body == send.body:
                 copies.add(event.id)
             elif event.node == send.node and type(event.body) is totem.TokenPassed:  # All copies follow this event.
                 break
-        later = expiry
+        later, last = expiry, drop_id
         while copies and (lost := self._find_previous(ev.DatagramDropped, TOKEN_KEY, later)) > min(copies):
             later = self.timeline[lost]
-            copies.discard(later.body.sent)
-        return bool(copies)
+            if later.body.sent in copies:
+                copies.remove(later.body.sent)
+                last = max(last, lost)
+        return -1 if copies else last
 
     def _find_block_at_deadline(self, event: Event, body: ev.TimerExpired) -> Cause:
         """Find the block that kept corosync from reading the token until its timer was overdue."""
