@@ -7,6 +7,7 @@ from itertools import pairwise
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, run_file, seconds
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.effects import CpgDelivered
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import KillProcess, PauseProcess, StartNode, WriteFile
@@ -86,3 +87,13 @@ def test_worker_thread_effects_run_while_the_main_thread_is_blocked() -> None:
     host.processes.threads["pmxcfs"].blocked = True
     host.execute_effects("pmxcfs", [SetTimer("one", 10**12), SetTimer("another", 10**12)], -1)
     assert host.processes.timers.get_deadline_ns("pmxcfs", "another") is not None
+
+
+@pytest.mark.slow
+def test_a_write_that_overlaps_cpg_finalize_does_not_block_later_writes() -> None:
+    """On node 1, pmxcfs fails to leave its group and closes the connection while another thread sends a message."""
+    faults = "stall_disk node=2 duration=65s at=10s", "pause node=1 process=host duration=5s at=48s"
+    world = World(*build_scenario(ClusterOptions(nodes=2, qdevice=True, seed=218398, fault=faults)))
+    world.run_until(seconds(110))
+    assert any(body.text.startswith("cpg_leave failed") for _, body in find_events(world.timeline, Log, 1, 85))
+    assert any(body.result == 0 for _, body in find_events(world.timeline, ev.WriteFinished, 1, 100))

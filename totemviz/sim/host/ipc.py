@@ -56,14 +56,14 @@ def _omit_trailing_zeros(payload: bytes) -> bytes:
 class _CpgConnection:
     """One `cpg_initialize` handle of pmxcfs, which is opened by the first join.
 
-    Replies and events are delivered in order. Nothing is delivered once `closed` is set.
+    Replies and events are delivered in order. Once `closed` is set, nothing from corosync is delivered.
     """
 
     def __init__(self, processes: HostProcesses, client: int) -> None:
         self.closed = False
         self._processes = processes
         self._client = client
-        self._is_open = self._reading = self._dispatching = False
+        self._is_open = self._is_finalized = self._reading = self._dispatching = False
         self._requests: deque[tuple[CpgRequest, int, bool]] = deque()
         """The unread requests, as (request, cause, whether a reply is expected)."""
         self._events: deque[tuple[ClientEvent, int]] = deque()
@@ -110,7 +110,7 @@ class _CpgConnection:
 
         Corosync still processes the requests that precede a finalize, but not those of a dead client.
         """
-        self.closed = True
+        self.closed, self._is_finalized = True, not died
         job = ThreadTask(COROSYNC, partial(self._disconnect, self._processes.daemon, cause))
         if died:
             self._requests.clear()
@@ -122,7 +122,12 @@ class _CpgConnection:
 
     def _reply_immediately(self, error: corosync.CpgError, cause: EventId) -> None:
         """Return a result from the library in the calling thread, without involving corosync."""
-        answer = partial(self._run_unless_closed, partial(self._deliver_reply, error, cause))
+
+        def answer() -> None:
+            # The call also returns if another thread has finalized the connection in the meantime.
+            if self._is_finalized or not self.closed:
+                self._deliver_reply(error, cause)
+
         self._processes.scheduler.after(0, self._processes.run_on_worker_thread, PMXCFS, answer)
 
     def _deliver_reply(self, error: corosync.CpgError, cause: EventId) -> None:
