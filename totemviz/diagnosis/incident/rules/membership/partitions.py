@@ -101,8 +101,9 @@ def _make_partition_finding(
     if ring.entries[0].channel == CAPTURE_CHANNEL and not any(stall.values[0] == "cut off" for stall in stalls):
         values["might_be_reachable"] = True  # Heavy or one-way loss splits the membership too.
         losses = (entry for entry in history.iter_entries(TOKEN_DELAYED) if entry.values[0] == "lost")
-        if any(0 < ring.time_ns - entry.time_ns < 2 * since_ms * MS for entry in losses):
-            since_ms = 0  # The token then stops long before the nodes split, and it can stop anywhere.
+        is_lossy = any(0 < ring.time_ns - entry.time_ns < 2 * since_ms * MS for entry in losses)
+        if is_lossy or ring.size != len(gone):
+            since_ms = 0  # The token can stop long before the nodes split, and it can stop anywhere.
     elif has_working_links(history, host, ring, gone) or _has_other_partition_kept_links(history, ring, alive):
         values["might_be_reachable"] = True
     elif stalls and float(stalls[0].values[3]) > 0:  # Otherwise, the end is unknown.
