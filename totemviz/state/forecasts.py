@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from totemviz.ha.daemon_base import ROUND_S
-from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
+from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S, RESET_AFTER_EXPIRY_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
@@ -204,8 +204,9 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
     """Return a forecast for each node whose watchdog is counting down, with the earliest reset first.
 
     The rounds of the nodes are seconds apart. A node whose watchdog gets no updates for the same reason is included
-    before its update is overdue, so that it doesn't look safe. Nodes that are likely to survive are omitted. After
-    a partial cut, even a majority can fail to form a membership in time, so each of its late updates counts.
+    before its update is overdue, so that it doesn't look safe. A node that is at risk for another reason is included
+    once its update is overdue. Nodes that are likely to survive are omitted. After a partial cut, even a majority can
+    fail to form a membership in time, so each of its late updates counts.
     """
     watchdogs = {nodeid: read_watchdog(node, now_ns) for nodeid, node in state.nodes.items()}
     causes = {dog.cause for dog in watchdogs.values()}
@@ -215,7 +216,7 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
         _forecast_reset(state, nodeid, dog, cause, now_ns)
         for nodeid, dog in watchdogs.items()
         if any(causes) and (cause := explain_late_update(state.nodes[nodeid], now_ns))
-        if cause in causes and dog.reset_ns >= 0
+        if (cause in causes or (dog.risk and dog.is_late(now_ns))) and dog.reset_ns >= 0
         if dog.is_counting_down or cause is not FenceCause.NO_MEMBERSHIP or not _is_in_sound_majority(state, nodeid)
     ]
     if len(forecasts) == 1 and _is_repair_early(state, forecasts[0], now_ns):
@@ -256,6 +257,9 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     is_mux_paused = node.watchdog is not None and node.watchdog.state == "paused"
     can_expire = not is_mux_paused and cause not in _CAUSES_WITHOUT_COUNTDOWN
     lead_ns = RESET_AFTER_EXPIRY_S * SECOND if can_expire else 0
+    if cause is FenceCause.FROZEN:  # The device times out during the pause, although the reset comes only after it.
+        paused_ns = min(wait.since_ns for name, wait in node.waits.items() if wait.is_frozen or name == "watchdog-mux")
+        lead_ns = max(0, reset.due_ns - paused_ns - DEVICE_TIMEOUT_S * SECOND)
     is_late = repair_ns >= max(0, reset.latest_ns - lead_ns)
     is_close = not is_late and repair_ns >= max(0, reset.due_ns - _get_repair_lead_ns(state, nodeid, repair_ns))
     return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, is_repair_close=is_close, lead_ns=lead_ns)
