@@ -97,19 +97,26 @@ class HaSteps:
         if match := re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path):
             state = self._data.facts.state
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
+            detail = self._describe_lock_expiry(event, body, nodes)
+            if (latest := self._chain.get_latest("lock_expired")) is not None and latest.detail != detail:
+                self._chain.close("lock_expired")  # The words of a shared card must be true for each lock.
             step = self._chain.add("lock_expired", event, nodes)
-            if event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.ClockSet):
-                step.detail = "expires after clock jump"
-            elif body.age_s * SECOND > MAX_LOCK_EXPIRY_NS:
-                step.detail = "had already expired"  # Nobody asked for the lock when it expired.
-            if any(state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):
-                step.detail = "expired on other side"  # In a split brain, each partition has its own copy of the lock.
+            step.detail = detail
             waiting = (
                 guest
                 for guest in state.guests.values()
                 if guest.state == "fence" or (state.is_simulated and guest.down_since_ns >= 0)
             )
             step.guests = sorted(guest.name for guest in waiting if guest.home in (0, *step.nodes))
+
+    def _describe_lock_expiry(self, event: ev.Event, body: pmxcfs.LockExpired, nodes: list[int]) -> str:
+        """Return the words for an unusual expiry of the HA lock of `nodes`, or "" for a normal one."""
+        if any(self._data.facts.state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):
+            return "expired on other side"  # In a split brain, each partition has its own copy of the lock.
+        if event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.ClockSet):
+            return "expires after clock jump"
+        is_late = body.age_s * SECOND > MAX_LOCK_EXPIRY_NS  # Nobody asked for the lock when it expired.
+        return "had already expired" if is_late else ""
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if body.subject == "stack":

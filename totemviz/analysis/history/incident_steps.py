@@ -52,7 +52,7 @@ FULLY_COUNTED_KINDS = frozenset(
 
 _STARTS = ("booted", "restart")
 _REPAIRS = frozenset({"heal", "repair_disk", "repair_guest", *_STARTS})
-_RECURRING_KINDS = frozenset({"token_lost", "messages_resent"})
+_RECURRING_KINDS = frozenset({"token_lost", "messages_resent", "formed_again", "finding:sync_not_completed"})
 _COUNTED_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent", "write_failed", "write_lost"})
 """The kinds for which every occurrence counts as a repetition, even within the same second."""
 
