@@ -601,6 +601,8 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "two nodes regain their locks too late": (make_random_run(218176), check_arrows_of_shared_cards),
     "a new membership ends a stuck synchronization": (make_random_run(218233)._replace(duration_s=100),),
     "a queued token is dropped after its spare copy": (make_busy_run(218346),),
+    "the fence delay of a reelected master ends": (make_random_run(218519)._replace(duration_s=110),),
+    "only one of two locks is found to have expired long ago": (make_random_run(218532), check_card_words),
     "commands wait for a lock": (
         make_run(
             20,

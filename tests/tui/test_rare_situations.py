@@ -9,6 +9,7 @@ import pytest
 from tests.analysis.histories import index_world, list_arrows
 from tests.replay.exported_runs import export_run
 from tests.session.test_reruns import find_effects
+from tests.tui.cluster.situations import TESTS, open_files
 from tests.tui.cluster.test_recorded_faults import build_cards
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.test_deciding_causes import open_capture, read_history
@@ -226,6 +227,7 @@ def test_logs_of_a_watchdog_that_does_not_reset_its_node_show_no_normal_failover
             session.cursor.move_to(event.id)
             headline = render_headline(session.cursor.state, event.time_ns + 5 * SECOND)
             assert ("will reset" in headline, "after an outage" in headline) == (False, False)
+    assert headline.startswith("VM 130 might have been started twice.")
 
 
 @pytest.mark.parametrize(
@@ -373,3 +375,53 @@ def test_all_members_wait_for_the_qdevice_and_its_votes_stay_the_same_meanwhile(
     for step_s in 4, 50, 4:
         session.advance(step_s * SECOND)
         assert "A, B and C can't change /etc/pve" in read_headline(session)
+
+
+def test_a_forecast_includes_a_node_that_is_overdue_for_another_reason() -> None:
+    faults = "pause node=1 process=pmxcfs duration=200s at=13s", "kill node=2 process=corosync at=20s"
+    assert "will fence A, B and C" in read_headline(simulate(35, *faults, seed=10824))
+
+
+def test_the_forecast_for_a_frozen_node_says_how_soon_the_pause_must_end() -> None:
+    headline = read_headline(simulate(17, "pause node=2 process=host duration=30s at=15s"))
+    assert "will fence B in 28 s unless the pause ends and HA resumes within 7 s." in headline
+    in_time = simulate(50, "pause node=2 process=host duration=9s at=15s")
+    too_late = simulate(50, "pause node=2 process=host duration=10s at=15s")
+    assert [session.cursor.state.nodes[2].is_fenced for session in (in_time, too_late)] == [False, True]
+
+
+def test_an_ha_request_is_not_called_unread_after_the_master_has_acted() -> None:
+    session = simulate(19, "ha_manager node=1 command='set vm:120 --state stopped' at=18s")
+    assert "has saved an HA request" in read_headline(session)
+    session.advance(5 * SECOND)
+    assert session.cursor.state.guests["vm:120"].state == "request_stop"
+    assert "has saved an HA request" not in read_headline(session)
+
+
+def test_a_capture_shows_that_a_half_had_no_quorum_before_it_was_forced(tmp_path: Path) -> None:
+    faults = "partition nodes=3,4 at=10s", "expected_votes node=3 votes=2 at=30s", "heal at=60s"
+    history = read_history(open_capture(simulate(70, *faults, nodes=4, ha=False).timeline, tmp_path))
+    assert [sorted(step.nodes) for step in history.steps if step.kind == "quorum_lost"] == [[1, 2, 3, 4]]
+
+
+def test_a_capture_of_a_one_way_cut_dates_the_split_by_the_membership(tmp_path: Path) -> None:
+    faults = "partition_one_way source=2 target=3 at=10s", "heal at=50s"
+    inputs = open_capture(simulate(60, *faults, nodes=4, seed=10662).timeline, tmp_path)
+    assert "At 22:13:39, node 2 split off" in summarize_incident(inputs.diagnosis)
+
+
+def test_logs_of_a_one_way_cut_show_that_the_majority_lost_its_locks_too() -> None:
+    options = ClusterOptions(ha=True, fault=("partition_one_way source=3 target=1 at=10s",), seed=10169)
+    inputs = export_run(options, 60).open_logs(range(1, 4))
+    session = inputs.open_session()
+    session.advance(50 * SECOND - session.cursor_time_ns)
+    assert "on pve3. pve1, pve2 and pve3 lost their HA locks" in read_headline(session)
+    kinds = [step.kind for step in read_history(inputs).steps]
+    assert (kinds.count("finding:sync_not_completed"), kinds.count("formed_again") <= 1) == (1, True)
+
+
+def test_a_node_that_logged_a_stuck_retransmit_list_is_labeled() -> None:
+    session = open_files(TESTS / "diagnosis/cases/post-retransmits-and-pcie-errors/journal.txt")
+    finding = next(event for event in session.timeline if getattr(event.body, "finding", "") == "message_never_arrived")
+    session.cursor.move_to(finding.id)
+    assert "logged a stuck retransmit list" in read_cluster(session)

@@ -5,7 +5,7 @@ What the current step did comes first, then problems, and then routine activity.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -331,7 +331,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(each for each in broken if each.lack_locks),
         *guests.report_blocked_recoveries(state, now_ns),
         *(replace(each, is_brief=True, master=None) for each in clocks if is_fence_delayed),
-        *partitions,
+        *_add_logged_lock_losses(partitions, at_risk),
         *ring.report_stalled_sync(state, now_ns),
         *quorum.report_awaited_qdevice_vote(state, now_ns),
         *_put_outages_before_advice(inquorate, offline, qdevice),
@@ -364,6 +364,11 @@ def _select_causes_of_split(
 ) -> list[Statement]:
     """Return `bad_links` if these faults keep the partitions apart, which is the case unless a link is cut."""
     return bad_links if partitions and not any(link.cut for link in state.links.values()) else []
+
+
+def _add_logged_lock_losses(partitions: Sequence[Statement], at_risk: Sequence[Statement]) -> list[Statement]:
+    """Follow the statement about a split with the logged losses of HA locks, so that the majority doesn't look safe."""
+    return [*partitions, *(each for each in at_risk if partitions and isinstance(each, watchdog.LockLossLogged))]
 
 
 def _report_ha_failures(state: ClusterState, now_ns: int, offline: list[Statement]) -> list[Statement]:

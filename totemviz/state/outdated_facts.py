@@ -332,9 +332,9 @@ def _forget_links(state: ClusterData, source: int, target: int) -> None:
 def apply_missed_reset(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
     """If a watchdog didn't reset its node, clear the predicted reset.
 
-    If a guest might have kept running, stop reporting that it has recovered from an outage.
+    If a guest might have kept running, record that instead of a recovery from an outage.
     """
     if body.finding == NOT_RESET_FINDING and event.node in state.nodes:
         state.nodes[event.node].watchdog = ev.WatchdogChanged("unknown")
     elif body.finding == MIGHT_RUN_TWICE_FINDING and body.guest in state.guests:
-        state.guests[body.guest] = replace(state.guests[body.guest], recovered_ns=-1)
+        state.guests[body.guest] = replace(state.guests[body.guest], recovered_ns=-1, doubtful_start_ns=event.time_ns)

@@ -276,6 +276,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
             nodes.NicsFailed,
             quorum.QdeviceLossLogged,
             watchdog.LockLossLogged,
+            watchdog.DoubleStartSuspected,
             quorum.QdeviceVoteMissing,
         ),
         lambda statement, truth: False,

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.narration.statements import Statement
+from totemviz.narration.statements.guests import SHOW_RECOVERY_NS
 from totemviz.narration.statements.ring import find_peers_with_node_as_member
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition, Forecast, forecast_fencing
@@ -41,6 +42,12 @@ class GuestsRunningTwice(Statement, frozen=True):
 
     guests: tuple[tuple[str, tuple[int, ...]], ...]
     frozen: tuple[int, ...] = ()
+
+
+class DoubleStartSuspected(Statement, frozen=True):
+    """A statement that logs show a start of the `guests`, but not that their previous instances had stopped."""
+
+    guests: tuple[str, ...]
 
 
 class FencingPredicted(Statement, frozen=True):
@@ -177,6 +184,9 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
     if duplicates:
         hosts = sorted({nodeid for _, nodeids in duplicates for nodeid in nodeids})
         yield GuestsRunningTwice(duplicates, tuple(nodeid for nodeid in hosts if state.nodes[nodeid].is_frozen))
+    recent_ns = max(0, now_ns - SHOW_RECOVERY_NS)
+    if suspected := tuple(guest.name for guest in state.guests.values() if guest.doubtful_start_ns >= recent_ns):
+        yield DoubleStartSuspected(suspected)
     forecasts = forecast_fencing(state, now_ns)
     final = (None, Condition.SHUTDOWN_COMPLETES)  # An update no longer helps these nodes.
     groups = [tuple(each for each in forecasts if each.unless is condition) for condition in final]

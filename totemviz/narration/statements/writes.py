@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.ha.daemon_base import ROUND_S
-from totemviz.ha.file_formats import CRM_COMMANDS_PATH, DATACENTER_PATH, RESOURCES_PATH
+from totemviz.ha.file_formats import CRM_COMMANDS_PATH, DATACENTER_PATH, MANAGER_STATUS_PATH, RESOURCES_PATH
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import RoutineActivityStatement
 from totemviz.pmxcfs.linux_errno import Errno
@@ -268,7 +268,7 @@ def report_pending_write(state: ClusterState, *, has_advice: bool = True) -> Ite
         yield WriteBlocked(write.node, _get_file_name(write))
     elif write.finished_ns >= 0 and _is_ha_request(state, write):
         # The request matters more than the pending flush.
-        if state.time_ns - write.finished_ns < ROUND_S * SECOND and not _is_queue_empty(state, write):
+        if state.time_ns - write.finished_ns < ROUND_S * SECOND and not _has_master_run_since(state, write):
             yield HaRequestWritten(write.node, _get_file_name(write))
     elif write.path == DATACENTER_PATH and state.nodes[write.node].is_shutting_down:
         return  # The write has only set the policy for this shutdown.
@@ -288,11 +288,11 @@ def _is_ha_request(state: ClusterState, write: WriteProgress) -> bool:
     return has_master and write.operation == "write" and write.path in (CRM_COMMANDS_PATH, RESOURCES_PATH)
 
 
-def _is_queue_empty(state: ClusterState, write: WriteProgress) -> bool:
-    """Return whether a write has queued a command, and the HA master has emptied the queue since then."""
-    replica = state.files.replicas.get(write.node)
-    entry = replica.entries.get(write.path) if replica is not None and write.path == CRM_COMMANDS_PATH else None
-    return entry is not None and not entry.data
+def _has_master_run_since(state: ClusterState, write: WriteProgress) -> bool:
+    """Return whether the HA master has emptied the written file, or has completed a round since the write."""
+    entries = replica.entries if (replica := state.files.replicas.get(write.node)) is not None else {}
+    request, status = entries.get(write.path), entries.get(MANAGER_STATUS_PATH)
+    return request is not None and (not request.data or (status is not None and status.version > request.version))
 
 
 def _find_surviving_seq(state: ClusterState, write: WriteProgress) -> int | None:
