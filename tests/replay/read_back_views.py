@@ -272,6 +272,13 @@ def _list_host_claims(statement: Statement, named: list[int], ids: dict[int, int
                 else Claim(node, NOT_UPDATED)
                 for node in named
             ]
+    return _list_guest_claims(statement, named, ids)
+
+
+def _list_guest_claims(statement: Statement, named: list[int], ids: dict[int, int]) -> list[Claim]:
+    match statement:
+        case watchdog.DoubleStartSuspected():
+            return [Claim(guest, "guest runs_twice, guest started_twice", 10 * LOCK_S) for guest in statement.guests]
         case guests.GuestsWaiting():
             return _list_obstacle_claims(statement, named, ids)
         case guests.GuestsDown():
