@@ -603,6 +603,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a queued token is dropped after its spare copy": (make_busy_run(218346),),
     "the fence delay of a reelected master ends": (make_random_run(218519)._replace(duration_s=110),),
     "only one of two locks is found to have expired long ago": (make_random_run(218532), check_card_words),
+    "a spare copy of a commit token is dropped": (make_busy_run(218491),),
     "commands wait for a lock": (
         make_run(
             20,

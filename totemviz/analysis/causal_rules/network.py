@@ -254,7 +254,11 @@ class NetworkRules(CausalIndex):
         Return -1 if an earlier copy was still intact when the timer expired.
         """
         drop = self.timeline[drop_id].body
-        if not self._is_simulated or drop.kind != "orf_token" or not 0 <= drop.sent < drop_id:
+        if (
+            not self._is_simulated
+            or drop.kind not in ("orf_token", "memb_commit_token")
+            or not 0 <= drop.sent < drop_id
+        ):
             return drop_id
         send, copies = self.timeline[drop.sent], set()
         for event in map(self.timeline.__getitem__, reversed(range(send.id))):
