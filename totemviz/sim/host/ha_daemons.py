@@ -354,14 +354,13 @@ class HaDaemons:
         silent_s = 0 if client is None else mux.now_s - client.fed_at_s
         if new == "silent":
             silence_cause = mux.last_event if client is None else self._find_silence_cause(client)
-            self.watchdog.reset_cause = self.processes.record(silence_cause, ev.WatchdogWarned(silent_s))
-            mux.warning_events[pid] = self.watchdog.reset_cause
-        else:
-            cause = mux.last_event if new == "gone" else mux.warning_events.get(pid, mux.last_event)
-            self.watchdog.reset_cause = self.processes.record(
-                cause, ev.WatchdogExpired(0 if new == "gone" else silent_s)
-            )
-            self.watchdog.note_expiry()
+            warning = mux.warning_events[pid] = self.processes.record(silence_cause, ev.WatchdogWarned(silent_s))
+            if not self.watchdog.is_reset_certain:  # Otherwise, another client has already expired.
+                self.watchdog.reset_cause = warning
+            return warning
+        cause = mux.last_event if new == "gone" else mux.warning_events.get(pid, mux.last_event)
+        self.watchdog.reset_cause = self.processes.record(cause, ev.WatchdogExpired(0 if new == "gone" else silent_s))
+        self.watchdog.note_expiry()
         return self.watchdog.reset_cause
 
     def _find_silence_cause(self, client: HaProcess) -> EventId:

@@ -60,6 +60,11 @@ class WatchdogDevice:
         self._pinged_ns = self._processes.now_ns
         self.record_change(cause)
 
+    @property
+    def is_reset_certain(self) -> bool:
+        """Whether updates no longer count, because a client has expired or watchdog-mux has exited uncleanly."""
+        return self._certain_reset_ns >= 0
+
     def handle_unexpected_close(self, cause: EventId) -> None:
         """Keep the watchdog armed after watchdog-mux exits without writing the magic character.
 
@@ -102,7 +107,7 @@ class WatchdogDevice:
         mux, corosync = self._processes.threads.get(WATCHDOG_MUX), self._processes.threads[COROSYNC]
         is_paused = mux is not None and mux.paused
         thaw_ns = mux.paused_until_ns if mux is not None and mux.paused and corosync.paused else -1
-        if self._certain_reset_ns >= 0:
+        if self.is_reset_certain:
             return ev.WatchdogChanged("expired", max(self._certain_reset_ns, thaw_ns))
         if is_paused and self._pinged_ns >= 0:
             reset_ns = max(self._pinged_ns + TIMEOUT_NS, thaw_ns)
