@@ -17,7 +17,7 @@ from totemviz.state.node import HA_DAEMONS
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 _LOCK_LOSSES = (ev.HaLockChanged, ev.LrmStateChanged)
 
@@ -92,7 +92,9 @@ class WatchdogRules(MembershipRules, WriteRules):
         stall = self._find_latest(ev.ProcessResumed, [("stall", node)], event, HA_DELAY_NS)
         expired = self._find_latest(pmxcfs.LockExpired, [f"priv/lock/ha_agent_{name}_lock"], event, HA_DELAY_NS)
         acquired = self._find_previous(ev.LrmStateChanged, ("active", node), event)
+        stops = [(action, node) for action in ("restart_service", "stop_services")]
         changes = (
+            self._find_latest(ev.Intervened, stops, event, MS),  # pmxcfs fails its pending writes before it exits.
             expired if expired > acquired else -1,
             self._find_latest(ev.HaStateChanged, [(name, "fence")], event, HA_DELAY_NS),
             self._find_latest(EXIT_EVENTS, [(daemon, node) for daemon in DAEMONS], event, HA_DELAY_NS),

@@ -58,8 +58,8 @@ class WriteRules(NetworkRules, ProcessRules):
 
     def _why_write_finished(self, event: Event, body: ev.WriteFinished) -> Cause | None:
         """Attribute a failed write to the lack of pmxcfs or quorum, and a slow write to a block or a new membership."""
-        if body.write <= 0 or body.result is None:
-            return None
+        if body.write <= 0 or body.result is None or -body.result == Errno.ECONNABORTED:
+            return None  # The recorded cause of an aborted write is the exit of pmxcfs.
         if -body.result == Errno.ENOTCONN:
             ended = self._find_previous((ev.ProcessKilled, pmxcfs.PmxcfsExited), ("pmxcfs", event.node), event)
             stop = self._find_previous(ev.Intervened, ("stop_services", event.node), event)  # It unmounts first.
