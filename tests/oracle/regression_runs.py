@@ -604,6 +604,12 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "the fence delay of a reelected master ends": (make_random_run(218519)._replace(duration_s=110),),
     "only one of two locks is found to have expired long ago": (make_random_run(218532), check_card_words),
     "a spare copy of a commit token is dropped": (make_busy_run(218491),),
+    "one watchdog client is late after the other has expired": (make_random_run(218613)._replace(duration_s=105),),
+    "only one node of a partition has the QDevice's vote": (make_random_run(218662)._replace(duration_s=70),),
+    "a frozen node shares a forecast with another node": (make_random_run(218775)._replace(duration_s=40),),
+    "a kill aborts writes that were waiting for a membership": (make_busy_run(218656),),
+    "the quorate node has missed the freeze of a guest": (make_random_run(218722)._replace(duration_s=70),),
+    "a restart of pmxcfs aborts the renewal of a lock": (make_random_run(218788)._replace(duration_s=90), check_causes),
     "commands wait for a lock": (
         make_run(
             20,

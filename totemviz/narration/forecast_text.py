@@ -112,12 +112,13 @@ def _needs_rejoin(condition: Condition, forecasts: Sequence[Forecast]) -> bool:
 
 def _format_time_to_act(forecasts: Sequence[Forecast], now_ns: int) -> str:
     """Return a phrase such as `within 30 s` if the condition must occur before the deadline, or else `in time`."""
-    lead_ns = min(forecast.safe_lead_ns for forecast in forecasts)
-    if not lead_ns:
+    if not all(forecast.lead_ns for forecast in forecasts):
         return _IN_TIME
-    if max(forecast.latest_ns for forecast in forecasts) - lead_ns - now_ns < SECOND:
+    if max(forecast.latest_ns - forecast.safe_lead_ns for forecast in forecasts) - now_ns < SECOND:
         return "immediately"
-    return f"within {format_time_left([_allow_for_close_call(each) for each in forecasts], now_ns + lead_ns)}"
+    ranges = map(_allow_for_close_call, forecasts)
+    deadlines = [each._replace(due_ns=each.due_ns - each.safe_lead_ns) for each in ranges]
+    return f"within {format_time_left(deadlines, now_ns)}"
 
 
 def _allow_for_close_call(forecast: Forecast) -> Forecast:

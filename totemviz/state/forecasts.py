@@ -257,12 +257,21 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     is_mux_paused = node.watchdog is not None and node.watchdog.state == "paused"
     can_expire = not is_mux_paused and cause not in _CAUSES_WITHOUT_COUNTDOWN
     lead_ns = RESET_AFTER_EXPIRY_S * SECOND if can_expire else 0
-    if cause is FenceCause.FROZEN:  # The device times out during the pause, although the reset comes only after it.
-        paused_ns = min(wait.since_ns for name, wait in node.waits.items() if wait.is_frozen or name == "watchdog-mux")
-        lead_ns = max(0, reset.due_ns - paused_ns - DEVICE_TIMEOUT_S * SECOND)
+    if cause is FenceCause.FROZEN:
+        lead_ns = _get_frozen_lead_ns(node, reset.due_ns)
     is_late = repair_ns >= max(0, reset.latest_ns - lead_ns)
     is_close = not is_late and repair_ns >= max(0, reset.due_ns - _get_repair_lead_ns(state, nodeid, repair_ns))
     return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, is_repair_close=is_close, lead_ns=lead_ns)
+
+
+def _get_frozen_lead_ns(node: NodeSnapshot, reset_ns: int) -> int:
+    """Return how long before its reset the watchdog device of a frozen node times out. The reset waits for the thaw.
+
+    The result is 0 if the LRM is already so late that its own deadline might come first.
+    """
+    paused_ns = min(wait.since_ns for name, wait in node.waits.items() if wait.is_frozen or name == "watchdog-mux")
+    is_on_time = node.ha_lock == "released" or paused_ns - node.ha_lock_renewed_ns < URGENT_NS
+    return max(0, reset_ns - paused_ns - DEVICE_TIMEOUT_S * SECOND) if is_on_time else 0
 
 
 def _is_lrm_cut_off(state: ClusterState, node: NodeSnapshot) -> bool:

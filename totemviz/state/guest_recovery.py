@@ -13,8 +13,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S
-from totemviz.ha.file_formats import get_guest_config_path
+from totemviz.ha.file_formats import MANAGER_STATUS_PATH, ManagerStatus, decode_json, get_guest_config_path
 from totemviz.ha.node_status import FENCE_DELAY_S
+from totemviz.ha.syscalls import SyscallError
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest import MIGRATING_STATES, STOPPED_STATES, GuestSnapshot
@@ -294,8 +295,21 @@ def _find_lasting_obstacle(
     is_lrm_back = home in members and home.lrm_state not in ("", "stopped") and not home.is_shutting_down
     if guest.state == "freeze" and is_lrm_back and find_master(members) is None:
         return RecoveryObstacle.NO_MASTER  # Only a master can end the freeze.
+    if guest.state == "freeze" and members and _has_missed_freeze(state, guest, members[0]):
+        return RecoveryObstacle.UNKNOWN
     is_stopping_guests = home.is_shutting_down and home.lrm_state != "maintenance"
     return _OBSTACLE_BY_HA_STATE.get(guest.state, RecoveryObstacle.SHUTDOWN if is_stopping_guests else None)
+
+
+def _has_missed_freeze(state: ClusterState, guest: GuestSnapshot, node: NodeSnapshot) -> bool:
+    """Return whether a node's copy of the HA master's status is from before a guest was frozen."""
+    replica = state.files.replicas.get(node.info.nodeid)
+    entry = replica.entries.get(MANAGER_STATUS_PATH) if replica is not None else None
+    try:
+        service = decode_json(entry and entry.data, ManagerStatus).service_status.get(guest.name)
+    except SyscallError:
+        return False  # The user can overwrite the file with anything.
+    return service is not None and service.state != "freeze"
 
 
 def _can_be_quorate(state: ClusterState, nodeid: int) -> bool:

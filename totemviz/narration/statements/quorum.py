@@ -194,7 +194,8 @@ def report_restored_network(state: ClusterState, split: ClusterPartitioned) -> I
 
 
 def _has_settled(node: NodeSnapshot, partition: tuple[int, ...]) -> bool:
-    return node.quorum_ring_id == node.ring_id and set(node.members) <= set(partition)
+    """Return whether a node has found that it has quorum in this partition. Only some might have the QDevice's vote."""
+    return bool(node.quorate) and node.quorum_ring_id == node.ring_id and set(node.members) <= set(partition)
 
 
 def report_nodes_without_quorum(state: ClusterState, now_ns: int) -> Iterator[Statement]:
