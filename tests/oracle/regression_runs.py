@@ -610,6 +610,8 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a kill aborts writes that were waiting for a membership": (make_busy_run(218656),),
     "the quorate node has missed the freeze of a guest": (make_random_run(218722)._replace(duration_s=70),),
     "a restart of pmxcfs aborts the renewal of a lock": (make_random_run(218788)._replace(duration_s=90), check_causes),
+    "a node is frozen two seconds after the last ping": (make_random_run(219334)._replace(duration_s=20),),
+    "a node is removed after it has restarted alone": (make_busy_run(219291), check_card_words),
     "commands wait for a lock": (
         make_run(
             20,

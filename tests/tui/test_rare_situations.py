@@ -384,8 +384,8 @@ def test_a_forecast_includes_a_node_that_is_overdue_for_another_reason() -> None
 
 def test_the_forecast_for_a_frozen_node_says_how_soon_the_pause_must_end() -> None:
     headline = read_headline(simulate(17, "pause node=2 process=host duration=30s at=15s"))
-    assert "will fence B in 28 s unless the pause ends and HA resumes within 7 s." in headline
-    in_time = simulate(50, "pause node=2 process=host duration=9s at=15s")
+    assert "will fence B in 28 s unless the pause ends and HA resumes within 6 s." in headline
+    in_time = simulate(50, "pause node=2 process=host duration=8s at=15s")
     too_late = simulate(50, "pause node=2 process=host duration=10s at=15s")
     assert [session.cursor.state.nodes[2].is_fenced for session in (in_time, too_late)] == [False, True]
 
@@ -425,3 +425,16 @@ def test_a_node_that_logged_a_stuck_retransmit_list_is_labeled() -> None:
     finding = next(event for event in session.timeline if getattr(event.body, "finding", "") == "message_never_arrived")
     session.cursor.move_to(finding.id)
     assert "logged a stuck retransmit list" in read_cluster(session)
+
+
+def test_the_missing_votes_are_listed_only_once() -> None:
+    faults = "partition nodes=3,4 keep_qnetd=true at=10s", "power_loss node=1 at=35s"
+    explanation = explain_last(simulate(110, *faults, nodes=4, qdevice=True, seed=10829), "node_fenced")
+    assert explanation.count("A, C") == 1
+
+
+def test_the_summary_does_not_pair_a_wait_with_a_later_token_timeout() -> None:
+    faults = "power_loss node=3 at=8s", "edit_conf node=1 key=totem.token value=5000 at=20s"
+    assert "The final token timeout is 5.12 s." in " ".join(
+        " ".join(format_outcome(build_outcome(simulate(30, *faults)))).split()
+    )

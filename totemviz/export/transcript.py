@@ -25,6 +25,7 @@ from totemviz.trace.events import (
     NodeAdded,
     ProcessBlocked,
     RunStarted,
+    WatchdogChanged,
     WriteStarted,
     get_event_kind,
 )
@@ -35,7 +36,7 @@ OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
     *((Intervened, "arguments"), (QuorumChanged, "is_undated"), (MembershipInstalled, "is_undated")),
-    (Intervened, "has_no_effect"),
+    *((Intervened, "has_no_effect"), (WatchdogChanged, "timeout_ns")),
 }
 """The (body type, field) pairs that transcripts omit.
 

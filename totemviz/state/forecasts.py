@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from totemviz.ha.daemon_base import ROUND_S
-from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S, RESET_AFTER_EXPIRY_S
+from totemviz.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import find_guest_wait
 from totemviz.state.node import NodeSnapshot
@@ -35,6 +35,7 @@ from totemviz.state.watchdog import (
     get_reset_without_locks_ns,
     read_watchdog,
 )
+from totemviz.trace.events import WatchdogChanged
 from totemviz.units import MS, SECOND
 
 _EXPIRY_MARGIN_NS = SECOND
@@ -257,21 +258,20 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
     is_mux_paused = node.watchdog is not None and node.watchdog.state == "paused"
     can_expire = not is_mux_paused and cause not in _CAUSES_WITHOUT_COUNTDOWN
     lead_ns = RESET_AFTER_EXPIRY_S * SECOND if can_expire else 0
-    if cause is FenceCause.FROZEN:
-        lead_ns = _get_frozen_lead_ns(node, reset.due_ns)
+    if cause is FenceCause.FROZEN and node.watchdog is not None:
+        lead_ns = _get_frozen_lead_ns(node, node.watchdog)
     is_late = repair_ns >= max(0, reset.latest_ns - lead_ns)
     is_close = not is_late and repair_ns >= max(0, reset.due_ns - _get_repair_lead_ns(state, nodeid, repair_ns))
     return reset._replace(repair_ns=repair_ns, is_repair_late=is_late, is_repair_close=is_close, lead_ns=lead_ns)
 
 
-def _get_frozen_lead_ns(node: NodeSnapshot, reset_ns: int) -> int:
+def _get_frozen_lead_ns(node: NodeSnapshot, report: WatchdogChanged) -> int:
     """Return how long before its reset the watchdog device of a frozen node times out. The reset waits for the thaw.
 
     The result is 0 if the LRM is already so late that its own deadline might come first.
     """
-    paused_ns = min(wait.since_ns for name, wait in node.waits.items() if wait.is_frozen or name == "watchdog-mux")
-    is_on_time = node.ha_lock == "released" or paused_ns - node.ha_lock_renewed_ns < URGENT_NS
-    return max(0, reset_ns - paused_ns - DEVICE_TIMEOUT_S * SECOND) if is_on_time else 0
+    is_on_time = node.ha_lock == "released" or report.timeout_ns - node.ha_lock_renewed_ns < URGENT_NS
+    return report.reset_ns - report.timeout_ns if is_on_time else 0
 
 
 def _is_lrm_cut_off(state: ClusterState, node: NodeSnapshot) -> bool:

@@ -106,7 +106,9 @@ def list_removals(sample: Sample, words: re.Match[str]) -> list[Report]:
         if not isinstance(event.body, totem.MembershipInstalled):
             latest.pop(event.node, None) if getattr(event.body, "process", "corosync") == "corosync" else None
             continue
-        members = latest[event.node] = set(event.body.members)
+        members = set(event.body.members)
+        if event.node not in event.body.joined:  # A process that has just started hasn't removed anyone.
+            latest[event.node] = members
         rivals = {node: own for node, own in latest.items() if members.isdisjoint(own)}
         outvoting = {node for node, own in rivals.items() if count_votes(sample, own) >= count_votes(sample, members)}
         if removers in (None, members):

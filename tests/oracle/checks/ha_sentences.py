@@ -664,8 +664,7 @@ def check_time_to_act(sample: Sample) -> Iterator[str]:
             # Only an update within 60 s of the previous one is certain to count. The sentence rounds down.
             wall_ns, updates_ns = host.processes.clock.read_ns(sample.now_ns), host.ha.watchdog._updates_ns.values()
             left_s = [max(0, 60 * SECOND + update_ns - wall_ns) // SECOND for update_ns in updates_ns]
-            if host.processes.is_frozen:  # The device times out first. The views know the last ping to within 1 s.
-                device_s = (host.ha.watchdog._pinged_ns + 10 * SECOND - sample.now_ns) // SECOND
-                left_s = [min([max(0, each_s), *left_s]) for each_s in (device_s - 1, device_s)]
+            if host.processes.is_frozen:  # The device times out after 10 s. The sentence leaves a margin of 1 s.
+                left_s = [min([max(0, host.ha.watchdog._pinged_ns + 9 * SECOND - sample.now_ns) // SECOND, *left_s])]
             if not any(low_s <= each <= high_s for each in left_s):
                 yield f"“{match[0]}” is false: the watchdog clients on {host.info.name} have {left_s} s left"

@@ -111,7 +111,7 @@ class WatchdogDevice:
             return ev.WatchdogChanged("expired", max(self._certain_reset_ns, thaw_ns))
         if is_paused and self._pinged_ns >= 0:
             reset_ns = max(self._pinged_ns + TIMEOUT_NS, thaw_ns)
-            return ev.WatchdogChanged("paused", reset_ns, reset_ns)
+            return ev.WatchdogChanged("paused", reset_ns, reset_ns, self._pinged_ns + TIMEOUT_NS)
         if not self._updates_ns:
             return ev.WatchdogChanged("idle")
         # watchdog-mux uses the wall clock. Even after a jump, it notices an expiry only at its next check.
