@@ -612,6 +612,8 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "a restart of pmxcfs aborts the renewal of a lock": (make_random_run(218788)._replace(duration_s=90), check_causes),
     "a node is frozen two seconds after the last ping": (make_random_run(219334)._replace(duration_s=20),),
     "a node is removed after it has restarted alone": (make_busy_run(219291), check_card_words),
+    "the retransmit timer sends a held token": (make_busy_run(219561),),
+    "a node is frozen just after a split": (make_random_run(219500)._replace(duration_s=20),),
     "commands wait for a lock": (
         make_run(
             20,

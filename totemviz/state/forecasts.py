@@ -439,7 +439,9 @@ def _is_dependable(node: NodeSnapshot, now_ns: int, until_ns: int) -> bool:
     has_bad_disk = node.is_disk_hung(now_ns) or node.disk_fault  # corosync must write the new ring ID to it.
     has_old_timer = node.timeouts_lowered_ns > max(node.state_since_ns, node.last_token_ns)
     is_leaving = node.is_shutting_down or 0 <= read_watchdog(node, now_ns).reset_ns <= until_ns
-    return not (has_bad_disk or has_old_timer or is_leaving or find_process_stall(node, "corosync", now_ns))
+    wait = node.waits.get("corosync")
+    is_stopped = wait is not None and (not wait.is_for_disk or find_process_stall(node, "corosync", now_ns))
+    return not (has_bad_disk or has_old_timer or is_leaving or is_stopped)
 
 
 def _find_quorum_deadline_ns(state: ClusterState, partition: list[NodeSnapshot]) -> int:

@@ -306,7 +306,7 @@ def _has_missed_freeze(state: ClusterState, guest: GuestSnapshot, node: NodeSnap
     replica = state.files.replicas.get(node.info.nodeid)
     entry = replica.entries.get(MANAGER_STATUS_PATH) if replica is not None else None
     try:
-        service = decode_json(entry and entry.data, ManagerStatus).service_status.get(guest.name)
+        service = decode_json(entry.data if entry else None, ManagerStatus).service_status.get(guest.name)
     except SyscallError:
         return False  # The user can overwrite the file with anything.
     return service is not None and service.state != "freeze"

@@ -127,7 +127,8 @@ def is_in_fence_delay(claim: Claim) -> bool:
     seen_s = [(crm, crm.manager.nodes._last_online_s.get(name) if crm.manager else None) for crm in masters]
     if claim.seconds >= 0:
         low_s = claim.seconds if claim.low_s < 0 else claim.low_s
-        counts_s = (crm.host.now_s - time_s for crm, time_s in seen_s if time_s is not None)
+        # A new master starts to count during its first round.
+        counts_s = (0 if time_s is None else crm.host.now_s - time_s for crm, time_s in seen_s)
         return any(low_s <= count_s <= claim.seconds + 1 <= 60 for count_s in counts_s)
     return any(time_s is None or crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
 

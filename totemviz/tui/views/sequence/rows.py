@@ -264,7 +264,8 @@ class RowBuilder:
         name = format_node(self._state, event.node)
         has_timed_out = event.cause == self._resend_event_id >= 0
         # A hold cancel message or the hold timer can also make a node send a token that it has already passed on.
-        if has_timed_out or token == self._sent_tokens.get(event.node):
+        # The retransmit timer can expire while a token is held, and then sends it for the first time.
+        if token == self._sent_tokens.get(event.node, token if has_timed_out else None):
             row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
             row.note, row.is_resent = (f"{name} resends the token.", Tone.DIM), True
             row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
