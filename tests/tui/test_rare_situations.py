@@ -21,6 +21,8 @@ from totemviz.api.outcome import build_outcome
 from totemviz.api.outcome_text import format_outcome
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.ha.file_formats import ManagerStatus, decode_json
+from totemviz.ha.syscalls import SyscallError
 from totemviz.narration.headline import render_headline
 from totemviz.session.jobs import run_job
 from totemviz.session.reruns import list_actions_to_test, rerun_without_each_job
@@ -227,7 +229,7 @@ def test_logs_of_a_watchdog_that_does_not_reset_its_node_show_no_normal_failover
             session.cursor.move_to(event.id)
             headline = render_headline(session.cursor.state, event.time_ns + 5 * SECOND)
             assert ("will reset" in headline, "after an outage" in headline) == (False, False)
-    assert headline.startswith("VM 130 might have been started twice.")
+    assert headline.startswith("VM 130 might have run on two nodes at the same time.")
 
 
 @pytest.mark.parametrize(
@@ -398,10 +400,11 @@ def test_an_ha_request_is_not_called_unread_after_the_master_has_acted() -> None
     assert "has saved an HA request" not in read_headline(session)
 
 
-def test_a_capture_shows_that_a_half_had_no_quorum_before_it_was_forced(tmp_path: Path) -> None:
+def test_a_capture_does_not_suggest_that_a_partition_had_quorum_before_pvecm_expected(tmp_path: Path) -> None:
     faults = "partition nodes=3,4 at=10s", "expected_votes node=3 votes=2 at=30s", "heal at=60s"
-    history = read_history(open_capture(simulate(70, *faults, nodes=4, ha=False).timeline, tmp_path))
-    assert [sorted(step.nodes) for step in history.steps if step.kind == "quorum_lost"] == [[1, 2, 3, 4]]
+    session = open_capture(simulate(70, *faults, nodes=4, ha=False).timeline, tmp_path).open_session()
+    session.advance(25 * SECOND - session.cursor_time_ns)
+    assert "The recording doesn't show whether nodes 3 and 4 have quorum." in read_headline(session)
 
 
 def test_a_capture_of_a_one_way_cut_dates_the_split_by_the_membership(tmp_path: Path) -> None:
@@ -417,7 +420,30 @@ def test_logs_of_a_one_way_cut_show_that_the_majority_lost_its_locks_too() -> No
     session.advance(50 * SECOND - session.cursor_time_ns)
     assert "on pve3. pve1, pve2 and pve3 lost their HA locks" in read_headline(session)
     kinds = [step.kind for step in read_history(inputs).steps]
-    assert (kinds.count("finding:sync_not_completed"), kinds.count("formed_again") <= 1) == (1, True)
+    assert (kinds.count("finding:sync_not_completed"), kinds.count("formed_again")) == (1, 1)
+
+
+def test_one_new_membership_in_logs_is_not_called_repeated() -> None:
+    options = ClusterOptions(fault=("pause node=2 duration=4500ms at=10s",), seed=10169)
+    steps = read_history(export_run(options, 20).open_logs(range(1, 4))).steps
+    assert [step.repeats_ns for step in steps if step.kind == "formed_again"] == [[]]
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        "pause node=1 process=pve-ha-crm duration=58s at=5s",
+        "skew_clock node=1 offset=100s at=62s",
+        "kill node=1 process=pve-ha-lrm at=62s",
+    ],
+)
+def test_a_frozen_node_with_another_fault_gets_no_deadline(fault: str) -> None:
+    assert "within" not in read_headline(simulate(66, fault, "pause node=1 process=host duration=30s at=61s"))
+
+
+def test_deeply_nested_json_in_a_status_file_is_an_ordinary_error() -> None:
+    with pytest.raises(SyscallError):
+        decode_json(b'{"x":' + b"[" * 20_000, ManagerStatus)
 
 
 def test_a_node_that_logged_a_stuck_retransmit_list_is_labeled() -> None:

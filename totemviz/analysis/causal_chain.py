@@ -385,8 +385,8 @@ def _describe_missing_votes(before: ev.Body, nodeid: int, verdict: QuorumChanged
         return f"corosync has started on {format_node(state, nodeid)} while the link is still down, and "
     qdevice = "while the QNetd host is off, " if state.qdevice is not None and not state.qdevice.powered else ""
     missing = state.nodes.keys() - verdict.members
-    has_earlier_gaps = isinstance(before, totem.MembershipInstalled) and before.left and missing.difference(before.left)
-    if has_earlier_gaps and state.qdevice is None:  # With a QDevice, the step itself lists the missing votes.
+    already_missing = isinstance(before, totem.MembershipInstalled) and before.left and missing.difference(before.left)
+    if already_missing and state.qdevice is None:  # With a QDevice, the step itself lists the missing votes.
         return f"with {format_nodes(state, sorted(missing))} missing, "
     return qdevice
 

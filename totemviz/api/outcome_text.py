@@ -358,8 +358,8 @@ def _describe_token(outcome: Outcome) -> str:
     is_below_timeout = outcome.longest_token_wait_s < max(names, default=outcome.token_timeout_s)
     if is_below_timeout and any(step.kind == "token_timeout" for step in outcome.chain):
         return f"The token timed out, and the longest wait for it was {wait}. The final token timeout is {timeout}."
-    is_changed = any(step.kind in ("set_timeout", "edit_conf") for step in outcome.chain)
-    setting = f"The {'final ' if is_changed else ''}token timeout is {timeout}."
+    might_have_changed = any(step.kind in ("set_timeout", "edit_conf") for step in outcome.chain)
+    setting = f"The {'final ' if might_have_changed else ''}token timeout is {timeout}."
     if is_below_timeout:
         return f"The longest wait for the token, including idle pauses, was {wait}. {setting}"
     effect = "" if outcome.blocked_writes_s else ", and couldn't write meanwhile"  # The longer time is what matters.

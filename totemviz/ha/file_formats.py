@@ -130,7 +130,7 @@ def decode_json(content: bytes | None, struct_type: type[_T]) -> _T:
     """
     try:
         return msgspec.json.decode(content or b"{}", type=struct_type, strict=False)
-    except msgspec.DecodeError as error:
+    except (msgspec.DecodeError, RecursionError) as error:
         raise SyscallError(str(error)) from None
 
 

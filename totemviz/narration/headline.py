@@ -367,7 +367,7 @@ def _select_causes_of_split(
 
 
 def _add_logged_lock_losses(partitions: Sequence[Statement], at_risk: Sequence[Statement]) -> list[Statement]:
-    """Follow the statement about a split with the logged losses of HA locks, so that the majority doesn't look safe."""
+    """Append the logged lock losses to the statements about a split, so that the majority doesn't look safe."""
     return [*partitions, *(each for each in at_risk if partitions and isinstance(each, watchdog.LockLossLogged))]
 
 

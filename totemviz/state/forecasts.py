@@ -266,12 +266,11 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
 
 
 def _get_frozen_lead_ns(node: NodeSnapshot, report: WatchdogChanged) -> int:
-    """Return how long before its reset the watchdog device of a frozen node times out. The reset waits for the thaw.
+    """Return the time from the timeout of a frozen node's watchdog device to the reset, which ends the pause.
 
-    The result is 0 if the LRM is already so late that its own deadline might come first.
+    The result is 0 if another fault might make the reset certain before that timeout.
     """
-    is_on_time = node.ha_lock == "released" or report.timeout_ns - node.ha_lock_renewed_ns < URGENT_NS
-    return report.reset_ns - report.timeout_ns if is_on_time else 0
+    return report.reset_ns - report.timeout_ns if report.timeout_ns >= 0 and not node.killed_ha_daemons else 0
 
 
 def _is_lrm_cut_off(state: ClusterState, node: NodeSnapshot) -> bool:

@@ -30,7 +30,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         recovered_ns: When the last outage ended, or -1 if there was none.
         config_missing_on: The nodes whose /etc/pve lacked the guest's configuration when they last loaded all of it.
         ran_twice_on: The nodes on which the guest has ever run while it was also running on another node.
-        doubtful_start_ns: When HA last started the guest although the logs don't show that it had stopped, or -1.
+        double_start_ns: When HA last started the guest although the logs don't show that it had stopped, or -1.
         stop_reason: The `reason` of the guest's last `GuestStopped` event, or "".
         is_being_recovered: Whether HA has fenced the guest's node, and the guest hasn't started elsewhere yet.
         is_start_inferred: Whether a log shows only that HA assigned the guest to its node, and not the start.
@@ -56,7 +56,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     recovered_ns: int = -1
     config_missing_on: frozenset[int] = frozenset()
     ran_twice_on: tuple[int, ...] = ()
-    doubtful_start_ns: int = -1
+    double_start_ns: int = -1
     stop_reason: str = ""
     is_being_recovered: bool = False
     is_start_inferred: bool = False

@@ -337,4 +337,4 @@ def apply_missed_reset(state: ClusterData, event: ev.Event, body: ev.ProblemRepo
     if body.finding == NOT_RESET_FINDING and event.node in state.nodes:
         state.nodes[event.node].watchdog = ev.WatchdogChanged("unknown")
     elif body.finding == MIGHT_RUN_TWICE_FINDING and body.guest in state.guests:
-        state.guests[body.guest] = replace(state.guests[body.guest], recovered_ns=-1, doubtful_start_ns=event.time_ns)
+        state.guests[body.guest] = replace(state.guests[body.guest], recovered_ns=-1, double_start_ns=event.time_ns)

@@ -51,7 +51,8 @@ class WatchdogChanged(Observation, frozen=True, gc=False, tag="watchdog_changed"
         state: `idle`, `armed`, `paused` (watchdog-mux is paused), `expired` (updates no longer count), or `broken`.
         reset_ns: The virtual time of the reset if no more updates come, or -1 if there is none or it isn't known.
         lrm_reset_ns: What `reset_ns` would be if the CRM disarmed its watchdog, or -1 if there would be no reset.
-        timeout_ns: If watchdog-mux is paused, when the device times out, or else -1. A frozen host is reset later.
+        timeout_ns: When the device times out while watchdog-mux is paused. It is -1 if watchdog-mux isn't paused, or
+            if one of its clients would expire first.
     """
 
     state: str

@@ -44,7 +44,7 @@ _FENCE_DELAY = "first gives <nodes> a minute to return"
 _MISSING_MINUTE = (
     r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> by HA's count\))?"
 )
-_SECOND_DELAY = "The HA master took over again(?: <seconds> ago)?, so it gives <nodes> a minute from then to return"
+_SECOND_DELAY = "The HA master took over again <seconds> ago, so it gives <nodes> a minute from then to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"
 
 
@@ -127,7 +127,7 @@ def is_in_fence_delay(claim: Claim) -> bool:
     seen_s = [(crm, crm.manager.nodes._last_online_s.get(name) if crm.manager else None) for crm in masters]
     if claim.seconds >= 0:
         low_s = claim.seconds if claim.low_s < 0 else claim.low_s
-        # A new master starts to count during its first round.
+        # A new master starts the fence delay in its first round.
         counts_s = (0 if time_s is None else crm.host.now_s - time_s for crm, time_s in seen_s)
         return any(low_s <= count_s <= claim.seconds + 1 <= 60 for count_s in counts_s)
     return any(time_s is None or crm.host.now_s - time_s <= 80 for crm, time_s in seen_s)
@@ -572,6 +572,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh
     ),
     _SECOND_DELAY: lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim),
+    "The HA master took over again, which restarted its one-minute wait for <nodes>": (
+        lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim)
+    ),
     f"{_SECOND_DELAY}{_AND_LOCKS}": (
         lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim) and claim.is_lock_fresh
     ),

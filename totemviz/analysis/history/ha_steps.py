@@ -99,7 +99,7 @@ class HaSteps:
             nodes = [nodeid for nodeid, node in state.nodes.items() if node.info.name == match[1]]
             detail = self._describe_lock_expiry(event, body, nodes)
             if (latest := self._chain.get_latest("lock_expired")) is not None and latest.detail != detail:
-                self._chain.close("lock_expired")  # The words of a shared card must be true for each lock.
+                self._chain.close("lock_expired")  # A shared card's text must apply to every lock.
             step = self._chain.add("lock_expired", event, nodes)
             step.detail = detail
             waiting = (
@@ -110,7 +110,7 @@ class HaSteps:
             step.guests = sorted(guest.name for guest in waiting if guest.home in (0, *step.nodes))
 
     def _describe_lock_expiry(self, event: ev.Event, body: pmxcfs.LockExpired, nodes: list[int]) -> str:
-        """Return the words for an unusual expiry of the HA lock of `nodes`, or "" for a normal one."""
+        """Describe an unusual expiry of the HA lock of `nodes`, or return "" for a normal one."""
         if any(self._data.facts.state.nodes[nodeid].has_quorum_without(event.node) for nodeid in nodes):
             return "expired on other side"  # In a split brain, each partition has its own copy of the lock.
         if event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.ClockSet):

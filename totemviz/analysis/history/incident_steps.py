@@ -52,7 +52,9 @@ FULLY_COUNTED_KINDS = frozenset(
 
 _STARTS = ("booted", "restart")
 _REPAIRS = frozenset({"heal", "repair_disk", "repair_guest", *_STARTS})
-_RECURRING_KINDS = frozenset({"token_lost", "messages_resent", "formed_again", "finding:sync_not_completed"})
+_RECURRING_KINDS = frozenset({"token_lost", "messages_resent"})
+_PERIODIC_KINDS = _RECURRING_KINDS | {"formed_again", "finding:sync_not_completed"}
+"""The kinds for which occurrences within `RECURRENCE_WINDOW_NS` share a step, unless they have causes of their own."""
 _COUNTED_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent", "write_failed", "write_lost"})
 """The kinds for which every occurrence counts as a repetition, even within the same second."""
 
@@ -384,7 +386,7 @@ class StepChain:
     ) -> bool:
         """Return whether an event with the arguments of `add` is part of an existing step of the same kind."""
         is_near = _is_near(step, nodes, time_ns) and (step.kind != "links_restored" or ends is step.ends)
-        if step.kind in _RECURRING_KINDS and not causes:
+        if step.kind in _PERIODIC_KINDS and not causes:
             is_near |= self._is_recurrence(step, time_ns)
         if not (is_near or (_has_same_origin(step, causes, ends) and _can_join(step, nodes, time_ns))):
             return False

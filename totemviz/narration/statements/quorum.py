@@ -51,11 +51,13 @@ class ClusterPartitioned(Statement, frozen=True):
         partitions: The node IDs in each partition.
         quorate_partitions: The partitions that have quorum, or None if that isn't known yet.
         read_only: The IDs of the nodes that are in the other partitions or still alone, if pmxcfs runs on them.
+        unknown: If a recording shows that one partition has no quorum, the nodes of those for which it shows nothing.
     """
 
     partitions: tuple[tuple[int, ...], ...]
     quorate_partitions: tuple[tuple[int, ...], ...] | None
     read_only: tuple[int, ...] = ()
+    unknown: tuple[int, ...] = ()
 
 
 class NetworkRestored(Statement, frozen=True):
@@ -183,7 +185,16 @@ def report_partitions(state: ClusterState, now_ns: int) -> Iterator[ClusterParti
         others += [nodeid for nodeid in starting if state.nodes[nodeid].quorate is False]
         read_only = sorted(nodeid for nodeid in others if state.nodes[nodeid].pmxcfs_alive or not state.is_simulated)
         if not starting or (quorate and is_known):
-            yield ClusterPartitioned(partitions, quorate if is_known else None, tuple(read_only))
+            unknown = _list_nodes_with_unknown_quorum(state, partitions)
+            yield ClusterPartitioned(partitions, quorate if is_known else None, tuple(read_only), unknown)
+
+
+def _list_nodes_with_unknown_quorum(state: ClusterState, partitions: Iterable[tuple[int, ...]]) -> tuple[int, ...]:
+    """Return the value of `ClusterPartitioned.unknown`. Without it, those nodes would seem to have kept quorum."""
+    verdicts = {partition: {state.nodes[nodeid].quorate for nodeid in partition} for partition in partitions}
+    if state.is_simulated or not any(False in each for each in verdicts.values()):
+        return ()
+    return tuple(sorted(nodeid for partition, each in verdicts.items() if each == {None} for nodeid in partition))
 
 
 def report_restored_network(state: ClusterState, split: ClusterPartitioned) -> Iterator[Statement]:
@@ -194,7 +205,10 @@ def report_restored_network(state: ClusterState, split: ClusterPartitioned) -> I
 
 
 def _has_settled(node: NodeSnapshot, partition: tuple[int, ...]) -> bool:
-    """Return whether a node has found that it has quorum in this partition. Only some might have the QDevice's vote."""
+    """Return whether a node has found that it has quorum in this partition.
+
+    The QDevice might have voted for only some nodes of the partition.
+    """
     return bool(node.quorate) and node.quorum_ring_id == node.ring_id and set(node.members) <= set(partition)
 
 

@@ -185,7 +185,7 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
         hosts = sorted({nodeid for _, nodeids in duplicates for nodeid in nodeids})
         yield GuestsRunningTwice(duplicates, tuple(nodeid for nodeid in hosts if state.nodes[nodeid].is_frozen))
     recent_ns = max(0, now_ns - SHOW_RECOVERY_NS)
-    if suspected := tuple(guest.name for guest in state.guests.values() if guest.doubtful_start_ns >= recent_ns):
+    if suspected := tuple(guest.name for guest in state.guests.values() if guest.double_start_ns >= recent_ns):
         yield DoubleStartSuspected(suspected)
     forecasts = forecast_fencing(state, now_ns)
     final = (None, Condition.SHUTDOWN_COMPLETES)  # An update no longer helps these nodes.

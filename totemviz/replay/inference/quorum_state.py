@@ -6,10 +6,7 @@ vote changes (`votequorum.c: votequorum_exec_send_nodeinfo`). Two things can pro
 - Its membership has too few votes, and no option such as `two_node` could make up for that.
 - It still reports that it isn't quorate when it enters its next membership.
 
-A half that might have won a tie is also taken to have had no quorum if its expected votes are lowered later, because
-that is what `pvecm expected` is for.
-
-Only a loss of quorum and the end of that loss become events. If the packets show neither, quorum stays unknown.
+Only a loss of quorum and the end of that loss become events. If the packets prove neither, quorum stays unknown.
 """
 
 from __future__ import annotations
@@ -84,7 +81,6 @@ class QuorumObserver:
         self._first_announcements: dict[tuple[int, RingId], _Announcement] = {}
         self._upcoming: deque[_Announcement] = deque()
         self._read_messages: set[tuple[RingId, int]] = set()
-        self._rings_with_forced_quorum: set[RingId] = set()
         self._qdevice_votes = 0
         self._memberships: dict[int, MembershipInstalled] = {}
         self._quorate: set[int] = set()
@@ -117,8 +113,6 @@ class QuorumObserver:
                     for earlier in self._announcements.values()
                     if earlier and earlier[-1].ring_id == message.ring_id
                 ]
-                if any(body.value < self._announcements[each.node][-1].expected_votes for each in new):
-                    self._rings_with_forced_quorum.add(message.ring_id)
             for announcement in new:
                 self._announcements[announcement.node].append(announcement)
                 self._first_announcements.setdefault((announcement.node, announcement.ring_id), announcement)
@@ -257,8 +251,6 @@ class QuorumObserver:
         ring_id, counted = membership.ring_id, self._count_votes(node, membership, time_ns)
         following = self._find_next_announcement(node, ring_id, time_ns)
         is_brief = self._is_brief(node, ring_id, time_ns)
-        if counted is None and membership.left and ring_id in self._rings_with_forced_quorum:
-            return False  # The flag in the next membership describes only the time after the command.
         if following is None or self._facts.get_previous_rings(following.ring_id).get(node) != ring_id:
             return None if is_brief and not counted else counted
         was_quorate = bool(following.flags & NodeFlag.QUORATE)

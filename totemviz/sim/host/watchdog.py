@@ -109,15 +109,17 @@ class WatchdogDevice:
         thaw_ns = mux.paused_until_ns if mux is not None and mux.paused and corosync.paused else -1
         if self.is_reset_certain:
             return ev.WatchdogChanged("expired", max(self._certain_reset_ns, thaw_ns))
-        if is_paused and self._pinged_ns >= 0:
-            reset_ns = max(self._pinged_ns + TIMEOUT_NS, thaw_ns)
-            return ev.WatchdogChanged("paused", reset_ns, reset_ns, self._pinged_ns + TIMEOUT_NS)
-        if not self._updates_ns:
-            return ev.WatchdogChanged("idle")
         # watchdog-mux uses the wall clock. Even after a jump, it notices an expiry only at its next check.
         earliest_ns = self._pinged_ns + (1 + RESET_AFTER_EXPIRY_S) * SECOND
         offset_ns = RESET_AFTER_UPDATE_S * SECOND - self._processes.clock.read_ns(0)
         resets_ns = {daemon: max(time_ns + offset_ns, earliest_ns) for daemon, time_ns in self._updates_ns.items()}
+        if is_paused and self._pinged_ns >= 0:
+            timeout_ns = self._pinged_ns + TIMEOUT_NS
+            reset_ns = max(timeout_ns, thaw_ns)
+            is_first = all(timeout_ns + (1 + RESET_AFTER_EXPIRY_S) * SECOND < each for each in resets_ns.values())
+            return ev.WatchdogChanged("paused", reset_ns, reset_ns, timeout_ns if is_first else -1)
+        if not resets_ns:
+            return ev.WatchdogChanged("idle")
         lrm_reset_ns = min((reset_ns for daemon, reset_ns in resets_ns.items() if daemon != PVE_HA_CRM), default=-1)
         return ev.WatchdogChanged("armed", min(resets_ns.values()), lrm_reset_ns)
 
