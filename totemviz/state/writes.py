@@ -131,8 +131,9 @@ class WriteProgress(msgspec.Struct):
     @property
     def is_only_temporary(self) -> bool:
         """Whether the client has created a temporary file, and hasn't asked to rename it to `path`."""
-        operations = {change.operation for change in self.changes if self.uses_temporary_file(change)}
-        return bool(operations) and "rename" not in operations
+        changes = [change for change in self.changes if self.uses_temporary_file(change)]
+        is_created = any(change.applied and (change.result or 0) >= 0 for change in changes)
+        return is_created and all(change.operation != "rename" for change in changes)
 
     def uses_temporary_file(self, change: FileOperationProgress) -> bool:
         """Return whether an operation applies to the temporary file. That includes the rename to `path`."""
