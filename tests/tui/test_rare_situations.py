@@ -464,3 +464,19 @@ def test_the_summary_does_not_pair_a_wait_with_a_later_token_timeout() -> None:
     assert "The final token timeout is 5.12 s." in " ".join(
         " ".join(format_outcome(build_outcome(simulate(30, *faults)))).split()
     )
+
+
+def test_a_refused_write_is_not_said_to_have_reached_a_temporary_file() -> None:
+    headline = read_headline(simulate(21, "partition nodes=3 at=5s", "create_guest node=3 vmid=200 at=20s"))
+    assert ("failed" in headline, "temporary file" in headline) == (True, False)
+
+
+def test_a_logged_renewal_that_fails_is_shown_until_a_retry_succeeds() -> None:
+    options = ClusterOptions(nodes=6, fault=("restart_service node=5 process=pmxcfs downtime=12s at=15s",), seed=10968)
+    session = export_run(options, 30).open_logs(range(1, 7)).open_session()
+    states = []
+    for time_s in 25, 28:
+        session.cursor.move_to(session.timeline.position_at(time_s * SECOND))
+        node = session.cursor.state.nodes[5]
+        states.append((node.ha_lock, node.ha_lock_renewed_ns, read_watchdog(node, time_s * SECOND).risk))
+    assert states == [("lost", -1, FenceCause.UNKNOWN), ("held", -1, None)]

@@ -623,8 +623,10 @@ class NodeSnapshot(msgspec.Struct):
         """Record that the LRM has acquired, lost, or given up its HA lock."""
         if (body.state, self.ha_lock) != ("lost", "lost"):
             self.ha_lock_lost_ns = event.time_ns if body.state == "lost" else -1
-        self.ha_lock = body.state
-        if body.state == "held":
+        self.ha_lock = "held" if body.state == "regained" else body.state
+        if body.state == "regained" and self.is_watchdog_inferred:
+            self.watchdog = self.watchdog or ev.WatchdogChanged("armed")
+        elif body.state == "held":
             self.ha_lock_renewed_ns = self._get_lock_renewal_ns(event)
         elif body.state == "lost" and self.is_watchdog_inferred and self.watchdog and self.watchdog.reset_ns < 0:
             self.watchdog = None  # The updates have stopped, but the log doesn't show since when.

@@ -279,6 +279,8 @@ class _LineReader:
         self._last_templates: dict[str, str] = {}
         self._guest_states: dict[str, str] = {}
         self._stack_state = ""
+        self._retrying: set[tuple[str, int | None]] = set()
+        """The (node, PID) of each LRM that has failed to renew its lock, and hasn't changed its state since."""
 
     def read(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
         """Yield (body, whether it is inferred) for each event that a log entry states or implies."""
@@ -309,8 +311,8 @@ class _LineReader:
             old, self._stack_state = self._stack_state, stack_state
             if old != stack_state:  # Several lines say that HA is disarmed.
                 yield ev.HaStateChanged("stack", "", old, stack_state), False
-        elif self._is_failed_renewal(entry):
-            yield ev.HaLockChanged("lost"), False
+        elif lock_state := self._read_lock_state(entry):
+            yield ev.HaLockChanged(lock_state), False
         elif self._is_only_sign_of_lost_master(entry):
             yield ev.HaStateChanged("crm", entry.node, "master", "lost_manager_lock"), True
         elif (body := _read_ha_line(entry)) is not None:
@@ -459,20 +461,19 @@ class _LineReader:
             return False
         return self._hosts[entry.node].select(*catalog.WATCHDOG_EXPIRED).has_any_within(entry.time_ns, 0, 1)
 
-    def _is_failed_renewal(self, entry: LogEntry) -> bool:
-        """Return whether a line begins the LRM's attempts to renew its lock, and no retry seems to have succeeded.
-
-        That is the case if the LRM gives up, or if it logs nothing more about its lock or its state.
-        """
-        if entry.template not in catalog.NO_HA_WRITE or not entry.values[0].startswith("ha_agent_"):
-            return False
-        changes = self._hosts[entry.node].select(*catalog.HA_STATUS)
-        following = changes.find_within(entry.time_ns, 0, LOCK_RETRY_TIMEOUT_S + 2)
-        later = self._hosts[entry.node].select(*catalog.HA_STATUS, *catalog.HA_LOCK_TAKEN).iter_since(entry.time_ns)
-        is_last = not any(
-            (line.process, line.pid) == (entry.process, entry.pid) and line.follows(entry) for line in later
-        )
-        return is_last or any(change.values[1] == "lost_agent_lock" for change in following)
+    def _read_lock_state(self, entry: LogEntry) -> str:
+        """Return `lost` if an LRM fails to renew its lock, `regained` if one of its retries succeeds, or else ""."""
+        daemon = entry.node, entry.pid
+        is_about_lock = entry.template in catalog.NO_HA_WRITE or entry.template in catalog.HA_LOCK_TAKEN
+        if entry.process == "pve-ha-crm" or (is_about_lock and not entry.values[0].startswith("ha_agent_")):
+            return ""
+        if entry.template in catalog.NO_HA_WRITE:
+            self._retrying.add(daemon)
+            return "lost"
+        if daemon not in self._retrying or not (is_about_lock or entry.template in catalog.HA_STATUS):
+            return ""
+        self._retrying.remove(daemon)
+        return "regained" if is_about_lock else ""
 
     def _is_only_sign_of_lost_master(self, entry: LogEntry) -> bool:
         """Return whether a CRM loses the manager lock, and then neither gets it back nor reports its new state in time.
