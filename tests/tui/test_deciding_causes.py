@@ -111,7 +111,7 @@ def test_no_renewal_is_reported_as_missed_before_one_is_due() -> None:
 
 
 def test_the_headline_follows_a_request_for_ha_instead_of_its_flush() -> None:
-    session = simulate(12, "ha_manager node=1 command='set vm:120 --state stopped' at=10s")
+    session = simulate(14, "ha_manager node=1 command='set vm:120 --state stopped' at=12s")
     assert read_headline(session).startswith("A has saved an HA request in resources.cfg.")
     session.advance(12 * SECOND)
     assert "resources.cfg" not in read_headline(session)

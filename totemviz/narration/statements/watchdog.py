@@ -180,13 +180,7 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
     nodes are reported only while one of them is still in another node's membership. `now_ns` is the current virtual
     time. With `has_ring_problem`, a forecast without a known cause is brief, because that problem explains more.
     """
-    duplicates = tuple((guest.name, guest.runs_on) for guest in state.guests.values() if len(guest.runs_on) > 1)
-    if duplicates:
-        hosts = sorted({nodeid for _, nodeids in duplicates for nodeid in nodeids})
-        yield GuestsRunningTwice(duplicates, tuple(nodeid for nodeid in hosts if state.nodes[nodeid].is_frozen))
-    recent_ns = max(0, now_ns - SHOW_RECOVERY_NS)
-    if suspected := tuple(guest.name for guest in state.guests.values() if guest.double_start_ns >= recent_ns):
-        yield DoubleStartSuspected(suspected)
+    yield from _report_duplicate_guests(state, now_ns)
     forecasts = forecast_fencing(state, now_ns)
     final = (None, Condition.SHUTDOWN_COMPLETES)  # An update no longer helps these nodes.
     groups = [tuple(each for each in forecasts if each.unless is condition) for condition in final]
@@ -214,6 +208,17 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
     fenced = [nodeid for nodeid, node in state.nodes.items() if node.is_fenced]
     if any(find_peers_with_node_as_member(state, nodeid) for nodeid in fenced):
         yield NodesFenced(tuple(fenced))
+
+
+def _report_duplicate_guests(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield statements about the guests that run on several nodes, or that recently might have."""
+    duplicates = tuple((guest.name, guest.runs_on) for guest in state.guests.values() if len(guest.runs_on) > 1)
+    if duplicates:
+        hosts = sorted({nodeid for _, nodeids in duplicates for nodeid in nodeids})
+        yield GuestsRunningTwice(duplicates, tuple(nodeid for nodeid in hosts if state.nodes[nodeid].is_frozen))
+    recent_ns = max(0, now_ns - SHOW_RECOVERY_NS)
+    if suspected := tuple(guest.name for guest in state.guests.values() if guest.double_start_ns >= recent_ns):
+        yield DoubleStartSuspected(suspected)
 
 
 def _decides_quorum(state: ClusterState, group: tuple[Forecast, ...], forecasts: list[Forecast], now_ns: int) -> bool:
