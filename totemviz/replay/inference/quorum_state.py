@@ -262,6 +262,9 @@ class QuorumObserver:
 
     def _is_brief(self, node: int, ring_id: RingId, installed_ns: int) -> bool:
         """Return whether a membership might have ended before its votes were counted, which a QDevice can delay."""
+        is_alone = self._memberships[node].members == (node,)
+        if is_alone and not self._qdevice_votes and (node, ring_id) in self._first_announcements:
+            return False  # A single node has all announcements as soon as it has sent its own.
         counting_ns = 2 * QDEVICE_POLL_NS if self._qdevice_votes else MAX_UNSYNCHRONIZED_RING_NS
         end_ns = self._facts.find_end_ns(node, ring_id, FOREVER_NS)
         return min(end_ns, self._facts.find_first_join_ns(node, ring_id.seq, end_ns)) - installed_ns < counting_ns
