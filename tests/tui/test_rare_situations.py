@@ -480,3 +480,20 @@ def test_a_logged_renewal_that_fails_is_shown_until_a_retry_succeeds() -> None:
         node = session.cursor.state.nodes[5]
         states.append((node.ha_lock, node.ha_lock_renewed_ns, read_watchdog(node, time_s * SECOND).risk))
     assert states == [("lost", -1, FenceCause.UNKNOWN), ("held", -1, None)]
+
+
+def test_a_forecast_leaves_room_for_the_reason_why_corosync_cannot_run() -> None:
+    faults = (
+        "stop_services node=3 at=10s",
+        "edit_conf node=1 key=totem.token value=5000 at=20s",
+        "restart node=3 at=35s",
+    )
+    headline = read_headline(simulate(45, *faults, seed=11051))
+    assert "within 19 s. corosync on C exited, because another node had a newer corosync.conf." in headline
+
+
+def test_a_capture_shows_the_quorum_loss_of_a_node_that_was_only_briefly_operational(tmp_path: Path) -> None:
+    faults = "loss target=3 percent=30 at=10s", "write node=1 at=12s", "write node=2 at=14s", "heal at=30s"
+    history = read_history(open_capture(simulate(45, *faults, nodes=4, seed=11065).timeline, tmp_path))
+    loss = next(step for step in history.steps if step.kind == "quorum_lost")
+    assert (loss.nodes, round(loss.time_ns / SECOND)) == ([1], 21)

@@ -197,6 +197,7 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
         is_vague = {*by_cause} <= {FenceCause.UNKNOWN, FenceCause.CRM_LATE}
         is_unexplained = has_ring_problem and state.is_simulated and is_vague
         is_brief = is_crowded or is_unexplained or (group[0].unless in final and group != tuple(forecasts))
+        is_brief |= _have_outdated_confs(state, group)
         costs_quorum = _decides_quorum(state, group, forecasts, now_ns)
         killed = list_fatal_kills(state.nodes[group[0].node])
         yield FencingPredicted(group, tuple(by_cause.items()), now_ns, costs_quorum, killed, is_brief=is_brief)
@@ -219,6 +220,11 @@ def _report_duplicate_guests(state: ClusterState, now_ns: int) -> Iterator[State
     recent_ns = max(0, now_ns - SHOW_RECOVERY_NS)
     if suspected := tuple(guest.name for guest in state.guests.values() if guest.double_start_ns >= recent_ns):
         yield DoubleStartSuspected(suspected)
+
+
+def _have_outdated_confs(state: ClusterState, group: tuple[Forecast, ...]) -> bool:
+    """Return whether starting corosync isn't enough for these nodes. Another statement says why, and needs the room."""
+    return all(each.unless is Condition.COROSYNC_STARTS and state.nodes[each.node].has_outdated_conf for each in group)
 
 
 def _decides_quorum(state: ClusterState, group: tuple[Forecast, ...], forecasts: list[Forecast], now_ns: int) -> bool:
