@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -497,3 +498,10 @@ def test_a_capture_shows_the_quorum_loss_of_a_node_that_was_only_briefly_operati
     history = read_history(open_capture(simulate(45, *faults, nodes=4, seed=11065).timeline, tmp_path))
     loss = next(step for step in history.steps if step.kind == "quorum_lost")
     assert (loss.nodes, round(loss.time_ns / SECOND)) == ([1], 21)
+
+
+def test_a_folded_card_does_not_show_only_one_of_its_causes() -> None:
+    delay = "delay nodes=3 delay=900ms jitter=300ms at=18s", "delay nodes=3 delay=50us at=70s"
+    history = index_world(simulate(160, "kill node=2 process=watchdog-mux at=14s", *delay, seed=11030).world)
+    picture = get_text(draw_timeline(show(history), 120, 34).canvas)
+    assert re.search(r"fenced +▸ no quorum", picture)

@@ -455,6 +455,8 @@ def _link_cards(
                 card.causes.append(row[start])
             elif not card.folded:
                 card.named_causes.append(originals[cause])
+        if len(card.folded) == 1 and len(card.causes) < len({positions.get(cause) for cause in causes}):
+            card.causes = []  # The remaining arrows would seem to be the whole explanation.
         if card.named_causes:  # For a problem, `_bypass_fold` replaces causes instead of leaving them out.
             card.named_causes = [originals[each] for each in (causes if card.step.is_problem else nearest)]
 
