@@ -142,7 +142,7 @@ def test_a_recorded_node_that_left_has_no_token():
     for number, (node, body) in enumerate(events):
         state.apply(Event(number, 0, node, -1, body))
     assert render_headline(state) == (
-        "pve2 left the membership cleanly just now. The latest membership in the logs has 1 node: pve1."
+        "pve2 left the membership cleanly just now. The last membership logged so far has 1 node: pve1."
     )
     assert state.nodes[A].token_deadline_ns == -1
     for seq in (17, 21):

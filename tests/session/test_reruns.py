@@ -72,7 +72,7 @@ def test_the_downtime_of_a_crashed_guest_depends_on_the_fault_that_kept_it_down(
     )
     effects = find_effects(simulate(170, *faults, seed=8836), "guest_started", 3)
     other = simulate(170, faults[0], faults[2], seed=8836).cursor.state.guests["vm:130"]
-    assert effects[15].text == f"without this action, VM 130 is down for only {other.total_downtime_ns // SECOND} s"
+    assert effects[15].text == f"without this action, VM 130 would be down for only {other.total_downtime_ns // SECOND} s"
     assert list_needed(effects) == [15, 20]  # Without the first fault, the guest happens to be down for longer.
 
 
@@ -126,7 +126,7 @@ async def test_explain_why_shows_the_needed_faults_and_clears_the_others():
     async with drive(TotemvizApp(simulate(70, *TWO_FAILURES)), size=(200, 60)) as user:
         await user.press("y")
         assert user.text.count("(without this action, “C watchdog") == 2
-        assert "Only the causes of one event are shown" in user.text
+        assert "Causes of “" in user.text
         assert "might have contributed" not in user.text
         assert "C clock" not in user.text
 

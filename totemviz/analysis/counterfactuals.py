@@ -171,9 +171,9 @@ class Outage:
                 return None
             other = format_seconds(guest.last_downtime_ns)
             if guest.last_downtime_ns >= own_ns - 2 * MARGIN_NS:  # Both the CRM and the LRM have rounds.
-                return ActionEffect(False, f"even without this action, {name} is down for {other}")
+                return ActionEffect(False, f"even without this action, {name} would be down for {other}")
             other = other if guest.last_downtime_ns >= SECOND else "a moment"
-            return ActionEffect(True, f"without this action, {name} is down for only {other}")
+            return ActionEffect(True, f"without this action, {name} would be down for only {other}")
         if guest.down_since_ns < 0:
             text = f"without this action, {name} is still running at {format_seconds(self.end_ns)}"
             return ActionEffect(True, text, is_decisive=True) if guest.runs_on and own_ns > MARGIN_NS / 2 else None

@@ -87,7 +87,9 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
 def _prefer_headline(history: History, state: ClusterState, steps: list[IncidentStep], topic_id: int) -> int:
     """Return the ID of the event behind the headline's problem, or `topic_id` if that has the same root cause."""
     statements = select_statements(state, topics=NarrationTopics(single_steps=False, writes=False))
-    if statements and isinstance(statements[0], nodes.NodesOffline):  # The guests matter more than their node.
+    is_reset = isinstance(history.timeline[topic_id].body, ev.NodeFenced)
+    # The guests matter more than their node, unless the headline begins with its fencing.
+    if statements and isinstance(statements[0], nodes.NodesOffline) and not is_reset:
         statements = [each for each in statements if isinstance(each, guests.GuestsDown)] or statements
     subjects = _list_subjects(history, statements[0], history.timeline[state.event_id], steps) if statements else []
     roots = {history.graph.trace_back(event_id)[-1][0].id: event_id for event_id in sorted(subjects)}
@@ -233,7 +235,7 @@ def _is_side_effect(step: IncidentStep) -> bool:
     if step.kind == "master_changed":
         return not step.causes
     return step.kind == "messages_resent" and not any(
-        cause.kind in ("drop_message", "drop_packet", "partition_one_way") for cause in step.causes
+        cause.kind in ("message_lost", "drop_packet", "partition_one_way") for cause in step.causes
     )
 
 

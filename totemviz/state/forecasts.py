@@ -206,18 +206,21 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
 
     The rounds of the nodes are seconds apart. A node whose watchdog gets no updates for the same reason is included
     before its update is overdue, so that it doesn't look safe. A node that is at risk for another reason is included
-    once its update is overdue. Nodes that are likely to survive are omitted. After a partial cut, even a majority can
-    fail to form a membership in time, so each of its late updates counts.
+    once its update is overdue, or if it would be reset first. Nodes that are likely to survive are omitted. After a
+    partial cut, even a majority can fail to form a membership in time, so each of its late updates counts.
     """
     watchdogs = {nodeid: read_watchdog(node, now_ns) for nodeid, node in state.nodes.items()}
     causes = {dog.cause for dog in watchdogs.values()}
-    if any(causes) and state.is_simulated and has_partial_cut(state):
+    if not any(causes):
+        return []
+    last_ns = max(dog.reset_ns for dog in watchdogs.values() if dog.is_counting_down)
+    if state.is_simulated and has_partial_cut(state):
         causes.add(FenceCause.NO_MEMBERSHIP)
     forecasts = [
         _forecast_reset(state, nodeid, dog, cause, now_ns)
         for nodeid, dog in watchdogs.items()
-        if any(causes) and (cause := explain_late_update(state.nodes[nodeid], now_ns))
-        if (cause in causes or (dog.risk and dog.is_late(now_ns))) and dog.reset_ns >= 0
+        if (cause := explain_late_update(state.nodes[nodeid], now_ns))
+        if (cause in causes or (dog.risk and (dog.is_late(now_ns) or dog.reset_ns < last_ns))) and dog.reset_ns >= 0
         if dog.is_counting_down or cause is not FenceCause.NO_MEMBERSHIP or not _is_in_sound_majority(state, nodeid)
     ]
     if len(forecasts) == 1 and _is_repair_early(state, forecasts[0], now_ns):

@@ -469,6 +469,11 @@ REPORTS: dict[str, Reporter] = {
     "token lost for OTHERS": require_whole_ring(list_lost_tokens),
     "token stuck at NODES": reported(ev.DatagramQueued, lambda body, _: body.kind == "orf_token"),
     "token resent": list_resent_tokens,
+    "message to NODES lost": lambda sample, _: [
+        Report(event.time_ns, (event.body.target,))
+        for event in sample.list_events(ev.DatagramDropped)
+        if event.body.kind == "mcast"
+    ],
     "messages resent": lambda sample, _: [
         Report(event.time_ns, ()) for event in sample.list_events(totem.RetransmitChecked) for _seq in event.body.resent
     ],

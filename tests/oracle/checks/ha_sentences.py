@@ -431,7 +431,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "<nodes> no longer has HA-managed guests, but its LRM disarms the watchdog only after 10 idle minutes": (
         is_lrm_idle_but_armed
     ),
-    "<nodes> (?:isn't renewing|aren't renewing|can't renew) (?:its HA lock|their HA locks) and might be fenced": (
+    "<nodes> (?:isn't renewing|aren't renewing|can't renew) (?:its HA lock|their HA locks) and might be fenced "
+    "if that continues": (
         lambda claim: is_not_updated(claim.node)
     ),
     "The watchdogs? on <nodes> <is> broken, and the guests there are running without an HA lock": lambda claim: (

@@ -330,13 +330,13 @@ def find_misleading_labels(picture: scene_renderer.RenderedTimeline, y: int) -> 
             yield f"“{match[0]}” doesn't describe the next stretch in “{row}”"
         if not ((match[1] or is_after_end or ending) and bars):
             yield f"“{match[0]}” doesn't describe the previous stretch as over in “{row}”"
-    for match in re.finditer(r"\b(?:now|latest): (?:≈ )?([^\s│▸]+(?: [^\s│▸]+)*)", row):
+    for match in re.finditer(r"\b(?:now|later|latest): (?:≈ )?([^\s│▸]+(?: [^\s│▸]+)*)", row):
         if not describes(match[1], stretches[-1]):
             yield f"“{match[0]}” doesn't describe the last stretch in “{row}”"
-    if row.count("▸") > len(re.findall(r"(?:now|latest): [^▸]*▸", row)):
+    if row.count("▸") > len(re.findall(r"(?:now|later|latest): [^▸]*▸", row)):
         yield f"a label in front of its stretch doesn't say when it applies in “{row}”"
     unmarked = re.sub(r"◂ \S+(?: \S+)*", lambda match: " " * len(match[0]), row)
-    if re.match(r"[\W\d]*(?!now: |latest: )[a-z]{2}", unmarked[stretches[-1].region.right :]):
+    if re.match(r"[\W\d]*(?!now: |later: |latest: )[a-z]{2}", unmarked[stretches[-1].region.right :]):
         yield f"a label after the last stretch doesn't say when it applies in “{row}”"
 
 

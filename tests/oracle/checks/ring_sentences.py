@@ -485,7 +485,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     ),
     # Disks and links
     "The disks? on @ hangs?, but no cluster service is waiting for (?:it|them) yet": each(is_disk_idle),
-    "No cluster service is waiting for the disks? now": lambda sample: all(
+    "No cluster service is waiting for (?:that disk|those disks) now": lambda sample: all(
         is_disk_idle(sample.actual[nodeid]) for nodeid in find_statement(sample, nodes.LatentDiskProblem).nodes
     ),
     "(The backup|Guest I/O) keeps the disks? on @ busy for another #": is_busy_for,

@@ -144,7 +144,7 @@ def is_forming(sample: Sample, _words: re.Match[str], column: range) -> bool:
 _USERS = "(?: on (?P<nodes>[A-P](?:[ –][A-P])*))?"
 
 NOTES: dict[str, Callable[[Sample, re.Match[str], range], bool]] = {
-    f"the token keeps circulating: no node waits longer than {_DURATION}": lambda sample, words, period: (
+    f"the token keeps circulating: no node waited longer than {_DURATION}": lambda sample, words, period: (
         has_token(sample, period) and is_upper_bound(sample, period, read_duration_ns(words))
     ),
     "(?:the token keeps )?circulating|the new membership has its own token|a new token circulates": (

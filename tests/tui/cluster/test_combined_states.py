@@ -332,7 +332,7 @@ def test_node_without_quorum_is_warned_before_an_update_is_overdue() -> None:
     session = simulate(14, do.CutLinks(at=at(5), nodes=(3,)), ha=True)
     assert not session.world.hosts[3].daemon.votequorum.quorate
     assert draw(session).count("gets no updates") == 1
-    assert "C isn't renewing its HA lock and might be fenced." in read_narration(session)
+    assert "C isn't renewing its HA lock and might be fenced if that continues." in read_narration(session)
 
 
 @pytest.mark.slow

@@ -43,7 +43,7 @@ def test_a_short_outage_is_explained_as_a_state_that_is_over() -> None:
 def test_a_state_that_has_just_begun_is_called_the_present_only_while_the_cursor_is_in_it() -> None:
     scene = show(simulate(20.2, do.CutPower(at=seconds(20), node=2)), can_grow=True)
     assert "now: powered off" in draw_lane(scene, "host", 120)
-    assert "latest: powered off" in draw_lane(replace(scene, cursor_ns=seconds(19)), "host", 120)
+    assert "later: powered off" in draw_lane(replace(scene, cursor_ns=seconds(19)), "host", 120)
 
 
 def test_a_clean_shutdown_has_its_own_bar_before_the_node_is_powered_off() -> None:

@@ -386,12 +386,21 @@ class HaRules(WatchdogRules):
             since = self._find_previous((ev.GuestStarted, ev.ProblemReported), body.guest, event)
             if stop > since and self.timeline[stop].body.reason == "crashed":
                 yield stop
+                yield self._find_needed_repair(event, body.guest, self.timeline[stop])
             elif self._is_simulated and self.timeline[stop].node == event.node:  # It has waited for its node.
                 started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
                 verdicts = self._event_ids.get((corosync.QuorumChanged, event.node), ()) if stop < started else ()
                 gains = (self.timeline[one] for one in verdicts if one > started and self.timeline[one].body.quorate)
                 yield from (self._why_sync_completed(gain, gain.body).event_id for gain in islice(gains, 1))
                 yield from self._find_takeover_before_thaw(event, body.guest, stop)
+
+    def _find_needed_repair(self, start: Event, guest: str, crash: Event) -> int:
+        """Return the ID of the repair without which a crashed guest couldn't have started on this node, or -1."""
+        can_start = getattr(self.timeline[crash.cause].body, "arguments", {}).get("can_start")
+        if can_start != "nowhere" and (can_start, start.node) != ("elsewhere", crash.node):
+            return -1
+        keys = [("repair_guest", vmid) for vmid in ("", guest.partition(":")[2])]
+        return self._find_latest(ev.Intervened, keys, start, start.time_ns - crash.time_ns)
 
     def _find_takeover_before_thaw(self, start: Event, guest: str, stop: int) -> list[int]:
         """If a new HA master unfroze the guest in its first round, return a list with the election's ID."""

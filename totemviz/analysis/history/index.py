@@ -234,7 +234,8 @@ class History(IncrementalIndex):
         )
         actions = [one for one in self.steps if one.type.role is StepRole.ACTION]
         unrelated = {one for one in actions if one.is_recovery}
-        if not (step and step.is_problem) and get_event_style(self.timeline[event_id]).tone != "problem":
+        is_problem = step is not None and (step.is_problem or step.kind == "write_slow")
+        if not is_problem and get_event_style(self.timeline[event_id]).tone != "problem":
             resets = [one for one in self.steps if one.kind == "fenced" and one.event_id < event_id]
             unrelated = {one for one in unrelated if any(_is_followed_by_reset(one, reset) for reset in resets)}
         else:

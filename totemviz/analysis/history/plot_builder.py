@@ -177,6 +177,9 @@ class PlotBuilder:
             self._data.chain.count("packets_lost", event)
             if body.kind in ("orf_token", "memb_commit_token"):
                 self._lost_token_id = event.id
+        elif (action := self._data.chain.by_event.get(event.cause)) and action.kind == "drop_message":
+            # The next message can come seconds after the request, which would make its retransmit look slow.
+            self._data.chain.add("message_lost", event, [body.target], causes=[action])
         if body.kind == "orf_token":
             self._unheard.add(body.source)
 

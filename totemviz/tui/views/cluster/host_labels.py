@@ -103,7 +103,7 @@ _DURABILITY_LABELS = {
         "not_durable", Tone.DIM, "○ {seq} only in page cache", "○ in page cache", "○ in cache", "○ RAM"
     ),
     Durability.ON_DISK: create_label(
-        "durable", Tone.SUCCESS, "✓ {seq} is durable", "✓ {seq} durable", "✓ durable", "✓"
+        "durable", Tone.SUCCESS, "✓ message {seq} is durable", "✓ {seq} durable", "✓ durable", "✓"
     ),
     Durability.WRITE_FAILED: create_label("not_durable", Tone.PROBLEM, "✕ not written", "✕"),
 }

@@ -121,6 +121,8 @@ def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard
     if badges and height == 1:
         canvas.put_right(card.x, top, f"│ due to {badges} ▶", color)
     elif badges:
+        width = max(len("due to"), len(badges) + 2) + 1  # The tint shows which of the two cards the text belongs to.
+        canvas.fill(Region(card.x - width, top, width, height), tint(card.tone, 0.08))
         canvas.put_right(card.x - 1, top, "due to", color)
         canvas.put_right(card.x - 1, top + 1, f"{badges} ▶", color)
 

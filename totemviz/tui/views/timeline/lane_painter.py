@@ -222,7 +222,8 @@ class LanePainter:
         surface, span = self._surface, label.span
         is_now = span.since_ns <= surface.cursor_ns and surface.cursor_column <= span.end
         choices = ("unknown",) if self._is_unrecorded(span) and label.choices else label.choices[-2:]
-        return [f"{'now' if is_now else 'latest'}: {choice}" for choice in choices]
+        when = "now" if is_now else "later" if span.since_ns > surface.cursor_ns else "latest"
+        return [f"{when}: {choice}" for choice in choices]
 
     def _label_after_end(self, label: _Label) -> bool:
         """Draw the label of a lane's last state in the columns after the end of the run, and return whether it fits."""

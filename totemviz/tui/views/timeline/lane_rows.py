@@ -319,9 +319,11 @@ class LaneRows:
         """Return the rows of nodes whose only problem has no lane. Each row shows the problem from its start."""
         rows, remaining = [], set(nodes)
         for step in self._data.chain.steps:
-            is_shown = step.kind in _LABELS_WITHOUT_LANE and step.time_ns < self._edges_ns[-1]
-            if is_shown and (affected := sorted(remaining.intersection(step.nodes))):
-                state = LaneState(LaneSeverity.INACTIVE, (_LABELS_WITHOUT_LANE[step.kind],))
+            label = _LABELS_WITHOUT_LANE.get(step.kind)
+            if step.kind == "restart_service" and step.process in HA_DAEMONS:
+                label = f"a restart of {step.process} was requested"
+            if label and step.time_ns < self._edges_ns[-1] and (affected := sorted(remaining & {*step.nodes})):
+                state = LaneState(LaneSeverity.INACTIVE, (label,))
                 rows.append(self._create_summary_row(affected, state, step.time_ns))
                 remaining -= set(affected)
         return rows

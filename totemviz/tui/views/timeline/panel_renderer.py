@@ -10,6 +10,7 @@ from textual.geometry import Region
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 from totemviz.analysis.history.step_graph import promote_causes
+from totemviz.narration.formatting import format_count
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.state.node import HA_DAEMONS
 from totemviz.tui.drawing.host_model_labels import MODEL_EXPLANATIONS
@@ -34,10 +35,9 @@ from totemviz.tui.views.timeline.lane_rows import LaneRow, LaneRows
 from totemviz.tui.views.timeline.panels import Panel
 from totemviz.tui.views.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot, draw_plot_scale_label
 from totemviz.tui.views.timeline.run_canvas import RunCanvas
+from totemviz.tui.views.timeline.scene import EventExplanation
 from totemviz.units import SECOND
 
-_CAUSES_NOTICES = "Only the causes of one event are shown", "Causes only"
-_POSSIBLE_CAUSES_NOTICES = "Only known and possible causes of one event are shown", "Possible causes"
 _READING_NOTICES = "Still reading the events…", "Reading…"
 
 _RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
@@ -273,7 +273,7 @@ class PanelRenderer:
                 return ["Nothing has gone wrong" if surface.data.is_simulation else "No problem so far"]
             if (progress := surface.scene.explanation.rerun_progress) is not None:
                 return [f"Testing which actions mattered… {progress:.0%}", f"Testing… {progress:.0%}"]
-            return [*(_POSSIBLE_CAUSES_NOTICES if surface.scene.explanation.has_possible_causes else _CAUSES_NOTICES)]
+            return self._name_topic(surface.scene.explanation)
         if not surface.data.has_times:
             return ["The log has no times", "No times"]
         steps = [step for step in self._steps if step.type.is_outcome and step.time_ns <= surface.cursor_ns]
@@ -291,6 +291,15 @@ class PanelRenderer:
         summaries = [_join_outcomes(outcomes, ranked[:count]) for count in range(len(ranked), 0, -1)]
         longest = choose_label(summaries[:-2], surface.canvas.width * 2 // 3)  # The title needs room too.
         return [*filter(None, [longest]), *summaries[-2:], *(f"{outcome} …" for outcome in ranked[:1])]
+
+    def _name_topic(self, explanation: EventExplanation) -> list[str]:
+        """Return titles that name the explained event, which can differ from the subject of the headline."""
+        step = explanation.steps[-1]
+        topic = f"“{' '.join(self.surface.run.history.describe(step))}”"
+        topics = ["one event"] if step.kind == "explained_event" else [topic, "one event"]
+        if explanation.has_possible_causes:
+            return [*(f"Known and possible causes of {each}" for each in topics), "Possible causes"]
+        return [*(f"Causes of {each}" for each in topics), "Causes only"]
 
     def _has_problem_or_action(self) -> bool:
         """Return whether a card or a lane has shown a problem or an intervention up to the cursor."""
@@ -412,4 +421,4 @@ def _join_outcomes(outcomes: list[str], shown: list[str]) -> str:
     """Return the `shown` outcomes in their original order, followed by the number of those that are left out."""
     parts = [outcome for outcome in outcomes if outcome in shown]
     omitted = len(outcomes) - len(parts)
-    return " · ".join([*parts, f"{omitted} more"] if omitted else parts)
+    return " · ".join([*parts, format_count(omitted, "other event")] if omitted else parts)

@@ -394,7 +394,7 @@ class TokenPlot:
         whole[peak.start : peak.stop] = [False] * len(peak)  # The two texts would be read as one.
         labels = ["the token keeps circulating", "circulating"]
         if set(verdicts) == {_Wait.NORMAL} and surface.data.is_simulation:
-            labels.insert(0, f"{labels[0]}: no node waits longer than {format_duration(max(self._waits_ns))}")
+            labels.insert(0, f"{labels[0]}: no node waited longer than {format_duration(max(self._waits_ns))}")
         if not surface.data.is_capture_interrupted:
             _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
         reduced = [severity is LaneSeverity.WARNING for severity in severities]
