@@ -63,7 +63,7 @@ def test_the_migration_of_an_ha_managed_guest_is_traced_to_the_command():
 def test_a_write_that_fails_with_quorum_is_explained_by_the_competing_write():
     history = simulate(6, *(do.CreateGuest(at=START, node=node, vmid=200) for node in (1, 2)))
     (step,) = history.steps
-    assert history.describe(step)[1] == "fails: name in use"
+    assert history.describe(step)[1] == "fails: VMID in use"
     action, *_, failure = explain(history, 6)
     winner = "B" if step.nodes == [1] else "A"
     assert action.endswith(f"create guest 200 on {winner}")

@@ -72,7 +72,9 @@ def test_the_downtime_of_a_crashed_guest_depends_on_the_fault_that_kept_it_down(
     )
     effects = find_effects(simulate(170, *faults, seed=8836), "guest_started", 3)
     other = simulate(170, faults[0], faults[2], seed=8836).cursor.state.guests["vm:130"]
-    assert effects[15].text == f"without this action, VM 130 would be down for only {other.total_downtime_ns // SECOND} s"
+    assert (
+        effects[15].text == f"without this action, VM 130 would be down for only {other.total_downtime_ns // SECOND} s"
+    )
     assert list_needed(effects) == [15, 20]  # Without the first fault, the guest happens to be down for longer.
 
 

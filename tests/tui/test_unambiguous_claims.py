@@ -2,21 +2,40 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
-from tests.analysis.histories import index_world, list_arrows
-from tests.tui.test_combined_faults import explain_last, read_headline, read_timeline, simulate
+from tests.analysis.histories import index_world
+from tests.oracle.runner import take_samples
+from tests.oracle.runs import Run, make_random_run, make_varied_run
+from tests.session.test_reruns import find_effects
+from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
+from tests.tui.test_deciding_causes import list_known_causes
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
+from totemviz.analysis.causal_chain import build_causal_chain, find_last_event, narrate_chain
+from totemviz.analysis.counterfactuals import ActionEffect
 from totemviz.analysis.event_to_explain import find_event_to_explain
+from totemviz.session.simulation import Simulation
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.trace import events as ev
+from totemviz.tui.drawing.context import RenderContext
+from totemviz.tui.views.cluster.scene_builder import build_scene
+from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
 
 pytestmark = pytest.mark.slow
 
 PAUSE_AND_CRASH = "delay delay=2ms at=19s", "pause node=3 duration=69s at=32s", "crash_guest node=3 at=36s"
+
+
+def play(run: Run, until_s: float) -> Simulation:
+    """Return the simulation of one of the oracle's runs at the time `until_s`."""
+    *_, sample = take_samples(run._replace(duration_s=int(until_s), step_share=0))
+    sample.session.advance(round(until_s * SECOND) - sample.now_ns)
+    return sample.session
 
 
 def test_an_idle_disk_is_distinguished_from_one_that_blocks_pmxcfs() -> None:
@@ -53,7 +72,7 @@ def test_a_folded_watchdog_warning_names_its_cause() -> None:
 def test_a_repair_is_a_cause_of_a_start_only_if_the_guest_needed_it(repair_s: int, is_needed: bool) -> None:
     session = simulate(70, "crash_guest node=2 can_start=elsewhere at=9s", f"repair_guest at={repair_s}s")
     assert (session.cursor.state.guests["vm:120"].runs_on == (2,)) == is_needed
-    assert ("guest repaired" in str(list_arrows(index_world(session.world)))) == is_needed
+    assert ("guest repaired" in list_known_causes(session, "guest_restarted")) == is_needed
 
 
 def test_a_repair_is_not_suspected_of_delaying_a_write() -> None:
@@ -64,3 +83,54 @@ def test_a_repair_is_not_suspected_of_delaying_a_write() -> None:
 def test_a_node_whose_ha_daemon_restarts_keeps_a_row() -> None:
     faults = "restart_service node=3 process=pve-ha-crm downtime=40s at=6s", "power_loss node=2 at=20s"
     assert "a restart of pve-ha-crm was requested" in read_timeline(simulate(60, *faults))
+
+
+def test_a_stall_counts_from_the_last_hop_of_a_token_that_is_lost_twice() -> None:
+    assert "token stopped for 152 ms" in read_cluster(play(make_varied_run(31121), 90.3))
+
+
+def test_an_empty_file_is_named_in_a_narrow_box() -> None:
+    session = play(make_random_run(31102), 93)
+    picture = get_text(draw_scene(build_scene(RenderContext(session, session.cursor_time_ns)), 120, 30))
+    assert (picture.count("pmxcfs crm_comm"), picture.count("empty file")) == (5, 5)
+
+
+def test_a_paused_node_is_not_said_to_count_the_vote_of_the_qdevice() -> None:
+    session = simulate(25, "pause node=1 duration=60s at=7s", nodes=2, qdevice=True, ha=False)
+    assert ("still counts" in read_cluster(session), "A will lose quorum" in read_headline(session)) == (False, False)
+
+
+def test_the_return_of_the_qdevice_has_a_card_if_quorum_was_never_lost() -> None:
+    session = simulate(70, "qdevice_power at=7s", "qdevice_power power=on at=40s", nodes=2, qdevice=True, ha=False)
+    regained = (step for step in index_world(session.world).steps if step.kind == "qdevice_regained")
+    assert sorted(node for step in regained for node in step.nodes) == [1, 2]
+
+
+def test_a_partition_that_a_resumed_node_has_yet_to_notice_is_a_cause_of_its_fencing() -> None:
+    assert "A B split off" in list_known_causes(play(make_varied_run(31118), 85), "fenced")
+
+
+def test_the_membership_lane_counts_votes_if_they_are_unequal() -> None:
+    assert "2 of 4 votes, without A" in read_timeline(play(make_varied_run(31155), 52))
+
+
+def test_a_failed_switch_is_not_reported_as_an_outage_if_another_link_works() -> None:
+    assert "The switch for one of the redundant links is down." in read_headline(play(make_varied_run(31104), 20))
+
+
+def test_an_unrelated_action_does_not_seem_to_lead_into_folded_cards() -> None:
+    history = index_world(play(make_varied_run(31111), 167).world)
+    assert "due to 3 ▶10 A fenced" in get_text(draw_timeline(replace(show(history), is_compact=True), 120, 7).canvas)
+
+
+def test_an_action_that_prevents_a_fencing_is_not_blamed_for_a_lesser_problem() -> None:
+    session = play(make_random_run(31116), 100.001)
+    assert 5 not in find_effects(session, "device_voted", 1)
+
+
+def test_an_action_that_only_a_rerun_implicates_is_not_a_step_of_the_chain() -> None:
+    session = simulate(90, "partition nodes=3 at=5s", "set_disk node=1 profile=nvme at=20s")
+    chain = build_causal_chain(index_world(session.world).graph, find_last_event(session.timeline, "node_fenced"))
+    effects = {chain.other_actions[0].id: ActionEffect(True, "it matters")}
+    (line,) = (text for _, text in narrate_chain(chain, session.cursor, effects=effects) if "it matters" in text)
+    assert line.startswith("(meanwhile, you: ")

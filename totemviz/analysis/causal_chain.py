@@ -207,18 +207,20 @@ def narrate_chain(
     )
     # Exclude resets, which would appear to cause the lock expiry that follows them.
     cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids and isinstance(one.body, ev.Intervened)}
-    cause_ids.update(one.id for one in (*chain.preconditions, *needed))
+    cause_ids.update(one.id for one in chain.preconditions)
     others = _sort_events((*chain.other_actions, *chain.preconditions, *needed))
     for index, step in enumerate(chain.steps):
         actions = [action for action in others if past.position < action.id < step.event.id]
         past.move_to(step.event.id)
         state = past.state
-        other_ids = {action.id for action in actions if action.id not in cause_ids}
+        other_ids = {action.id for action in actions if action.id not in cause_ids and action.id not in remarks}
         is_too_long = len(other_ids) > MAX_LISTED_ACTIONS
         for action in actions:
             if action.id in cause_ids:
                 before_ns = action.time_ns
                 yield action, _describe_other_cause(action, cursor, state, roles.get(action.id, "another cause"))
+            elif action.id in remarks:  # The outcome depends on it, but the next step might not.
+                yield None, f"(meanwhile, {describe_event(action, state)}; {remarks[action.id]})"
             elif not is_too_long:
                 is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
                 doubt = "; this might have contributed" if is_suspected else ""

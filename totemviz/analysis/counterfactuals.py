@@ -78,6 +78,8 @@ class Problem:
         if rerun.end_ns < self.check_times_ns[0]:  # The user's next action has cut the rerun short.
             return None
         spared = [subject for subject in subjects if shifts_ns[subject] is None]
+        if not step.type.is_outcome and _list_fenced(rerun, step.time_ns) - _list_fenced(self.history, rerun.end_ns):
+            return None  # Something worse happens instead, so the action must not seem harmful.
         same = (other for other in rerun.steps if other.kind == step.kind)
         has_occurred = any(_list_times_ns(other, subject) for other in same for subject in spared)
         verb = "recur" if has_occurred else "occur"
@@ -103,6 +105,11 @@ class Problem:
 
     def _name(self, subject: int | str) -> str:
         return format_guest(subject) if isinstance(subject, str) else self.history.data.format_nodes([subject])
+
+
+def _list_fenced(history: History, until_ns: int) -> set[int]:
+    """Return the IDs of the nodes that were fenced by a virtual time."""
+    return {node for step in history.steps if step.kind == "fenced" and step.time_ns <= until_ns for node in step.nodes}
 
 
 def _list_subjects(step: IncidentStep) -> list[int | str]:

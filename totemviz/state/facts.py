@@ -185,6 +185,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
         is_inferred: Whether a recording only implies the fact.
         is_size_known: Whether the first membership is known to have no other members.
         are_others_forming: Whether nodes outside the memberships of a split are forming another one.
+        votes: If the nodes have unequal votes, those of the first membership and those of all nodes. Otherwise ().
     """
 
     status: Status
@@ -197,6 +198,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
     is_inferred: bool = False
     is_size_known: bool = True
     are_others_forming: bool = False
+    votes: tuple[int, ...] = ()
 
 
 UNKNOWN_FACT = Fact(Status.UNKNOWN)

@@ -245,5 +245,7 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
     is_moving |= position.status == "held" and holder.corosync_alive and "corosync" not in holder.waits
     if state.is_simulated and is_moving:  # The token is back, although it hasn't reached every member yet.
         stalled_ns = 0
+    elif state.is_simulated:  # A resent token can reach the next node, and then be lost again.
+        stalled_ns = min(stalled_ns, max(1, now_ns - seen_ns))
     is_on_slow_link = is_token_on_slow_link(state, position, now_ns)
     return RingGroup(nodeids, status, group.witness, position, token, stalled_ns, is_on_slow_link)

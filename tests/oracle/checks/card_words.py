@@ -491,6 +491,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES (?:no quorum|no quorum at start|quorate|was quorate)": list_quorum_changes,
     "NODES still no quorum": lambda sample, words: [*list_startups_without_quorum(sample, words)],
     "QDevice rejects NODES": reported(ev.QdeviceVoted, lambda body, _: body.vote == "withheld"),
+    "NODES (?:QDevice vote|vote was) regained": reported(ev.QdeviceVoted, lambda body, _: body.vote == "granted"),
     "NODES QDevice lost": reported(ev.QdeviceVoted, lambda body, _: body.vote == "silent"),
     "write on NODES takes 2 s or more": reported(
         ev.WriteFinished, lambda body, _: body.write > 0 and body.took_ns >= 2 * SECOND
@@ -501,7 +502,9 @@ REPORTS: dict[str, Reporter] = {
     "write on NODES fails": reported(
         ev.WriteFinished, lambda body, _: body.write > 0 > (body.result or 0) and body.result != -Errno.EEXIST
     ),
-    "write on NODES fails: name in use": reported(ev.WriteFinished, lambda body, _: body.result == -Errno.EEXIST),
+    "write on NODES fails: (?:name|VMID) in use": reported(
+        ev.WriteFinished, lambda body, _: body.result == -Errno.EEXIST
+    ),
     "NODES (?:replaces its|replace their) files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
     "write on NODES lost on every node": list_lost_writes,
     "NODES (?:HA lock regained|HA lock was regained)": reported(

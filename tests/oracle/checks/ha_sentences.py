@@ -432,9 +432,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         is_lrm_idle_but_armed
     ),
     "<nodes> (?:isn't renewing|aren't renewing|can't renew) (?:its HA lock|their HA locks) and might be fenced "
-    "if that continues": (
-        lambda claim: is_not_updated(claim.node)
-    ),
+    "if that continues": (lambda claim: is_not_updated(claim.node)),
     "The watchdogs? on <nodes> <is> broken, and the guests there are running without an HA lock": lambda claim: (
         "broken" in claim.node.watchdog_states
         and claim.node.guests

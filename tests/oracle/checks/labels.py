@@ -17,7 +17,7 @@ from totemviz.pmxcfs.effects import ChangeApplied, DfsmModeChanged
 from totemviz.sim.host.pve_commands import acquire_lock
 from totemviz.sim.interventions import SkewClock
 from totemviz.state.writes import REMOVING_OPERATIONS, WriteProgress, WriteStage
-from totemviz.totem.effects import TotemTimer
+from totemviz.totem.effects import TokenPassed, TotemTimer
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.totem.wire import Token
 from totemviz.trace import events as ev
@@ -313,6 +313,15 @@ def matches_token(shown: Shown, is_match: Callable[[Token], bool]) -> bool:
     return is_match(max(tokens, key=lambda token: token.token_seq))
 
 
+def shows_stall(shown: Shown) -> bool:
+    """Return whether no node of a ring has passed the token for as long as the label says, allowing for rounding."""
+    sample, nodeids = shown.sample, [node.nodeid for node in shown.nodes]
+    stalled_ns = (shown.numbers[0] - 1) * MS if shown.text.endswith("ms") else (shown.numbers[0] - 0.1) * SECOND
+    passes = (event for event in reversed(sample.world.timeline) if isinstance(event.body, TokenPassed))
+    passed_ns = next((event.time_ns for event in passes if event.node in nodeids), 0)
+    return not sample.is_token_moving(nodeids) and passed_ns <= sample.now_ns - stalled_ns
+
+
 def shows_votes(shown: Shown) -> bool:
     def is_view_of(node: Actual) -> bool:
         votes, is_quorate = node.host.daemon.votequorum, "no quorum" not in shown.text
@@ -550,7 +559,8 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
         for node, peer in permutations(shown.running, 2)
     ),
     "ring_slow": lambda shown: shown.sample.is_in_flight("orf_token"),
-    "ring_stalled token_lost": lambda shown: not shown.sample.is_token_moving([node.nodeid for node in shown.nodes]),
+    "ring_stalled": shows_stall,
+    "token_lost": lambda shown: not shown.sample.is_token_moving([node.nodeid for node in shown.nodes]),
     "token_unread": lambda shown: any(not node.is_operational or len(node.ring.members) == 1 for node in shown.running),
     "token_fields": lambda shown: matches_token(shown, lambda token: (token.seq, token.aru) == shown.value),
     "token_requests": lambda shown: matches_token(

@@ -498,6 +498,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
         {node.nodeid for node in named} == list_outages(sample, FlapLink)
     ),
     "The switch is down": is_switch_down,
+    "The switch for one of the redundant links is down": lambda sample: (
+        len(sample.world.conf.links) > 1 and is_switch_down(sample)
+    ),
     "The switch ports? for @ (?:is|are) down": is_switch_down,
     r"Link (\d) from @ to @ is down, and corosync uses link (\d)": lambda _, failed, named, peers, used: (
         uses_other_link(named[0], peers[0].nodeid, failed, used)

@@ -154,6 +154,9 @@ class WatchdogRules(MembershipRules, WriteRules):
             for ago_ns in (silent_ns - LRM_OVERDUE_NS, ROUND_S * SECOND)
         )
         obstacle = self._find_oldest_obstacle(node, last_chance)
+        # A node that has just resumed takes seconds to notice that it has no majority.
+        if not obstacle and max(absences := self._find_lack_of_majority(node, event), default=-1) < last_chance.id:
+            obstacle = absences
         # The LRM can report the loss a round after the first renewal has failed.
         losses = (self._find_latest(kind, [node], overdue, LRM_OVERDUE_NS) for kind in _LOCK_LOSSES)
         lost = min((loss for loss in losses if loss >= 0), default=overdue.id)

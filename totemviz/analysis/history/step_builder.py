@@ -6,6 +6,7 @@ rule here. The rules for memberships are in `membership_steps` and `departure_st
 
 from __future__ import annotations
 
+import re
 import textwrap
 from itertools import islice
 
@@ -533,11 +534,20 @@ class StepBuilder:
 
     def _on_qdevice_voted(self, event: ev.Event, body: ev.QdeviceVoted) -> None:
         outage, supported = self._chain.by_event.get(event.cause), self._supported_by_qdevice
-        if outage is not None and outage.kind in ("finding:qdevice_unreachable", "qdevice_lost"):
+        if body.vote == "granted" and event.node not in supported and self._data.is_simulation:
+            self._add_regained_vote(event)
+        elif outage is not None and outage.kind in ("finding:qdevice_unreachable", "qdevice_lost"):
             self._chain.by_event[event.id] = outage
         elif body.vote != "granted" and (event.node in supported or self._data.source is TimelineSource.LOG):
             self._chain.add_on_node("vote_withheld" if body.vote == "withheld" else "qdevice_lost", event)
         (supported.add if body.vote == "granted" else supported.discard)(event.node)
+
+    def _add_regained_vote(self, event: ev.Event) -> None:
+        """Add a step if a node that has kept quorum reaches the QDevice again, which no other step would show."""
+        for loss in self._chain.find_recent(["qdevice_lost"], 0, [event.node]):
+            kinds = "quorum_lost", "removed", "left", "qdevice_regained"
+            if not self._chain.find_recent(kinds, loss.last_ns, [event.node]):
+                self._chain.add("qdevice_regained", event, [event.node], causes=[], ends=loss)
 
     # Writes to /etc/pve
 
@@ -550,7 +560,10 @@ class StepBuilder:
         if (removal := self._config_removals.pop(body.write, None)) and body.result >= 0 and body.took_ns < SECOND:
             removal.detail = _COMPLETED_VERBS[removal.kind]
         if body.result == -Errno.EEXIST:  # The cause is another write, which has no step.
-            self._chain.add_on_node("name_in_use", event, [])
+            graph = self._data.graph
+            path = graph.timeline[start].body.path if (start := graph.find_start_of_write(event)) >= 0 else ""
+            is_guest = re.search(r"(qemu-server|lxc)/\d+\.conf$", path)
+            self._chain.add_on_node("name_in_use", event, []).set_detail(event, "VMID" if is_guest else "")
         elif body.result < 0:  # A failure that surfaces when a block ends is due to the block.
             step = self._chain.add_on_node(
                 "write_failed", event, [cause.ends or cause for cause in self._chain.find_causes(event)]

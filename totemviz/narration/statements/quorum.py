@@ -415,6 +415,7 @@ def report_unreachable_qdevice(state: ClusterState, now_ns: int) -> Iterator[Sta
         is_recent = all(now_ns - node.qdevice_voted_ns <= QDEVICE_RETRY_NS for node in lost)
         yield QdeviceLossLogged(tuple(node.info.nodeid for node in lost), is_recent)
     quorate = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and state.qdevice is not None]
+    quorate = [(nodeid, node) for nodeid, node in quorate if not find_process_stall(node, "corosync", now_ns)]
     disconnected = [(nodeid, node) for nodeid, node in quorate if not is_connected_to_qdevice(state, nodeid)]
     if disconnected and all(
         count_reachable_votes(state, nodeid) == node.quorum <= count_votes(state, node.members)

@@ -552,15 +552,21 @@ class NicsFlapping(Statement, frozen=True):
 
 
 class SwitchFailed(Statement, frozen=True):
-    """A statement that a simulated switch is down, or only its ports for the nodes with the IDs `nodes`, if any."""
+    """A statement that a simulated switch is down, or only its ports for the nodes with the IDs `nodes`, if any.
+
+    `has_other_link` says whether the nodes still reach each other over a redundant link.
+    """
 
     nodes: tuple[int, ...]
+    has_other_link: bool = False
 
 
 def report_network_faults(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement each for a failed switch, flapping NICs, packet loss, and delays that last at `now_ns`."""
     if ports := sorted(nodeid for nodeid, end_ns in state.switch_down_until_ns.items() if now_ns < end_ns):
-        yield SwitchFailed(() if 0 in ports else tuple(ports))
+        is_redundant = any(state.best_links.values())
+        is_cut = any(link.cut for link in state.links.values())
+        yield SwitchFailed(() if 0 in ports else tuple(ports), is_redundant and not is_cut)
     if flapping := sorted(nodeid for nodeid, end_ns in state.flapping_until_ns.items() if now_ns < end_ns):
         yield NicsFlapping(tuple(flapping))
     degraded = [*_report_degraded_links(state)]

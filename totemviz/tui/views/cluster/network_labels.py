@@ -16,6 +16,7 @@ from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import REMOVED, NodeSnapshot
 from totemviz.state.rings import RingGroup
+from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     count_qdevice_votes,
     is_connected_to_qdevice,
@@ -314,7 +315,9 @@ class NetworkLabels:
             return NO_LABEL
         if not (node.corosync_alive and is_connected_to_qdevice(self._state, node.info.nodeid)):
             # votequorum counts the last vote until it expires or is withdrawn.
-            wordings = _OLD_VOTE_WORDINGS if is_qdevice_vote_counted(self._state, node) else ("✕ not connected",)
+            is_stalled = find_process_stall(node, "corosync", self._now_ns) is not None
+            is_counted = is_qdevice_vote_counted(self._state, node) and not is_stalled
+            wordings = _OLD_VOTE_WORDINGS if is_counted else ("✕ not connected",)
             return create_label("qdevice_unreachable", Tone.PROBLEM, *wordings, "✕ no link", "✕")
         if node.qdevice_vote == "granted":
             return create_label("qdevice_granted", Tone.SUCCESS, "▼ vote granted", "▼ vote", "▼")

@@ -16,7 +16,7 @@ _MIN_KEY_LENGTH, _MAX_KEY_LENGTH = 3, 24
 """How many characters of a key remain if it has to be shortened."""
 
 _WORDINGS_WITHOUT_LINE = {
-    Presence.EMPTY_FILE: ("the file is empty", "empty"),
+    Presence.EMPTY_FILE: ("the file is empty", "empty file", "empty"),
     Presence.NO_FILE: ("no such file", "no file"),
     Presence.DIRECTORY: ("a directory", "directory"),
 }

@@ -443,6 +443,9 @@ def _link_cards(
     for index, card in enumerate(row):
         card.causes, card.named_causes, nearest = [], [], panel.causes.get(card.step, [])
         is_detached = index > 0 and _has_other_chain(row[index - 1], card, panel)
+        if index > 1 and card.step.kind in _WORST_OUTCOMES and row[index - 1].folded[1:] and not row[index - 1].causes:
+            # Otherwise, the action in front of the fold would seem to begin this chain.
+            is_detached |= row[index - 2].is_action and row[index - 2].step not in _collect_ancestors(card.step, panel)
         causes = _bypass_fold(row, index, panel) if is_detached else nearest
         for cause in causes:
             start = positions.get(cause, -1)
