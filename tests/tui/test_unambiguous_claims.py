@@ -134,3 +134,23 @@ def test_an_action_that_only_a_rerun_implicates_is_not_a_step_of_the_chain() -> 
     effects = {chain.other_actions[0].id: ActionEffect(True, "it matters")}
     (line,) = (text for _, text in narrate_chain(chain, session.cursor, effects=effects) if "it matters" in text)
     assert line.startswith("(meanwhile, you: ")
+
+
+def test_a_single_node_has_no_working_links() -> None:
+    assert "working" not in read_timeline(simulate(20, "loss percent=100 at=5s", nodes=1))
+
+
+def test_a_link_that_light_packet_loss_takes_down_has_a_card() -> None:
+    assert "link_down" in {step.kind for step in index_world(play(make_random_run(31162), 30).world).steps}
+
+
+def test_a_disk_repair_is_a_possible_cause_of_a_start_on_the_same_node() -> None:
+    text = explain_last(play(make_random_run(31176), 249), "guest_started")
+    assert "repair the disk on C; this might have contributed" in text
+
+
+def test_the_end_of_a_pause_does_not_depend_on_another_node() -> None:
+    session = simulate(26, "pause node=3 duration=20s at=5s", "kill node=2 at=15s", nodes=5, ha=False)
+    history = index_world(session.world)
+    steps = {step.kind: step for step in history.steps}
+    assert steps["kill"].event_id in history.find_unrelated_actions(steps["resumed"].event_id)

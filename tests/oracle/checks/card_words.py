@@ -591,7 +591,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "message drop requested": {"action": "drop_message"},
     r"edit of (?P<key>\S+) in corosync.conf on NODES": {"action": "edit_conf", "file": "/etc/pve/corosync.conf"},
     r"edit of (?P<key>\S+) in local corosync.conf on NODES": {"file": "/etc/corosync/corosync.conf"},
-    "corosync.conf reload on NODES": {"action": "reload_conf"},
+    "corosync.conf reload requested by NODES": {"action": "reload_conf"},
     r"totem\.\w+ set to (?P<value>\d+)": {"action": "set_timeout"},
     "QNetd host powered (?P<power>on|off)": {"action": "qdevice_power"},
     r"pvecm expected (?P<votes>\d+) run on NODES": {"action": "expected_votes"},

@@ -42,7 +42,7 @@ _PLACEHOLDERS = {
 
 _FENCE_DELAY = "first gives <nodes> a minute to return"
 _MISSING_MINUTE = (
-    r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> by HA's count\))?"
+    r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> counted so far\))?"
 )
 _SECOND_DELAY = "The HA master took over again <seconds> ago, so it gives <nodes> a minute from then to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"

@@ -14,7 +14,7 @@ from totemviz.analysis.history.incident_steps import STEP_TYPES, IncidentStep, S
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES, describe_change
 from totemviz.analysis.history.plot_builder import PlotBuilder
 from totemviz.analysis.history.state_lanes import LaneState
-from totemviz.analysis.history.step_builder import StepBuilder, split_description
+from totemviz.analysis.history.step_builder import TEMPORARY_FAULTS, StepBuilder, split_description
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.event_text import get_event_style
 from totemviz.narration.forecast_text import format_unless
@@ -223,8 +223,9 @@ class History(IncrementalIndex):
 
         For a problem, these are the repairs. Lowering the expected votes counts as one if the problem stems from a loss
         of quorum on the same node. For a reset, they include every action after the watchdog had expired. For a
-        corosync problem, they include all actions on guests. For any other event, they are the disk repairs on nodes
-        that were fenced afterward. The result omits the known causes, including those in `cause_ids`.
+        corosync problem, they include all actions on guests. For the scheduled end of a fault, they include the actions
+        on other nodes. For any other event, they are the disk repairs on other nodes that were fenced afterward.
+        The result omits the known causes, including those in `cause_ids`.
         """
         steps, explanation = self.data.chain.by_event, self.explain(event_id, "")
         # If the event has no step of its own, use the step that caused it.
@@ -237,6 +238,7 @@ class History(IncrementalIndex):
         is_problem = step is not None and (step.is_problem or step.kind == "write_slow")
         if not is_problem and get_event_style(self.timeline[event_id]).tone != "problem":
             resets = [one for one in self.steps if one.kind == "fenced" and one.event_id < event_id]
+            resets = [one for one in resets if self.timeline[event_id].node not in one.nodes]
             unrelated = {one for one in unrelated if any(_is_followed_by_reset(one, reset) for reset in resets)}
         else:
             # After a merge, the changes that a forced quorum allowed can cause new problems.
@@ -246,6 +248,8 @@ class History(IncrementalIndex):
                 unrelated |= {one for one in actions if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
         if self._is_independent_of_guests(step, event_id):
             unrelated |= {one for one in actions if one.kind in _HA_AND_GUEST_ACTIONS}
+        if step is not None and step.ends is not None and step.ends.kind in TEMPORARY_FAULTS and event_id in steps:
+            unrelated |= {one for one in actions if one.nodes and {*one.nodes}.isdisjoint(step.nodes)}
         if step is not None and step.kind == "fenced":
             expiry = self.graph.find_expiry(self.timeline[event_id])
             unrelated |= {one for one in actions if one.event_id > expiry >= 0}

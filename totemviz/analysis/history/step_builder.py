@@ -13,7 +13,6 @@ from itertools import islice
 import msgspec
 
 from totemviz.analysis.causal_index import find_removed_guest
-from totemviz.analysis.causal_rules.membership import MIN_DISRUPTIVE_LOSS_PERCENT
 from totemviz.analysis.history.ha_steps import HaSteps
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
@@ -84,7 +83,9 @@ _COMPLETED_VERBS = {"rename": "moved", "delete": "deleted"}
 """What a card says about a guest's configuration file after the request has succeeded."""
 
 _LINK_SETTINGS = ("delay", "duplicate", "loss")
-_TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
+TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
+"""The actions whose faults end at a scheduled time."""
+
 _KINDS_BY_EVENT: dict[type, str] = {
     ev.BootStalled: "boot_stalled",
     ev.HaCommandIgnored: "command_ignored",
@@ -367,7 +368,7 @@ class StepBuilder:
         action = self._chain.find_causing_action(event)
         if action is not None and action.kind == "heal" and was_cut and not body.cut:
             action.restored_links.update(self._data.facts.state.nodes.keys() & link)
-        if action is None or action.kind not in _TEMPORARY_FAULTS:
+        if action is None or action.kind not in TEMPORARY_FAULTS:
             return
         added = self._latest_addition
         is_inherited = added is not None and added.time_ns == event.time_ns and added.node in link
@@ -468,12 +469,12 @@ class StepBuilder:
             self._add_failure_of_lossy_link(event, body.host)
 
     def _add_failure_of_lossy_link(self, event: ev.Event, peer: int) -> None:
-        """Add a step the first time that heavy packet loss makes knet on a node mark a link as down."""
+        """Add a step the first time that packet loss makes knet on a node mark a link as down."""
         loss, shown = self._chain.find_causing_action(event), self._chain.get_latest("link_down")
         if loss is None or loss.kind != "loss" or (shown and loss in shown.causes and event.node in shown.nodes):
             return
         pairs, links = ((event.node, peer), (peer, event.node)), self._data.facts.state.links
-        is_lossy = any(links[pair].loss_percent >= MIN_DISRUPTIVE_LOSS_PERCENT for pair in pairs if pair in links)
+        is_lossy = any(links[pair].loss_percent for pair in pairs if pair in links)
         if is_lossy and self._cut_links.isdisjoint(pairs):
             self._chain.add_on_node("link_down", event, [loss])
 
