@@ -25,11 +25,12 @@ from totemviz.sim.net.heartbeat import LinkHeartbeat
 from totemviz.sim.net.links import Link, Network
 from totemviz.sim.world import World
 from totemviz.totem.effects import TokenReceived
+from totemviz.trace.events import DatagramReceived, DatagramSent
 from totemviz.units import SECOND
 
 
 class Packet(NamedTuple):
-    """A knet packet that the NIC of the node `seen_by` sent or received."""
+    """A packet that the NIC of the node `seen_by` sent or received."""
 
     time_ns: int
     seen_by: int
@@ -46,6 +47,7 @@ class Viewpoint(NamedTuple):
         has_logs: Whether the logs of all nodes are opened together with the captures.
         tolerance_s: How far the time of a claim can be off. A failure is dated by the first ping that gets no answer,
             and a large cluster pings only every 1.6 s.
+        has_knet: If False, the captures of `nodes` have only the Totem messages, without knet's headers and pings.
     """
 
     nodes: tuple[int, ...]
@@ -53,6 +55,7 @@ class Viewpoint(NamedTuple):
     until_s: float
     has_logs: bool = False
     tolerance_s: float = 2
+    has_knet: bool = True
 
 
 class CapturedRun(NamedTuple):
@@ -62,6 +65,7 @@ class CapturedRun(NamedTuple):
     packets: list[Packet]
     exported: list[bytes]
     end_s: float
+    totem_packets: list[Packet]
 
     def choose_viewpoints(self) -> list[Viewpoint]:
         """Return whole and randomly cut captures from each node, from two nodes, with logs, and from the export."""
@@ -81,6 +85,8 @@ class CapturedRun(NamedTuple):
             Viewpoint((rng.choice(nodes),), *cut(), has_logs=True),
             Viewpoint((), 0, self.end_s),
             Viewpoint((), 0, cut()[0], has_logs=True),
+            # Without pings, a new process is first heard when its links are up.
+            *(Viewpoint((node,), 15, self.end_s, tolerance_s=4, has_knet=False) for node in (own, other)),
         ]
 
     def open(self, view: Viewpoint) -> Inputs | None:
@@ -96,8 +102,9 @@ class CapturedRun(NamedTuple):
         """Write the files of a viewpoint and return their paths, unless a capture would have no Totem message."""
         paths, period_ns = [], range(round(view.since_s * SECOND), round(view.until_s * SECOND))
         for node in view.nodes:
-            packets = [each for each in self.packets if each.seen_by == node and each.time_ns in period_ns]
-            if not any(each.data[1] == knet.DATA for each in packets):
+            packets = self.packets if view.has_knet else self.totem_packets
+            packets = [each for each in packets if each.seen_by == node and each.time_ns in period_ns]
+            if not any(each.data[1] == knet.DATA or not view.has_knet for each in packets):
                 return []
             paths.append(directory / f"pve{node}.pcapng")
             write_capture(paths[-1], self._encode(packets))
@@ -195,7 +202,17 @@ def capture_run(options: ClusterOptions, after_s: float = 25) -> CapturedRun:
     for event in world.timeline:
         if isinstance(event.body, TokenReceived):
             truth.periods.setdefault((event.node, "gets the token"), []).append((event.time_ns / SECOND,) * 2)
-    return CapturedRun(truth, tap.packets, exported, world.now_ns / SECOND)
+    return CapturedRun(truth, tap.packets, exported, world.now_ns / SECOND, [*_iter_totem_packets(world)])
+
+
+def _iter_totem_packets(world: World) -> Iterator[Packet]:
+    """Yield the messages that each corosync sends and reads."""
+    for event in world.timeline:
+        if isinstance(body := event.body, DatagramSent):
+            for target in sorted(({body.target} if body.target else {*world.hosts}) - {event.node}):
+                yield Packet(event.time_ns, event.node, event.node, target, body.data)
+        elif isinstance(body, DatagramReceived) and body.source != event.node:
+            yield Packet(event.time_ns, event.node, body.source, event.node, world.timeline[body.sent].body.data)
 
 
 def choose_captured_options(seed: int) -> ClusterOptions:

@@ -65,7 +65,7 @@ def test_bare_majority_is_not_reported_after_the_capturing_node_has_stopped() ->
 @needs_full_captures
 def test_gap_has_a_card_and_stays_in_the_headline() -> None:
     inputs = open_files(*(ALL_CAPTURES / "power-loss" / name for name in ("pve3.pcap.gz", "authkey", "corosync.conf")))
-    assert list_arrows(inputs) == ["capture_gap", "corosync_restarted pve3"]
+    assert list_arrows(inputs) == ["capture_gap", "corosync_restarted pve3", "rejoined pve3"]
     assert "has a gap of 20.5 s" in render_headline(fold(inputs.timeline, 15 * SECOND), 15 * SECOND)
 
 

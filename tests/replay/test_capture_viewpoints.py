@@ -103,7 +103,7 @@ def test_token_stays_overdue_after_a_paused_node_answers_pings_again() -> None:
 
 def test_token_that_has_left_the_capturing_node_is_not_said_to_be_in_flight() -> None:
     timeline = capture(3, 3, "write node=1 at=3s", after_s=4).timeline
-    assert draw_cluster(timeline, 3).startswith("The token was last seen on its way from node 3 to node 1.")
+    assert draw_cluster(timeline, 3).startswith("Node 3 has passed the token on to node 1.")
 
 
 def test_isolated_node_keeps_running_in_its_lane_as_on_its_card() -> None:

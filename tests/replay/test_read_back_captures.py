@@ -1,5 +1,6 @@
 """Tests that the lanes, headlines, cards, and findings of captured runs agree with the simulation."""
 
+import re
 from itertools import takewhile
 from pathlib import Path
 
@@ -7,7 +8,10 @@ import pytest
 
 from tests.replay.capture_files import EPOCH_S, read_frames, write_frames, write_node_capture
 from tests.replay.captured_runs import Viewpoint, capture_run, choose_captured_options
+from tests.replay.exported_runs import choose_options
 from tests.replay.read_back_captures import find_false_claims
+from tests.replay.test_read_back import fold
+from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.history import History
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.conf import parse
@@ -16,10 +20,13 @@ from totemviz.narration.headline import render_headline
 from totemviz.replay.capture_loader import load_recording
 from totemviz.sim.world import World
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Status, read_corosync
+from totemviz.state.facts import Status, read_corosync, read_pmxcfs
 from totemviz.totem.effects import StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace.events import UNKNOWN, NodeSilent
+from totemviz.trace.timeline import Timeline
+from totemviz.tui.svg.timeline import build_incident_scene
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
 
 EXPORT = ()
@@ -248,6 +255,7 @@ def test_advice_does_not_blame_a_node_that_was_removed_during_packet_loss_elsewh
     text = " ".join(" ".join(render_text(inputs.build_report())).split())
     assert "node 1 split off" in text
     assert "switch port used by" not in text
+    assert "can push out another, healthy node" in text
 
 
 @pytest.mark.slow
@@ -272,3 +280,85 @@ def test_a_token_that_is_held_until_a_membership_forms_ends_a_wait() -> None:
     history = History(inputs.timeline)
     history.update()
     assert 500 * MS < history.data.token_waits.get_peak(10 * SECOND, 14 * SECOND) < 600 * MS
+
+
+def read_without_knet(count: int, node: int, *faults: str, after_s: float = 8) -> Timeline:
+    """Return the timeline of one node's Totem messages from 2 s on, after checking it for false claims."""
+    run = capture_run(ClusterOptions(nodes=count, ha=False, fault=faults, seed=1), after_s)
+    view = Viewpoint((node,), 2, run.end_s, has_knet=False)
+    assert find_false_claims(run, view) == []
+    inputs = run.open(view)
+    assert inputs is not None
+    return inputs.timeline
+
+
+@pytest.mark.parametrize(("count", "fault"), [(3, "shutdown"), (3, "power_loss"), (2, "power_loss")])
+def test_outage_of_the_capturing_node_is_a_gap_even_without_pings(count: int, fault: str) -> None:
+    timeline = read_without_knet(count, 2, f"{fault} node=2 at=4s", "restart node=2 at=16s")
+    assert "has a gap" in draw_cluster(timeline, 5)
+    lanes = draw_lanes(timeline)
+    assert "rejoined" in lanes
+    assert "starting" not in lanes
+
+
+def test_peers_are_unknown_as_soon_as_the_capturing_node_leaves() -> None:
+    text = draw_cluster(read_without_knet(3, 2, "shutdown node=2 at=4s"), 5)
+    assert text.startswith("corosync isn't running on node 2.")
+    assert "circulating" not in text
+
+
+def test_only_peer_of_an_isolated_node_is_not_blamed() -> None:
+    faults = "partition nodes=1 at=4s", "power_loss node=1 at=14s", "restart node=1 at=20s"
+    timeline = read_without_knet(2, 1, *faults, after_s=15)
+    assert "unreachable" in draw_cluster(timeline, 10)
+    assert "has a gap" in draw_cluster(timeline, 17)
+    assert "alone" in draw_cluster(timeline, 32)
+
+
+def test_peer_that_fails_during_a_gap_is_not_dated_by_an_earlier_isolation() -> None:
+    faults = "partition nodes=2 at=4s", "power_loss node=2 at=14s", "power_loss node=3 at=15s", "heal at=16s"
+    assert "silent" not in draw_lanes(read_without_knet(3, 2, *faults, "restart node=2 at=19s"))
+
+
+def test_wait_counts_from_the_last_token_that_a_node_might_have_received() -> None:
+    assert "seen 6.6 s" in draw_lanes(read_without_knet(2, 2, "partition nodes=2 at=4.9s", "heal at=12s"))
+
+
+def test_short_label_of_the_longest_wait_says_what_it_measures() -> None:
+    scene = build_incident_scene(read_without_knet(3, 1, "power_loss node=3 at=4s", after_s=14))
+    canvases = [draw_timeline(scene, width, None, flat=True).canvas for width in range(70, 130, 10)]
+    assert any("node 1 waited" in canvas.get_text(y) for canvas in canvases for y in range(canvas.height))
+
+
+def test_pmxcfs_is_shown_to_leave_its_group_and_to_return() -> None:
+    timeline = read_without_knet(3, 3, "kill node=1 process=pmxcfs at=4s", "restart node=1 at=12s")
+    assert draw_cluster(timeline, 5).startswith("pmxcfs on node 1 has left its CPG group")
+    state = fold(timeline, 16 * SECOND)
+    assert read_pmxcfs(state, state.nodes[1]).status is Status.RUNNING
+
+
+def test_idle_holds_are_not_late_after_a_reload() -> None:
+    assert "seen on" not in draw_lanes(read_without_knet(3, 2, "edit_conf node=3 key=totem.token value=6000 at=4s"))
+
+
+def test_idle_ring_might_have_members_that_are_never_heard() -> None:
+    assert "might have more nodes" in draw_cluster(read_without_knet(5, 5, "heal at=3s", after_s=3), 3)
+
+
+def test_removed_node_does_not_share_the_row_of_the_running_nodes() -> None:
+    assert re.search("2,4,5,6 +corosync", draw_lanes(read_without_knet(6, 5, "partition nodes=1,3 at=4s", after_s=12)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("seed", "node", "after_s"),
+    [
+        pytest.param(33318, 5, 8, id="commit token is the first sign of a returning node"),
+        pytest.param(33307, 1, -135, id="packet loss leaves a node behind"),
+        pytest.param(33129, 2, 150, id="new process reuses a ring number"),
+    ],
+)
+def test_silence_without_pings_is_not_misread(seed: int, node: int, after_s: float) -> None:
+    run = capture_run(choose_options(seed), after_s)
+    claims = find_false_claims(run, Viewpoint((node,), 5, run.end_s, has_knet=False))
+    assert [claim for claim in claims if re.search("stalled|links_cut", claim)] == []

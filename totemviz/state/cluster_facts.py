@@ -75,7 +75,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
             return Fact(Status.SYNCHRONIZING)
         return Fact(Status.COMPLETE, memberships=memberships, is_size_known=is_size_known)
     if not settled and _is_starting(state, rings, missing, now_ns):
-        return Fact(Status.STARTING)
+        return _describe_startup(state)
     if not rings:
         is_down = state.is_simulated and all(node.state == "DOWN" for node in nodes.values())
         return Fact(Status.NO_MEMBERS) if is_down else UNKNOWN_FACT
@@ -120,6 +120,12 @@ def _is_starting(state: ClusterState, rings: list[RingGroup], missing: tuple[int
     if has_quorum and any(state.nodes[nodeid].state == "DOWN" for nodeid in missing):
         return False
     return any(node.is_starting(now_ns) for node in state.nodes.values())
+
+
+def _describe_startup(state: ClusterState) -> Fact:
+    """Return that the cluster is starting, unless a capture has lost sight of members that might have kept running."""
+    has_unseen_members = any(node.members_ring_id and not node.state for node in state.nodes.values())
+    return UNKNOWN_FACT if has_unseen_members and not state.is_from_logs else Fact(Status.STARTING)
 
 
 def _is_synchronizing(state: ClusterState, member: NodeSnapshot) -> bool:

@@ -330,6 +330,8 @@ def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
         return Fact(Status.DISCONNECTED if node.has_joined_group else Status.CONNECTING)
     if state.is_simulated and node.dcdb_mode in ("START_SYNC", "UPDATE"):  # A log can omit the end of a resync.
         return Fact(Status.RESYNCING)
+    if node.is_pmxcfs_heard and not (node.pmxcfs_alive or state.is_from_logs or node.state in ("SILENT", "DOWN")):
+        return Fact(Status.RUNNING, is_inferred=True)
     return _RUNNING if node.pmxcfs_alive else UNKNOWN_FACT
 
 
@@ -345,7 +347,8 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
     if (wait := node.waits.get("corosync")) is not None:
         return _describe_wait(state, "corosync", wait)
     if (silence := node.get_silence(now_ns)) and silence not in ("cut off", "missed"):
-        return Fact(Status.STALLED if silence == ev.STALLED else Status.SILENT)
+        reason = "down, hung, or unreachable" if silence in ("gone", "silent") and not state.is_from_logs else ""
+        return Fact(Status.STALLED if silence == ev.STALLED else Status.SILENT, name=reason)
     if node.state_text == LEFT_CLEANLY:
         return Fact(Status.STOPPED, is_inferred=True)
     return _read_running_corosync(state, node, now_ns)

@@ -138,6 +138,7 @@ def on_process_resumed(state: ClusterData, event: ev.Event, body: ev.ProcessResu
     node = state.get_or_add_node(event)
     _end_freeze(state, node, event)
     node.on_process_resumed(event, body)
+    node.is_pmxcfs_heard |= event.inferred and "pmxcfs" in body.processes
     if state.is_from_logs and node.state == "SILENT":
         outdated_facts.forget_membership(state, node, event.time_ns)
 

@@ -144,6 +144,8 @@ class NodeSnapshot(msgspec.Struct):
     Pauses count as one if the links had no time to come up between them.
     """
     pmxcfs_alive: bool = False
+    is_pmxcfs_heard: bool = False
+    """Whether pmxcfs has sent messages again after an outage, and the node has stayed in sight since then."""
     pmxcfs_exit: str = ""
     """How pmxcfs ended (`killed` or `stopped`), or "" if it is running or hasn't run since the last boot.
 
@@ -658,6 +660,7 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_pmxcfs_group_changed(self, event: ev.Event, body: ev.PmxcfsGroupChanged) -> None:
         """Record whether pmxcfs is outside its group. A failure that its own log reports is more specific."""
+        self.is_pmxcfs_heard = body.is_member
         if self.dcdb_mode == "LEFT" or not (body.is_member or self.dcdb_mode == "ERROR"):
             self.dcdb_mode = "" if body.is_member else "LEFT"
 

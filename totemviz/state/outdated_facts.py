@@ -27,6 +27,7 @@ def forget_membership(state: ClusterData, node: NodeSnapshot, time_ns: int, reas
     """Make a node's Totem state, membership, quorum, and pmxcfs mode unknown. `reason` becomes its `state_text`."""
     node.state, node.state_text, node.state_since_ns = "", reason, time_ns
     node.ring_id, node.members, node.quorate, node.dcdb_mode = None, (), None, ""
+    node.is_pmxcfs_heard = False
     node.forget_token()
     state.multicasts.remove_node(node.info.nodeid)
 
@@ -93,8 +94,11 @@ def end_silence(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
 
 
 def apply_capture_gap(state: ClusterData, event: ev.Event) -> None:
-    """Forget the memberships and the failed links, which might have changed while nothing was captured."""
+    """Forget the memberships, silences, and failed links, which might have changed while nothing was captured."""
+    state.silence_event = None
     for node in state.nodes.values():
+        node.silence = None
+        node.forget_waits()
         if node.state != "DOWN":
             forget_membership(state, node, event.time_ns)
             forget_corosync(state, node)

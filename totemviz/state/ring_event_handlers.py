@@ -232,7 +232,7 @@ def on_capture_ended(state: ClusterData, event: ev.Event, body: ev.CaptureEnded)
             node.vanished_ns = event.time_ns
         outdated_facts.forget_membership(state, node, event.time_ns)
     node.forget_token()
-    if not any(peer.state and not peer.get_silence(event.time_ns) for peer in state.nodes.values()):
+    if not any(peer.state not in ("", "DOWN") and not peer.get_silence(event.time_ns) for peer in state.nodes.values()):
         state.tokens.clear()  # The other nodes might have formed a new ring.
         state.move_token(TokenPosition("none", 0, 0, event.time_ns))
 

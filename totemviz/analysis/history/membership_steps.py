@@ -88,6 +88,10 @@ class MembershipSteps:
         peers = set(body.members) - {event.node}
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
         were_apart = bool(peers) and peers == set(body.joined) == set(body.left)
+        if (gap := self._chain.get_latest("capture_gap")) and not self._chain.find_recent(["rejoined"], gap.time_ns):
+            were_apart |= peers == set(
+                body.joined
+            )  # The node might have restarted, and then it lists nobody as failed.
         source, resumed_ns = self._data.source, self._data.facts.state.nodes[event.node].corosync_resumed_ns
         window_ns = RECURRENCE_WINDOW_NS if len(peers) > 1 else _MERGE_NS
         has_stalled = resumed_ns >= max(0, event.time_ns - window_ns)

@@ -97,7 +97,8 @@ class PlotBuilder:
             self._stalled.discard(int(owner))
             if status is Status.STALLED:
                 self._stalled.add(int(owner))
-            if status is Status.STALLED or status in BLOCKED_STATUSES:
+            is_unheard = status is Status.SILENT and self._data.source is TimelineSource.CAPTURE  # It might be down.
+            if status is Status.STALLED or status in BLOCKED_STATUSES or is_unheard:
                 if (since_ns := self._data.token_waits.open_waits.pop(int(owner), None)) is not None:
                     self._interrupted_waits_ns[int(owner)] = since_ns
             elif (since_ns := self._interrupted_waits_ns.pop(int(owner), None)) is not None:
@@ -141,15 +142,16 @@ class PlotBuilder:
         if event.cause == ev.NO_CAUSE and event.node in self._data.token_waits.open_waits:
             self._data.token_waits.restart(event.node, event.time_ns)  # The capture doesn't show the token's arrival.
 
-    def _end_wait_for_held_token(self, node: int, now_ns: int) -> None:
+    def _end_wait_for_held_token(self, node: int, now_ns: int, *, has_ring_ended: bool = False) -> None:
         """End a node's wait if it might still have been holding the previous token when a new membership formed.
 
         The node never forwards that token. A lost token looks the same, but isn't resent until the hold time is over.
+        With `has_ring_ended`, no later token can show whether the node received the last one, so the time is ignored.
         The plot shows only the wait that the capture proves, which is why its label says "seen".
         """
         waits, sent_ns = self._data.token_waits, self._unconfirmed_ns.pop(node, -1)
         was_waiting = waits.open_waits.get(node, now_ns) < sent_ns
-        if was_waiting and now_ns - sent_ns < self._data.get_timeout_ns("hold", now_ns):
+        if was_waiting and (has_ring_ended or now_ns - sent_ns < self._data.get_timeout_ns("hold", now_ns)):
             waits.restart(node, sent_ns)
 
     def _on_line_logged(self, event: ev.Event, body: totem.Log) -> None:
@@ -249,7 +251,7 @@ class PlotBuilder:
 
     def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
         data = self._data
-        self._end_wait_for_held_token(event.node, event.time_ns)
+        self._end_wait_for_held_token(event.node, event.time_ns, has_ring_ended=True)
         if body.state != "GATHER" or body.reason not in TOKEN_LOSS_REASONS:
             return
         data.token_losses.add(event.time_ns)

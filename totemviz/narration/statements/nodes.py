@@ -177,13 +177,15 @@ class PmxcfsUnavailable(Statement, frozen=True):
 def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[PmxcfsUnavailable]:
     """Yield a statement about each member on which pmxcfs has exited, has failed, or is disconnected.
 
-    In a recording, only a failure counts, because it is the only one of these that never ends automatically.
+    In a recording, only a failure counts, because it is the only one of these that never ends automatically. A
+    capture also shows when pmxcfs leaves its group and when it returns.
     """
     for nodeid, node in state.nodes.items():
         # Without quorum, pmxcfs leaves its group as expected, so that isn't a separate problem.
         has_failed, is_disconnected = node.dcdb_mode == "ERROR", node.is_pmxcfs_disconnected and bool(node.quorate)
         is_unavailable = has_failed or (state.is_simulated and (node.pmxcfs_exit or is_disconnected))
-        if node.state == "OPERATIONAL" and is_unavailable:
+        has_left = node.dcdb_mode == "LEFT" and node.quorate is not False and not state.is_from_logs
+        if node.state == "OPERATIONAL" and (is_unavailable or has_left):
             yield PmxcfsUnavailable(nodeid, has_failed, is_disconnected)
 
 

@@ -292,9 +292,10 @@ class EventBuilder:
         end = bisect_right(messages.times_ns, FOREVER_NS if until_ns is None else until_ns)
         while index < end:
             time_ns, start = messages.times_ns[index], index
-            self._end_captures(time_ns)
             while self._anomalies and self._anomalies[0].time_ns <= time_ns:
+                self._end_captures(self._anomalies[0].time_ns)
                 self._add_anomaly(traffic.facts, self._anomalies.pop(0))
+            self._end_captures(time_ns)
             while self._scanned_events and self._scanned_events[0][0] <= time_ns:
                 self._add_scanned_event(*self._scanned_events.pop(0))
             while isolations and isolations[-1][0] <= time_ns:
@@ -596,6 +597,9 @@ class EventBuilder:
             missing_ns = (self._observers[source].open_visit_since_ns or time_ns) - 1
             self.retransmit_requests.add(missing_ns, route.target, message)
         self._observers[source].handle_sent(message, event, route.target)
+        if isinstance(message, wire.Join) and message.is_leave and source == self._capturing_node:
+            for node in sorted(self._observers.keys() - {source}):  # No capture shows how the other nodes react.
+                self._end_capture(time_ns + 1, node)
         if self._observers[source].is_forming:
             self._forming_until_ns[source] = time_ns + MAX_UNSEEN_NS
             self._forming_deadlines.append((time_ns + MAX_UNSEEN_NS, source))

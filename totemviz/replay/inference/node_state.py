@@ -221,14 +221,16 @@ class NodeObserver:
                 self._handle_hold_cancel(message, event)
 
     def _is_from_new_process(self, message: wire.TotemMessage) -> bool:
-        """Return whether an operational node names a ring that only a new process can be in.
+        """Return whether a node names a ring that only a new process can be in.
 
         A new process adds one to the sequence number on its disk, which can be outdated after a power failure.
         """
-        if self._state != OPERATIONAL or self._ring is None or not isinstance(message, wire.Join | wire.MergeDetect):
+        if self._ring is None or not isinstance(message, wire.Join | wire.MergeDetect):
             return False
         step = (message.ring_seq if isinstance(message, wire.Join) else message.ring_id.seq) - self._ring.seq
-        return step < 0 or (self.is_captured and step in (1, 1 + RING_SEQ_STEP))
+        if self._state == NO_STATE and isinstance(message, wire.Join):
+            return step != 0 and message.proc == (self.nodeid,) and not message.failed
+        return self._state == OPERATIONAL and (step < 0 or (self.is_captured and step in (1, 1 + RING_SEQ_STEP)))
 
     def _has_just_started(self, message: wire.TotemMessage) -> bool:
         """Return whether the message comes from a new process, which knows no peers or no observed ring."""

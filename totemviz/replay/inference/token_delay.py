@@ -123,6 +123,7 @@ class TokenDelayDetector:
         self._same_failure_ns = self._token_ns // 3
         """Silences that begin within this time have the same cause. knet pings four times in each token timeout."""
         self._committed_members: dict[RingId, tuple[int, ...]] = {}
+        self._committed_ns: dict[RingId, int] = {}
         self._last_hops: dict[bytes, _TokenHop] = {}
         self._waits: list[_TokenWait] = []
         self._gap_candidates = [(0, 0)]
@@ -267,10 +268,8 @@ class TokenDelayDetector:
             for node, entry in zip(message.addr, message.entries, strict=True):
                 self._record_own_ring(time_ns, node, entry.ring_id)
             if message.ring_id not in self._committed_members:
-                self._committed_members[message.ring_id] = message.addr
-                # The members have just agreed to this ring, so they are running but no longer answer join messages.
-                for viewpoint in [viewpoint for viewpoint in self._asked if viewpoint[0] in message.addr]:
-                    del self._asked[viewpoint]
+                self._committed_members[message.ring_id], self._committed_ns[message.ring_id] = message.addr, time_ns
+                self._stop_expecting_replies(time_ns, message.addr)
         elif isinstance(message, wire.Join):
             self._record_own_ring(time_ns, route.source, RingId(route.source, message.ring_seq))
             if message.is_leave:
@@ -282,6 +281,17 @@ class TokenDelayDetector:
                 for node in message.failed:
                     self._declared_failed_ns.setdefault((node, message.ring_seq), time_ns)
             self._end_rings(time_ns, route.source, message)
+
+    def _stop_expecting_replies(self, time_ns: int, members: Sequence[int]) -> None:
+        """Note that nodes have agreed to a new ring, so they are running but no longer answer join messages.
+
+        The commit token can be the first sign that a failed node is back, and then it ends that node's silence.
+        """
+        for viewpoint in [viewpoint for viewpoint in self._asked if viewpoint[0] in members]:
+            quiet = _SilentPeriod(self._heard.get(viewpoint, 0), self._asked.pop(viewpoint), time_ns)
+            failures = self._declared_failed_ns.items()
+            if any((node, False) == viewpoint and ns - quiet.asked_ns > SECOND for (node, _), ns in failures):
+                self._silent_periods[viewpoint].append(quiet)
 
     def _end_rings(self, time_ns: int, source: int, join: wire.Join) -> None:
         """Record the last wait of each ring that ends with `join`, which the node with the ID `source` sent."""
@@ -303,6 +313,10 @@ class TokenDelayDetector:
         Call this for a token, or for a join message that lists no failed nodes. If the node had been running, its own
         token and consensus timeouts would have expired at about the same time as those of its peers.
         """
+        if not self._last_knet_seqs and any(
+            ring_seq - ring.seq == 1 + RING_SEQ_STEP for _, ring in self._own_rings[node]
+        ):
+            return  # A new process has the same number if a reset has undone the last write of its ring ID file.
         if time_ns - self._declared_failed_ns.get((node, ring_seq), time_ns) > max(SECOND, self._hold_ns):
             self._resume_times_ns[node].append(time_ns)
 
@@ -380,7 +394,8 @@ class TokenDelayDetector:
             wait = _TokenWait(first._replace(time_ns=quiet.asked_ns), half_ns)
             silent, are_isolated = self._find_silent_nodes(wait, members)
             silent = {other: period for other, period in silent.items() if not is_known(other, period)}
-            if are_isolated and not silent:  # The node stays silent after the known isolation of another node.
+            has_gap = any(quiet.asked_ns < begun_ns < quiet.until_ns for begun_ns, _ in self._gaps)
+            if are_isolated and not (silent or has_gap):  # The node stays silent after another node's known isolation.
                 silent, are_isolated = {node: quiet}, False
             if node in members and silent and (blame := self._blame(silent, are_isolated, members, ring_id, facts)):
                 kind, silenced, period = blame
@@ -398,9 +413,14 @@ class TokenDelayDetector:
     def _confirm_gaps(self, node_count: int, until_ns: int) -> None:
         """Decide which periods without packets before a Unix time are gaps.
 
-        Without pings, a stopped ring is just as silent, so the next token must prove that packets are missing.
+        Without pings, a stopped ring is just as silent, so the next token must prove that packets are missing. But a
+        running node never stays silent beyond the token timeout, so a capture on one node has a gap then too.
         """
         skips_ns = [wait.until_ns for wait in self._waits if wait.hops > node_count] + self._uncommitted_rings_ns
+        # With two nodes, a capture on one of them looks like a capture of the whole network.
+        if node_count == 2 or any(is_captured for _, is_captured in self._heard):
+            limit_ns = self._token_ns + MAX_PONG_DELAY_NS
+            skips_ns += {end_ns for start_ns, end_ns in self._gap_candidates if end_ns - start_ns > limit_ns}
         self._gaps += [
             (begun_ns, ended_ns)
             for begun_ns, ended_ns in self._gap_candidates[1:]
@@ -601,8 +621,11 @@ class TokenDelayDetector:
         until_ns = quiet.until_ns
         if until_ns == FOREVER_NS:
             return "gone"
-        if self._has_resumed_after((node, True), quiet):
-            return "stalled"
+        has_restarted = any(0 <= time_ns - until_ns < self._token_ns for time_ns in self._restart_times_ns[node])
+        if self._has_resumed_after((node, True), quiet) and not has_restarted:
+            # Packet loss can also leave a node behind in a ring that has barely formed. Only pings can rule that out.
+            is_new_ring = facts.find_last_token_ns(ring_id) - self._committed_ns.get(ring_id, -FOREVER_NS) < SECOND
+            return "silent" if is_new_ring and not self._last_knet_seqs else "stalled"
         if facts.find_last_token_ns(ring_id) > until_ns + self._token_ns // 2:
             return "silent"  # The ring has survived, so whatever the node does later is unrelated.
         # What the node does after another long silence says nothing about this one.
@@ -610,9 +633,7 @@ class TokenDelayDetector:
         starts_ns = (each.heard_ns for each in periods if each.until_ns - each.asked_ns > 2 * self._token_ns)
         limit_ns = min([until_ns + REJOIN_WINDOW_NS, *(ns for ns in starts_ns if ns >= until_ns)])
         first = next((ring for time_ns, ring in self._own_rings[node] if until_ns <= time_ns <= limit_ns), ring_id)
-        if (first.seq - ring_id.seq) % RING_SEQ_STEP or any(
-            0 <= time_ns - until_ns < self._token_ns for time_ns in self._restart_times_ns[node]
-        ):
+        if (first.seq - ring_id.seq) % RING_SEQ_STEP or has_restarted:
             return "ended"
         was_alone = first.seq > ring_id.seq and not facts.has_token_on_wire(first)
         return "cut off" if was_alone and until_ns - quiet.asked_ns > self._token_ns // 2 else "silent"

@@ -117,6 +117,8 @@ class CorosyncLabels:
             return create_label("corosync_logged", Tone.DIM, "≈ stopped")
         if status is Status.RUNNING:
             return create_label("corosync_logged", Tone.DIM, "running")
+        if status is Status.SILENT and not self._state.is_from_logs:  # It might be running in another partition.
+            return create_label("corosync_silent", Tone.DIM, "unreachable", "no reply", "silent")
         if status in (Status.SILENT, Status.STALLED):
             return self._label_silence()
         return create_label("unrecorded", Tone.FAINT, "unknown", "?")  # A capture might show the node later.

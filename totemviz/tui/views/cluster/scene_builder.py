@@ -211,6 +211,12 @@ class _SceneBuilder:
             qdevice=self._network.label_qdevice_vote(node),
         )
 
+    def _label_isolation(self, node: NodeSnapshot) -> Label:
+        """Return the label for a node without peers. A capture doesn't show whether they are down instead."""
+        word = "isolated" if self._state.is_simulated or self._state.is_from_logs else "alone"
+        wordings = [f"{word}, no quorum", "no quorum"] if node.quorate is False else [word]
+        return create_label("isolated", Tone.PROBLEM, *wordings)
+
     def _label_problem(self, node: NodeSnapshot, ring: RingGroup) -> Label:
         if node.is_powered_off:
             is_rebooting = read_power_off(self._state, node).status is Status.REBOOTING
@@ -237,8 +243,7 @@ class _SceneBuilder:
             wordings = ["being removed", "dropping"] if is_pending else ["removed from membership", "removed"]
             return create_label("removed", Tone.PROBLEM, *wordings)
         if not node.quorate and is_isolated(self._state, node, self._now_ns):
-            wordings = ["isolated, no quorum", "no quorum"] if node.quorate is False else ["isolated"]
-            return create_label("isolated", Tone.PROBLEM, *wordings)
+            return self._label_isolation(node)
         # corosync has no quorum until its first notification.
         if node.quorate is False or (node.quorate is None and node.state == "OPERATIONAL" and self._state.is_simulated):
             return create_label("no_quorum", Tone.PROBLEM, "no quorum")

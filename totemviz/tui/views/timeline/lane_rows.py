@@ -214,7 +214,11 @@ class LaneRows:
         self.components = {key.component for key in rows}
         guests = sorted(str(key.owner) for key in rows if key.component is Component.GUEST)
         logged = data.logged_nodes if data.source is TimelineSource.LOG else set()
-        self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, data.added_ns, logged)
+        since_ns = data.added_ns
+        if data.source is TimelineSource.CAPTURE:  # A node that was absent must not share the row of those that ran.
+            absences = (step for step in data.chain.steps if step.kind in ("removed", "joined", "corosync_restarted"))
+            since_ns = since_ns | {node: -1 for step in absences for node in step.nodes}
+        self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, since_ns, logged)
         if logged and (not any(group.shapes for group in self._node_groups) or _has_only_gaps(rows, logged)):
             # A shared row would hide either that one node has become unknown, or that the other nodes haven't.
             rows = {key: LaneRow([key], sample_lane(data.lanes[key], edges_ns), key.component) for key in rows}
@@ -284,7 +288,8 @@ class LaneRows:
             names = [self._data.names[node] for node in sorted(nodes)]
             stem, *others = {name.rstrip(digits) for name in names}
             numbers = ",".join(name.removeprefix(stem) for name in names)
-            text = text if others else choose_label([stem + numbers], width) or text  # For example, `pve2,3,5`.
+            labels = [stem + numbers, numbers] if stem == "node " else [stem + numbers]  # `2 nodes` resembles `node 2`.
+            text = text if others else choose_label(labels, width) or text  # For example, `pve2,3,5`.
         elif is_count:
             starts = (sorted(nodes)[:-rest] for rest in range(1, len(nodes)))
             partial = (f"{self._data.format_nodes(start, 10 * width)} …" for start in starts)
@@ -298,9 +303,11 @@ class LaneRows:
     def _summarize_quiet_nodes(self, nodes: list[int]) -> list[LaneRow]:
         """Return the rows for nodes without a known problem. A node whose log is missing isn't known to be healthy."""
         if self._data.source is TimelineSource.CAPTURE:  # Packets prove only that corosync runs.
-            lanes = [group.rows.get(Component.COROSYNC) for group in self._node_groups if not group.shapes]
-            owners = self._format_owners(nodes, self._owner_width)
-            return [replace(row, owners=owners) for row in lanes if row is not None]
+            return [
+                replace(row, owners=self._format_owners([*map(int, group.owners)], self._owner_width))
+                for group in self._node_groups
+                if not group.shapes and (row := group.rows.get(Component.COROSYNC))
+            ]
         is_log = self._data.source is TimelineSource.LOG
         unlogged = [node for node in nodes if is_log and node not in self._data.logged_nodes]
         kinds = _LOGGED_FAULTS_WITHOUT_LANE if is_log else _FAULTS_WITHOUT_LANE

@@ -199,7 +199,10 @@ class TokenPlot:
         self._nodes_by_timeout = [data.group_by_token_timeout(end_ns) for end_ns in ends_ns]
         self._longest_ns = [data.get_longest_token_timeout_ns(end_ns) for end_ns in ends_ns]
         self._is_assumed = [data.are_timeouts_assumed(end_ns) for end_ns in ends_ns]
-        self._scale_ns = data.get_timeout_ns("token", surface.cursor_ns) or max([SECOND, *self._waits_ns])
+        self._initial_ns = data.get_timeout_ns("token", 0) if data.source is TimelineSource.CAPTURE else 0
+        """A capture's first token timeout, which gives the order of magnitude after a reload has made it unknown."""
+        fallback_ns = self._initial_ns or max([SECOND, *self._waits_ns])
+        self._scale_ns = data.get_timeout_ns("token", surface.cursor_ns) or fallback_ns
         level = max(int(height * 0.45 - 0.5), 1 if height > 1 else 0)
         self._row_ns = max(self._scale_ns / (level + 0.5), max(self._timeouts_ns + self._longest_ns) / (height - 0.5))
         self._verdicts = self._judge_waits()
@@ -237,7 +240,7 @@ class TokenPlot:
 
     def _get_normal_wait_ns(self, time_ns: int) -> float:
         """Return the longest wait that an idle ring causes at the virtual time `time_ns`, with a margin."""
-        return self._surface.data.get_normal_wait_ns(time_ns) or self._scale_ns / 4
+        return self._surface.data.get_normal_wait_ns(time_ns) or self._initial_ns * 0.75 or self._scale_ns / 4
 
     def draw(self) -> None:
         """Draw the bars, the line of the timeout, and the name of the plot."""
@@ -350,9 +353,9 @@ class TokenPlot:
         cells = range(surface.left + column + 1, surface.left + surface.axis.width)
         room = len(list(takewhile(lambda x: surface.canvas.get_cell(x, y)[0] in " ╌─", cells)))
         duration = format_duration(round(peak_ns, -8) if peak_ns >= SECOND else peak_ns)
-        duration = self._attribute_wait(duration, column)
+        duration, brief = self._attribute_wait(duration, column)
         label = f" longest wait {'seen ' * (surface.data.source is TimelineSource.CAPTURE)}{duration} "
-        short = f" at least {duration} " if is_warning else f" {duration} "
+        short = f" at least {duration} " if is_warning else f" {brief} "
         label = f" the wait lasted{short}" if is_warning else label
         text, start = choose_label((label, short), room), column + 1
         if not text:  # A peak at the right edge has room only on its left.
@@ -365,15 +368,16 @@ class TokenPlot:
         surface.put(start, y, text, surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
         return range(start, start + len(text) if y > self._top + self._height - 4 else start)
 
-    def _attribute_wait(self, duration: str, column: int) -> str:
-        """Add node names to the duration of the longest wait, unless it applies to the whole cluster."""
+    def _attribute_wait(self, duration: str, column: int) -> tuple[str, str]:
+        """Return the longest wait's duration with any node names, as the end of a label and as a label of its own."""
         data = self._surface.data
         if data.is_simulation and (node := data.token_waits.find_longest_waiter(*self._columns[column])):
-            return f"{duration} on {data.format_nodes([node])}"
-        if data.token_captured_nodes and data.names.keys() - data.token_captured_nodes:
+            duration = f"{duration} on {data.format_nodes([node])}"
+        elif data.token_captured_nodes and data.names.keys() - data.token_captured_nodes:
             # A node without its own capture might have waited longer.
-            return f"on {data.format_nodes(data.token_captured_nodes)}: {duration}"
-        return duration
+            nodes = data.format_nodes(data.token_captured_nodes)
+            return f"on {nodes}: {duration}", f"{nodes} waited {duration}"
+        return duration, duration
 
     def _describe_calm_periods(self, verdicts: list[_Wait], peak: range) -> None:
         surface, bottom = self._surface, self._top + self._height - 1
