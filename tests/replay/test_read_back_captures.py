@@ -32,6 +32,7 @@ from totemviz.units import MS, SECOND
 EXPORT = ()
 RUNS = {
     "both peers fail in turn": (3, [(2,), EXPORT], "power_loss node=3 at=5s", "power_loss node=1 at=7.8s"),
+    "only peer never returns": (2, [(1,)], "power_loss node=2 at=4s", "restart_service node=1 process=corosync at=18s"),
     "failure during gather": (4, [(3,), EXPORT], "power_loss node=4 at=5s", "power_loss node=2 at=10s"),
     "failure before a leave": (4, [(4,), EXPORT], "power_loss node=1 at=5s", "stop_services node=3 at=7s"),
     "slow link": (3, [(1,), (3,)], "delay nodes=3 delay=900ms at=5s", "delay delay=50us at=17s"),

@@ -220,12 +220,12 @@ def on_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> 
 
 
 def on_capture_ended(state: ClusterData, event: ev.Event, body: ev.CaptureEnded) -> None:
-    """Forget a node's token timeout and, unless its own capture has just shown it in a ring, its membership."""
+    """Forget a node's token timeout and, unless its own capture has just shown a working ring, its membership."""
     node = state.get_or_add_node(event)
     for peer in state.nodes.values() if node.state == "GATHER" else ():
         if peer.state == "OPERATIONAL" and peer.ring_id == node.ring_id:  # The gather has ended that ring.
             outdated_facts.forget_membership(state, peer, event.time_ns)
-    is_unseen_member = node.state == "OPERATIONAL" and node.last_token is None
+    is_unseen_member = node.state == "OPERATIONAL" and (node.last_token is None or _are_all_peers_silent(state, node))
     might_restart = node.state_text == LEFT_CLEANLY
     if node.state in ("GATHER", "COMMIT", "RECOVERY") or is_unseen_member or might_restart:
         if node.quorate is False and body.is_unheard:
@@ -235,6 +235,11 @@ def on_capture_ended(state: ClusterData, event: ev.Event, body: ev.CaptureEnded)
     if not any(peer.state not in ("", "DOWN") and not peer.get_silence(event.time_ns) for peer in state.nodes.values()):
         state.tokens.clear()  # The other nodes might have formed a new ring.
         state.move_token(TokenPosition("none", 0, 0, event.time_ns))
+
+
+def _are_all_peers_silent(state: ClusterData, node: NodeSnapshot) -> bool:
+    peers = state.nodes.keys() & {*node.members} - {node.info.nodeid}
+    return {state.nodes[peer].state for peer in peers} == {"SILENT"}
 
 
 def on_datagram_queued(state: ClusterData, event: ev.Event, body: ev.DatagramQueued) -> None:

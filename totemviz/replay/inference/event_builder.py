@@ -477,6 +477,10 @@ class EventBuilder:
             unseen_ns = since_ns + MAX_UNSEEN_NS if is_isolated else broken_ns
             unseen = [(unseen_ns, node) for node in self._observers if node not in {*silence.nodes, *captured}]
             self._capture_ends = sorted(self._capture_ends + unseen)
+        elif silence.breaks_ring((broken_ns - since_ns) // MS) and any(self._last_knet_seqs.values()):
+            survivors = self._observers.keys() - silence.nodes
+            if len(survivors) == 1:  # knet drops the join messages of a node that has no peer left.
+                insort(self._scanned_events, (broken_ns, survivors.pop(), CaptureEnded()), key=itemgetter(0))
 
     def _flush(self, now_ns: int) -> None:
         """Write the events that can no longer change to the timeline."""
