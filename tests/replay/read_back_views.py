@@ -90,12 +90,17 @@ _LANES = {
 }
 """The conditions for a node's lane, if the simulation's own lane needn't have the same status."""
 _NODE_STATEMENTS: dict[type, str] = {
+    ring.MembershipsRepeating: "installs",
     quorum.NodesWithoutQuorum: NO_QUORUM,
     quorum.QdeviceLossLogged: "loses the QDevice",
     watchdog.LockLossLogged: NOT_UPDATED,
 }
 """The conditions for each node of a statement."""
-_PAST_STATEMENTS_S: dict[type, float] = {quorum.QdeviceLossLogged: inf, watchdog.LockLossLogged: LOCK_S}
+_PAST_STATEMENTS_S: dict[type, float] = {
+    ring.MembershipsRepeating: 60,
+    quorum.QdeviceLossLogged: inf,
+    watchdog.LockLossLogged: LOCK_S,
+}
 """The maximum age of a loss whose words say neither when it happened nor that it lasts."""
 _HA_STATES = {
     RecoveryObstacle.UNMANAGED: "ignored",
@@ -191,8 +196,8 @@ def _list_lane_claims(change: FactChange, ids: dict[int, int]) -> Iterator[Claim
         yield from (Claim((ids[owner], ids[peer]), "has a link down", 0, DETECTION_S) for peer in fact.nodes)
     elif fact.status is Status.KNET_LINK_DOWN:
         yield from (Claim((ids[owner], ids[peer]), "has a link down") for peer in fact.nodes)
-    elif fact.status in (Status.LINKS_UP, Status.OTHER_LINKS_UP):
-        peers = ids.keys() - {owner, *fact.nodes}
+    elif fact.status in (Status.LINKS_UP, Status.OTHER_LINKS_UP, Status.REACHABLE):
+        peers = fact.nodes if fact.status is Status.REACHABLE else ids.keys() - {owner, *fact.nodes}
         yield from (Claim((ids[owner], ids[peer]), "link works") for peer in peers)
     elif fact.status is Status.COUNTING_DOWN:  # A simulation shows it only after the second update is missed.
         yield Claim(ids[owner], NOT_UPDATED, 0, 12)

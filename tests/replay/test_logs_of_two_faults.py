@@ -2,11 +2,12 @@
 
 import pytest
 
+from tests.analysis.histories import list_arrows
 from tests.diagnosis.incident.test_claims import render
 from tests.replay.exported_runs import ExportedRun, choose_options, export_run
 from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_log_claims import ISOLATION, QUORATE_PAIR, SYNCED, diagnose, read_history, replay
-from tests.replay.test_shown_facts import draw_lanes
+from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.history import History
 from totemviz.analysis.history.lane_wording import describe_change
 from totemviz.api.scenario_builder import ClusterOptions
@@ -15,7 +16,7 @@ from totemviz.narration.headline import select_statements
 from totemviz.narration.statements import quorum, ring, watchdog
 from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Component
+from totemviz.state.facts import Component, FactKey
 from totemviz.units import SECOND
 
 COROSYNC = "pve1 corosync[5]:"
@@ -344,3 +345,88 @@ def test_a_paused_node_does_not_turn_a_split_into_an_isolation() -> None:
     faults = "partition nodes=3,4,5 at=10s", "pause node=4 duration=15s at=11s"
     run = export_run(ClusterOptions(nodes=5, fault=faults), 130)
     assert "the cluster split into partitions" in render(run.open_logs(run.nodes).diagnosis)
+
+
+def read_run(count: int, after_s: int, *faults: str, only: int = 0, has_qdevice: bool = False) -> History:
+    """Return the history in the logs of all nodes of a simulated run, or in those of the node `only`."""
+    run = export(count, after_s, *faults, has_qdevice=has_qdevice)
+    history = History(run.open_logs([only] if only else run.nodes).timeline)
+    history.update()
+    return history
+
+
+@pytest.mark.parametrize(
+    "fault", ["qdevice_power at=22s", "pause node=2 duration=12s at=40s", "power_loss node=2 at=40s"]
+)
+def test_disk_fault_does_not_explain_an_unrelated_failure(fault: str) -> None:
+    arrows = list_arrows(read_run(2, 30, "disk_fault node=2 fault=io_error at=20s", fault, has_qdevice=True))
+    effects = [arrow for arrow in arrows if arrow.startswith("pve2 disk") and ">" in arrow]
+    assert effects
+    assert not [arrow for arrow in effects if any(word in arrow for word in ("QDevice", "stalls", "silent"))]
+
+
+@pytest.mark.parametrize("others", [(), ("stop_services node=4 at=15s",)])
+def test_flapping_link_is_a_problem_only_in_the_lane_of_its_node(others: tuple[str, ...]) -> None:
+    lanes = read_run(5, 45, *others, "flap_link node=2 duration=60s at=24.6s").data.lanes
+    states = {node: lanes[FactKey(node, Component.NETWORK)].states for node in (1, 2, 3, 5)}
+    assert [node for node in states if any(state.is_problem for state in states[node])] == [2]
+
+
+def test_repeated_timeouts_share_a_card_and_explain_their_memberships() -> None:
+    history = History(export_run(choose_options(31013), 40).open_logs([1, 2, 3]).timeline)
+    history.update()
+    assert any(step.repeats_ns for step in history.steps if step.kind == "token_timeout" and not step.causes)
+    assert draw_cluster(history.timeline, 63).count("with 3 members") == 3
+
+
+def test_added_node_does_not_delay_the_start_of_the_other_nodes() -> None:
+    history = read_run(3, 15, "add_node at=21s")
+    assert list_arrows(history) == ["pve4 joined"]
+    assert draw_lanes(history.timeline).count(" quorum ") == 2
+    assert "starting" not in history.data.lanes[FactKey(0, Component.MEMBERSHIP)].get_state(5 * SECOND).labels
+
+
+def test_nodes_that_can_hear_a_gathering_node_might_be_gathering_too() -> None:
+    faults = "partition nodes=1,5 at=22.7s", "pause node=5 duration=90s process=host at=32.7s", "heal at=34.7s"
+    run = export_run(ClusterOptions(nodes=5, fault=faults, seed=31043), 95)
+    assert "at least pve1" in draw_cluster(run.open_logs(run.nodes).timeline, 42)
+
+
+def test_changes_within_a_minority_are_not_changes_of_the_cluster() -> None:
+    arrows = "; ".join(list_arrows(read_run(5, 20, "partition nodes=3,4 at=20s", "pause node=4 duration=12s at=40s")))
+    assert "pve4 removed by pve3" in arrows
+    assert "rejoined" not in arrows
+
+
+def test_node_that_boots_alone_has_an_inferred_lack_of_quorum_and_no_extra_restart() -> None:
+    history = read_run(5, 150, "partition nodes=5 at=20s", "kill node=2 process=pmxcfs at=30s")
+    assert "✕ no links" in draw_cluster(history.timeline, 29)
+    assert draw_cluster(history.timeline, 170, 200).count("≈ no quorum") == 2
+    assert "corosync_restarted" not in [step.kind for step in history.steps]
+
+
+def test_lock_is_in_doubt_after_pmxcfs_has_failed() -> None:
+    run = export_run(choose_options(31027), 30)  # The disk of pve1 is full, and its LRM logs no failure.
+    assert "might not be renewed" in draw_cluster(run.open_logs(run.nodes).timeline, 84, 200)
+
+
+def test_node_without_a_log_is_reachable_after_it_rejoins() -> None:
+    history = read_run(3, 10, "partition nodes=1 at=20s", "heal at=35s", only=3)
+    assert history.data.lanes[FactKey(1, Component.NETWORK)].states[-1].labels[0] == "reachable from pve3"
+
+
+def test_one_way_cut_can_block_writes_despite_quorum() -> None:
+    timeline = read_run(3, 45, "partition_one_way source=1 target=3 at=20s").timeline
+    assert all("even with quorum" in draw_cluster(timeline, time_s).lower() for time_s in (44, 48, 52))
+
+
+def test_node_that_joins_an_unsynchronized_membership_is_no_longer_removed() -> None:
+    timeline = replay(
+        f"00:00 {COROSYNC} [QUORUM] Sync members[3]: 1 2 3",
+        f"00:00 {COROSYNC} [TOTEM ] A new membership (1.c) was formed. Members joined: 2 3",
+        f"00:00 {COROSYNC} [MAIN  ] Completed service synchronization, ready to provide service.",
+        *list_removal("00:10", "1.10", "1 2", 3),
+        f"00:20 {COROSYNC} [QUORUM] Sync members[3]: 1 2 3",
+        f"00:20 {COROSYNC} [TOTEM ] A new membership (1.14) was formed. Members joined: 3",
+    )
+    assert "removed" not in draw_cluster(timeline, 22)

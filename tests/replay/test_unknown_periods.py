@@ -98,7 +98,7 @@ def test_log_of_a_paused_node_shows_its_rejoin_but_no_members_during_the_pause(n
         cursor.move_to(history.timeline.position_at(at_s * SECOND))
         assert (lane.get_state(at_s * SECOND) != UNKNOWN_STATE) == is_known
         assert bool(cursor.state.nodes[2].members) == is_known
-    assert [" ".join(history.describe(step)) for step in history.steps][-1] == "pve1 rejoined"
+    assert [" ".join(history.describe(step)) for step in history.steps][-1] == "pve1 removed and rejoined"
 
 
 def test_log_of_a_peer_shows_the_members_during_a_pause_and_only_one_rejoin() -> None:

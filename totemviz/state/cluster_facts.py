@@ -12,7 +12,7 @@ from totemviz.state.facts import UNKNOWN_FACT, Component, Fact, FactKey, Status,
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.node import REMOVED, NodeSnapshot
 from totemviz.state.outdated_facts import SAME_MOMENT_NS
-from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_rings
+from totemviz.state.rings import FORMING_STATES, RING_STATES, RingGroup, find_linked_peers, find_rings
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import count_votes, is_cut_off, is_link_down_both_ways
 from totemviz.trace import events as ev
@@ -110,14 +110,14 @@ def _keep_restarted_members(state: ClusterState, ring: RingGroup, starting: set[
 def _is_starting(state: ClusterState, rings: list[RingGroup], missing: tuple[int, ...], now_ns: int) -> bool:
     """Return whether the cluster is still starting.
 
-    Startup ends early if the cluster has quorum and a node is down, or if all missing nodes are down and one is
-    powered off.
+    Startup ends early if the cluster has quorum and a node is down (in logs, unknown), or if all missing nodes are
+    down and one is powered off.
     """
     absent = [state.nodes[nodeid] for nodeid in missing] if state.is_simulated and rings else []
     if all(node.state == "DOWN" for node in absent) and any(node.is_powered_off for node in absent):
         return False
-    has_quorum = state.is_simulated and any(state.nodes[ring.witness].quorate for ring in rings)
-    if has_quorum and any(state.nodes[nodeid].state == "DOWN" for nodeid in missing):
+    has_quorum = (state.is_simulated or state.is_from_logs) and any(state.nodes[ring.witness].quorate for ring in rings)
+    if has_quorum and any(state.nodes[nodeid].state == ("DOWN" if state.is_simulated else "") for nodeid in missing):
         return False
     return any(node.is_starting(now_ns) for node in state.nodes.values())
 
@@ -311,10 +311,17 @@ class _Network:
             # Only the peers tell about this node, and those that have lost their own connection report all links.
             peers = tuple(sorted(self._reports[nodeid]))
             if all(self._is_to_blame(self._reports, peer) for peer in peers):
-                return UNKNOWN_FACT
+                return UNKNOWN_FACT if peers else self._read_reachability(node)
             return replace(self._describe_reports(nodeid, peers), is_inferred=True)
         fact = self._read_links(nodeid)
         return fact if state.is_simulated else self._limit_to_evidence(node, fact)
+
+    def _read_reachability(self, node: NodeSnapshot) -> Fact:
+        """Return which members have logged a working link to a node that doesn't report on its own links."""
+        state = self._state
+        is_member = state.is_from_logs and node.state == "OPERATIONAL" and not node.is_suspected(self._now_ns)
+        peers = find_linked_peers(state, node.info.nodeid).intersection(node.members) if is_member else ()
+        return Fact(Status.REACHABLE, tuple(sorted(peers))) if peers else UNKNOWN_FACT
 
     def _limit_to_evidence(self, node: NodeSnapshot, fact: Fact) -> Fact:
         """Return as much of a fact about a recorded node's links as the recording supports."""
@@ -399,6 +406,8 @@ class _Network:
             # Reports about peers that have stopped or are still connecting are left out.
             return all(self._is_connecting(nodeid, peer) for peer in self._find_running_peers(nodeid) - peers.keys())
         is_all = nodeid != ev.WORLD and count > 0 and count >= len(nodes) - (nodeid in nodes)
+        if self._state.is_from_logs and count > 1:  # Reports about stopped or starting peers are left out.
+            is_all |= self._find_running_peers(nodeid) <= peers.keys()
         return is_all and not (self._state.is_from_logs and self._has_lost_last_peer_separately(nodeid, peers))
 
     def _has_lost_last_peer_separately(self, nodeid: int, peers: dict[int, float]) -> bool:

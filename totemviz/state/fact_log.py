@@ -393,6 +393,8 @@ class FactLog:
             return 0 if is_lasting else node.startup_end_ns
         if status is Status.KNET_LINK_DOWN and self.state.is_from_logs and self._is_reconnecting(change):
             return change.time_ns + RECONNECT_NS
+        if self.state.is_from_logs and old_status is Status.STARTING and status in (Status.INCOMPLETE, Status.SPLIT):
+            return change.time_ns + BRIEF_NS  # The remaining nodes might be about to join.
         was_quorate = old_status is Status.QUORATE and node is not None and node.ring_members
         if status is Status.QUORUM_PENDING or (status is Status.UNKNOWN and was_quorate):
             return change.time_ns + BRIEF_NS  # The votes of a smaller membership are being counted.
@@ -433,7 +435,8 @@ class FactLog:
             if change.time_ns - failed_ns <= LINK_DETECTION_NS:
                 change = FactChange(change.key, change.fact, failed_ns, change.event)
         if (old := self._latest.get(change.key)) is not None:
-            time_ns = max(change.time_ns, old.time_ns)
+            is_correction = self.state.is_from_logs and _shifts_blame(old, change)
+            time_ns = old.time_ns if is_correction else max(change.time_ns, old.time_ns)
             overdue_ns = self._find_overdue_ns(old, time_ns) if old.fact.status is Status.ARMED else None
             change = FactChange(change.key, change.fact, time_ns, change.event, old.fact, old.event, overdue_ns)
         self._latest[change.key] = change
@@ -443,6 +446,16 @@ class FactLog:
         """Return when an update was missed before `end_ns`. Until then, the delay might still have been harmless."""
         missed_ns = find_missed_update_ns(self.state.nodes[int(armed.key.owner)], end_ns)
         return None if missed_ns is None else max(missed_ns, armed.time_ns)
+
+
+def _shifts_blame(old: FactChange, new: FactChange) -> bool:
+    """Return whether a failed link turns out to be the fault of its other end. Logs report failed links one by one."""
+    if old.fact.status is not Status.KNET_LINK_DOWN or not old.fact.nodes:
+        return False
+    if new.fact.status is Status.UNKNOWN:
+        return old.fact.is_inferred and new.time_ns - old.time_ns < BRIEF_NS
+    is_still_down = new.fact.status is Status.OTHER_LINKS_UP and {*old.fact.nodes} <= {*new.fact.nodes}
+    return is_still_down and new.time_ns - old.time_ns < RECONNECT_NS
 
 
 def _find_wake_up_ns(node: NodeSnapshot, now_ns: int) -> int:

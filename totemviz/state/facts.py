@@ -117,6 +117,7 @@ class Status(StrEnum):
     # Networks
     LINKS_UP = auto()
     OTHER_LINKS_UP = auto()
+    REACHABLE = auto()
     NIC_DOWN = auto()
     NIC_HUNG = auto()
     ISOLATED = auto()

@@ -36,6 +36,11 @@ def is_lock_renewal_failing(node: NodeSnapshot) -> bool:
     return node.ha_lock == "lost" and node.lrm_state in ("active", "maintenance")
 
 
+def are_renewals_in_doubt(node: NodeSnapshot, threat: FenceCause | None) -> bool:
+    """Return whether a node might have stopped renewing its HA lock without logging that."""
+    return threat is not None or node.dcdb_mode == "ERROR" or bool(node.pmxcfs_exit)
+
+
 def is_lock_overdue(node: NodeSnapshot, threat: FenceCause | None, now_ns: int) -> bool:
     """Return whether a held HA lock isn't being renewed. `threat` is why the node will be fenced, or None."""
     if threat not in (None, FenceCause.EXPIRED, FenceCause.FROZEN, *CAUSES_WITH_RENEWED_LOCK):

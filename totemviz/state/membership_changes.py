@@ -19,7 +19,7 @@ from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 SETTLED_MEMBERSHIP_NS = 30 * SECOND
-"""A node that joins a younger membership is only part of the startup of the cluster."""
+"""A node that joins a younger membership is only part of the startup. With logged quorum, half of this applies."""
 
 
 class MembershipChange(NamedTuple):
@@ -82,6 +82,7 @@ class MembershipChanges:
         is_already_split = (
             not is_majority and bool(removed) and removed == failed and bool((running & self.departed) - members)
         )
+        is_logged_minority = state.is_from_logs and not is_majority and members <= self.departed
         left = {nodeid for nodeid in gone - failed if not _has_joined_others(state, nodeid, event.node)}
         outsiders = running - self._cluster if self._cluster else set()  # These were added, but haven't joined yet.
         rejoined = self.departed & members if is_majority else set()
@@ -97,7 +98,7 @@ class MembershipChanges:
             rejoined=tuple(sorted(rejoined)) if is_merge and not _gains_only(state, members, joined) else (),
             joined=joined,
             is_split=bool(removed & running) and (running - outsiders | members) <= self.departed,
-            removed_by=body.members if is_already_split and state.is_simulated else (),
+            removed_by=body.members if (is_already_split and state.is_simulated) or is_logged_minority else (),
         )
 
     def _add_unnoticed_departure(self, state: ClusterState, nodeid: int, body: MembershipInstalled) -> None:
@@ -119,6 +120,8 @@ class MembershipChanges:
             return ()
         seen_ns = self._first_joined_ns
         is_settled = event.time_ns - seen_ns.get(event.node, event.time_ns) >= SETTLED_MEMBERSHIP_NS
+        if state.is_from_logs and (node := state.nodes.get(event.node)) and node.quorate:
+            is_settled |= event.time_ns - seen_ns.get(event.node, event.time_ns) >= SETTLED_MEMBERSHIP_NS // 2
         newcomers = tuple(nodeid for nodeid in body.joined if nodeid not in seen_ns)
         predates_capture = not (state.is_from_logs or body.joined or body.left)
         for nodeid in (*body.members, *body.left):

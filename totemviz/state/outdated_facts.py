@@ -176,7 +176,8 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
     node.are_members_assumed = state.is_from_logs and event.inferred
     is_logged = state.is_from_logs and not event.inferred
     is_repeated = is_logged and node.state == "OPERATIONAL" and node.logged_ring_id and not (body.joined or body.left)
-    node.repeat_interval_ns = event.time_ns - node.state_since_ns if is_repeated else 0
+    is_explained = any(peer.state == "GATHER" for nodeid, peer in state.nodes.items() if nodeid in body.members)
+    node.repeat_interval_ns = event.time_ns - node.state_since_ns if is_repeated and not is_explained else 0
     _note_interrupted_sync(node, body, is_logged=is_logged)
     for nodeid in state.nodes.keys() & {*body.joined}:
         state.nodes[nodeid].is_stop_logged = False
@@ -274,7 +275,8 @@ def _infer_member(state: ClusterData, event: ev.Event, body: MembershipInstalled
         return
     node = state.nodes[event.node]
     if node.unconfirmed_membership or (node.are_members_assumed and peer.info.nodeid not in body.joined):
-        if peer.state == "OPERATIONAL":  # Its earlier membership has ended, but it might not be in this one.
+        # Its earlier membership or its absence has ended, but it might not be in this membership.
+        if peer.state == "OPERATIONAL" or (peer.state_text == REMOVED and peer.info.nodeid in body.joined):
             forget_membership(state, peer, event.time_ns)
         return
     if peer.is_powered_off:

@@ -130,12 +130,23 @@ def list_possibly_gathering(state: ClusterState, now_ns: int) -> list[int]:
     """
     if not state.is_from_logs:
         return []
-    rings = (ring.nodeids for ring in find_rings(state, now_ns))
-    forming = {
-        nodeid for ring in rings if any(state.nodes[one].state in FORMING_STATES for one in ring) for nodeid in ring
-    }
-    operational = ((nodeid, node) for nodeid, node in state.nodes.items() if node.state == "OPERATIONAL")
-    return [nodeid for nodeid, node in operational if nodeid in forming or _keeps_forming(node, now_ns)]
+    forming = {nodeid for nodeid, node in state.nodes.items() if node.state in FORMING_STATES}
+    forming = forming.union(*(find_linked_peers(state, nodeid) for nodeid in forming))  # They get its join messages.
+    forming |= {*list_reforming_nodes(state, now_ns)}
+    forming = forming.union(*(ring.nodeids for ring in find_rings(state, now_ns) if forming & {*ring.nodeids}))
+    return [nodeid for nodeid, node in state.nodes.items() if nodeid in forming and node.state == "OPERATIONAL"]
+
+
+def find_linked_peers(state: ClusterState, nodeid: int) -> set[int]:
+    """Return the IDs of the nodes whose latest report about one of their links to a node is that it is up."""
+    reports = state.host_links.items()
+    return {key[0] for key, event in reports if key[1] == nodeid and getattr(event.body, "change", "") == "up"}
+
+
+def list_reforming_nodes(state: ClusterState, now_ns: int) -> list[int]:
+    """Return the IDs of the nodes whose logs show one membership after another, without a visible reason."""
+    nodes = state.nodes.items() if state.is_from_logs else ()
+    return [nodeid for nodeid, node in nodes if node.state == "OPERATIONAL" and _keeps_forming(node, now_ns)]
 
 
 def _keeps_forming(node: NodeSnapshot, now_ns: int) -> bool:

@@ -271,6 +271,7 @@ STATEMENTS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
             ring.TokenOverdue,
             ring.MembershipLogged,
             ring.SyncStalled,
+            ring.MembershipsRepeating,
             EventRecalled,
             quorum.HalfOfNodesRemain,
             nodes.NicsFailed,

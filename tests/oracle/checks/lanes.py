@@ -163,6 +163,7 @@ def is_network_fact_true(sample: Sample, node: Actual, fact: Fact) -> bool:
     named = [both_ways[peer] for peer in fact.nodes or both_ways]
     is_lossy = [any(link.loss_percent for link in pair) for peer, pair in both_ways.items() if peer]
     return {
+        Status.UNUSED: not both_ways,
         Status.LINKS_UP: not cut and not (len(is_lossy) > 1 and all(is_lossy)),
         Status.OTHER_LINKS_UP: cut <= {*fact.nodes} <= cut | down,
         Status.ISOLATED: all(link.cut for pair in both_ways.values() for link in pair),
@@ -222,7 +223,7 @@ def check_sound_network(sample: Sample) -> Iterator[str]:
         sample.actual if actions <= {"power_loss", "kill", "restart", "shutdown", "set_timeout", "pause"} else ()
     ):
         fact = sample.history.data.facts.get_fact(nodeid, Component.NETWORK)
-        if fact.status not in (Status.LINKS_UP, *OFFLINE_STATUSES):
+        if fact.status not in (Status.LINKS_UP, Status.UNUSED, *OFFLINE_STATUSES):
             yield f"the network lane of node {nodeid} says {fact.status} {fact.nodes}, but no link has had a fault"
 
 

@@ -386,7 +386,7 @@ class StepChain:
     ) -> bool:
         """Return whether an event with the arguments of `add` is part of an existing step of the same kind."""
         is_near = _is_near(step, nodes, time_ns) and (step.kind != "links_restored" or ends is step.ends)
-        if step.kind in _PERIODIC_KINDS and not causes:
+        if not causes and (step.kind in _PERIODIC_KINDS or self._is_timeout_without_effect(step)):
             is_near |= self._is_recurrence(step, time_ns)
         if not (is_near or (_has_same_origin(step, causes, ends) and _can_join(step, nodes, time_ns))):
             return False
@@ -429,6 +429,11 @@ class StepChain:
             self.by_event[event.id] = step
         else:
             self.add(kind, event, causes=causes)
+
+    def _is_timeout_without_effect(self, step: IncidentStep) -> bool:
+        """Return whether a step is a recorded token timeout that has no known cause and hasn't removed a node."""
+        is_unexplained = self._is_recording and step.kind == "token_timeout" and not step.causes
+        return is_unexplained and not self.find_recent(["removed"], step.time_ns)
 
     def _is_recurrence(self, step: IncidentStep, time_ns: int) -> bool:
         """Return whether a loss at `time_ns` belongs to the same period as a step. A rejoin ends such a period."""

@@ -8,6 +8,7 @@ from totemviz.analysis.history.departure_steps import DepartureSteps
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
     RECURRENCE_WINDOW_NS,
+    STEP_TYPES,
     IncidentStep,
 )
 from totemviz.analysis.history.recoveries import (
@@ -22,6 +23,7 @@ from totemviz.units import SECOND
 
 _REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
 """The steps that already explain a new membership with the same members."""
+_UNSEEN_REMOVAL = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="removed and rejoined")
 _MERGE_NS = 5 * SECOND
 """How soon a resumed node merges with its only peer. If that happens later, the peer might have restarted instead."""
 
@@ -61,6 +63,8 @@ class MembershipSteps:
         chain, change = self._chain, self._data.facts.membership_change
         if rejoined := change.rejoined or self._find_unseen_rejoin(event, body):
             self._add_rejoin(event, body, rejoined)
+            if not change.rejoined and self._data.source is TimelineSource.LOG:
+                chain.by_event[event.id].custom_type = _UNSEEN_REMOVAL
         elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
             chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
         if change.joined:
@@ -89,12 +93,11 @@ class MembershipSteps:
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
         were_apart = bool(peers) and peers == set(body.joined) == set(body.left)
         if (gap := self._chain.get_latest("capture_gap")) and not self._chain.find_recent(["rejoined"], gap.time_ns):
-            were_apart |= peers == set(
-                body.joined
-            )  # The node might have restarted, and then it lists nobody as failed.
+            were_apart |= peers == set(body.joined)  # A node that has restarted lists nobody as failed.
         source, resumed_ns = self._data.source, self._data.facts.state.nodes[event.node].corosync_resumed_ns
         window_ns = RECURRENCE_WINDOW_NS if len(peers) > 1 else _MERGE_NS
-        has_stalled = resumed_ns >= max(0, event.time_ns - window_ns)
+        # A node that returns only to a minority hasn't rejoined the cluster.
+        has_stalled = resumed_ns >= max(0, event.time_ns - window_ns) and event.node not in self._data.facts.departed
         is_unseen = has_stalled if source is TimelineSource.LOG else source is TimelineSource.CAPTURE and len(peers) > 1
         return (event.node,) if is_unseen and were_apart and not is_shown else ()
 

@@ -424,7 +424,8 @@ class StepBuilder:
         elif body.process == Component.COROSYNC and not self._data.is_simulation:
             is_log = self._data.source is TimelineSource.LOG
             absences = _SILENCE_KINDS if is_log else (*_SILENCE_KINDS, "node_vanished", "quorum_lost", "removed")
-            latest = self._chain.find_recent((*absences, *EXIT_KINDS, "booted", "rejoined"), 0, [event.node])
+            kinds = (*absences, *EXIT_KINDS, "booted", "rejoined")
+            latest = self._chain.find_recent(kinds, self._data.facts.state.nodes[event.node].booted_ns, [event.node])
             if latest and latest[0].kind in absences:  # Nothing else shows that the old process has ended.
                 self._chain.add_on_node("corosync_restarted", event, [])
 

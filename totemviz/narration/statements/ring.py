@@ -13,7 +13,7 @@ from totemviz.state.cluster_facts import is_sync_stalled
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import group_rings, list_possibly_gathering
+from totemviz.state.rings import group_rings, list_possibly_gathering, list_reforming_nodes
 from totemviz.state.stall_detection import (
     STALL_NS,
     find_process_stall,
@@ -247,11 +247,22 @@ class SyncStalled(Statement, frozen=True):
     age_ns: int
 
 
+class MembershipsRepeating(Statement, frozen=True):
+    """A statement that logs show one membership after another, so the quorate `nodes` might be unable to write."""
+
+    nodes: tuple[int, ...]
+
+
 def report_stalled_sync(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement if a logged synchronization has taken at least a second, and hasn't completed at `now_ns`."""
+    """Yield a statement if a logged synchronization has taken at least a second, and hasn't completed at `now_ns`.
+
+    Otherwise, yield one if a quorate node keeps forming memberships, each of which needs another synchronization.
+    """
     ages_ns = [now_ns - node.state_since_ns for node in state.nodes.values() if is_sync_stalled(state, node)]
     if ages_ns and max(ages_ns) >= SECOND:
         yield SyncStalled(max(ages_ns))
+    elif nodes := tuple(nodeid for nodeid in list_reforming_nodes(state, now_ns) if state.nodes[nodeid].quorate):
+        yield MembershipsRepeating(nodes)
 
 
 class TokenTimeoutPending(Statement, frozen=True):

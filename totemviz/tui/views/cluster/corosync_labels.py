@@ -351,6 +351,7 @@ def label_ring(
 def _label_votes(state: ClusterState, node: NodeSnapshot) -> Label:
     word, tone = ("quorate", Tone.SUCCESS) if node.quorate else ("no quorum", Tone.PROBLEM)
     if node.votes < 0:
+        word = f"≈ {word}" if node.is_quorum_inferred and state.is_from_logs else word
         return create_label("votes", tone, word, value=(node.quorate, node.votes))
     expected = max(node.votes, *(other.expected_votes for other in state.nodes.values()))
     dots = f"{'●' * node.votes}{'○' * (expected - node.votes)} " if expected <= MAX_VOTE_DOTS else ""

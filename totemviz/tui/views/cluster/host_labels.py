@@ -15,6 +15,7 @@ from totemviz.state.guest_recovery import classify_guest, find_unreachable_guest
 from totemviz.state.host_status import (
     Durability,
     PmxcfsProblem,
+    are_renewals_in_doubt,
     can_write,
     classify_durability,
     count_unapplied_changes,
@@ -384,6 +385,12 @@ class HostLabels:
             return create_label("lock_not_renewed", Tone.PROBLEM, "renewal failed", "not renewed", "failed")
         if self._node.ha_lock == "released" and "pve-ha-lrm" in list_fatal_kills(self._node):
             return create_label("lock_free", Tone.PROBLEM, "not renewed")  # The lock remains until it expires.
+        if (
+            self._node.ha_lock == "held"
+            and self._state.is_from_logs
+            and are_renewals_in_doubt(self._node, self._threat)
+        ):
+            return create_label("lock_logged", Tone.TEXT, "might not be renewed", "at risk")
         if self._node.ha_lock != "held" or self._node.ha_lock_renewed_ns < 0:
             return _LOCK_LABELS.get(self._node.ha_lock) or create_not_recorded_label(self._state)
         age_ns = self._now_ns - self._node.ha_lock_renewed_ns

@@ -250,6 +250,8 @@ class NetworkLabels:
         if state.is_from_logs and state.nodes[nodeid].state_text == REMOVED and not is_isolated:
             # A peer that has restarted no longer reports the link, which isn't a repair.
             wordings = [f"✕ {peers} logged link down", f"✕ link down ({peers})", f"✕ to {peers}", "✕ link down"]
+        elif is_isolated and not state.is_simulated:
+            wordings = [f"✕ no link to {peers}", "✕ no links"]
         elif not state.is_simulated:
             wordings = [f"✕ no link to {peers}", f"✕ to {peers}", f"✕ to {format_count(len(sources), 'node')}"]
         elif all((nodeid, source) in self._cuts for source in sources):

@@ -211,12 +211,6 @@ class _SceneBuilder:
             qdevice=self._network.label_qdevice_vote(node),
         )
 
-    def _label_isolation(self, node: NodeSnapshot) -> Label:
-        """Return the label for a node without peers. A capture doesn't show whether they are down instead."""
-        word = "isolated" if self._state.is_simulated or self._state.is_from_logs else "alone"
-        wordings = [f"{word}, no quorum", "no quorum"] if node.quorate is False else [word]
-        return create_label("isolated", Tone.PROBLEM, *wordings)
-
     def _label_problem(self, node: NodeSnapshot, ring: RingGroup) -> Label:
         if node.is_powered_off:
             is_rebooting = read_power_off(self._state, node).status is Status.REBOOTING
@@ -242,11 +236,19 @@ class _SceneBuilder:
             is_pending = is_removal_pending(self._state, node.info.nodeid)
             wordings = ["being removed", "dropping"] if is_pending else ["removed from membership", "removed"]
             return create_label("removed", Tone.PROBLEM, *wordings)
+        return self._label_lack_of_quorum(node)
+
+    def _label_lack_of_quorum(self, node: NodeSnapshot) -> Label:
+        is_inferred = node.is_quorum_inferred and self._state.is_from_logs
+        no_quorum = ["≈ no quorum", "≈no quorum"] if is_inferred else ["no quorum"]
         if not node.quorate and is_isolated(self._state, node, self._now_ns):
-            return self._label_isolation(node)
+            # A capture doesn't show whether the peers are down instead.
+            word = "isolated" if self._state.is_simulated or self._state.is_from_logs else "alone"
+            wordings = [f"{word}, {no_quorum[0]}", *no_quorum] if node.quorate is False else [word]
+            return create_label("isolated", Tone.PROBLEM, *wordings)
         # corosync has no quorum until its first notification.
         if node.quorate is False or (node.quorate is None and node.state == "OPERATIONAL" and self._state.is_simulated):
-            return create_label("no_quorum", Tone.PROBLEM, "no quorum")
+            return create_label("no_quorum", Tone.PROBLEM, *no_quorum)
         return NO_LABEL
 
     def _label_role(self, node: NodeSnapshot) -> Label:

@@ -6,7 +6,6 @@ from bisect import bisect_right
 from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import groupby, pairwise, product
-from math import inf
 from string import digits
 from typing import Any, NamedTuple, TypeAlias
 
@@ -18,7 +17,6 @@ from totemviz.analysis.history.state_lanes import BEGINNING_NS, Lane, LaneSeveri
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import format_count, format_guest
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY, QDEVICE_KEY
-from totemviz.state.fact_log import BRIEF_NS
 from totemviz.state.facts import BLOCKED_STATUSES, NODE_COMPONENTS, Component, FactKey, Status
 from totemviz.state.node import HA_DAEMONS
 from totemviz.tui.drawing.text import choose_label
@@ -173,18 +171,6 @@ def _continues_countdown(earlier: LaneState, later: LaneState) -> bool:
     return earlier in _BEFORE_COUNTDOWN and later.mark in _COUNTDOWN and not is_overdue
 
 
-def _is_blip(data: HistoryData, key: FactKey, lane: Lane) -> bool:
-    """Return whether a peer's network has a problem only because a log reports the failed links one by one."""
-    if (
-        data.source is not TimelineSource.LOG
-        or key.component is not Component.NETWORK
-        or key.owner in data.logged_nodes
-    ):
-        return False
-    periods = zip(lane.states, lane.times_ns, (*lane.times_ns[1:], inf), strict=True)
-    return all(end - start < BRIEF_NS for state, start, end in periods if state.severity > LaneSeverity.HEALTHY)
-
-
 class LaneRows:
     """Chooses the rows in which the Timeline view shows one run's lanes (the states of each component over time).
 
@@ -208,7 +194,7 @@ class LaneRows:
         rows: dict[FactKey, LaneRow] = {}
         for key, lane in data.lanes.items():
             spans = sample_lane(lane, edges_ns)
-            if any(span.state.is_line or span.state.is_problem for span in spans) and not _is_blip(data, key, lane):
+            if any(span.state.is_line or span.state.is_problem for span in spans):
                 rows[key] = LaneRow([key], spans, key.component)
         self.membership, self._qdevice = rows.get(MEMBERSHIP_KEY), rows.get(QDEVICE_KEY)
         self.components = {key.component for key in rows}
@@ -223,7 +209,8 @@ class LaneRows:
             # A shared row would hide either that one node has become unknown, or that the other nodes haven't.
             rows = {key: LaneRow([key], sample_lane(data.lanes[key], edges_ns), key.component) for key in rows}
             gaps = {node: _list_gaps(rows.get(FactKey(node, Component.COROSYNC))) for node in logged}
-            cohorts = {node: (data.added_ns.get(node), gaps.get(node, ())) for node in data.names}
+            joins = {node: step.time_ns for step in data.chain.steps if step.kind == "joined" for node in step.nodes}
+            cohorts = {node: (joins.get(node), gaps.get(node, ())) for node in data.names}
             self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows, cohorts)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows, {})
 
