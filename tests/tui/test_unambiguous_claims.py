@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
 
-from tests.analysis.histories import index_world
+from tests.analysis.histories import index_world, list_arrows
 from tests.oracle.runner import take_samples
 from tests.oracle.runs import Run, make_random_run, make_varied_run
 from tests.session.test_reruns import find_effects
@@ -18,11 +19,14 @@ from totemviz.analysis.causal_chain import build_causal_chain, find_last_event, 
 from totemviz.analysis.counterfactuals import ActionEffect
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.session.simulation import Simulation
+from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
+from totemviz.tui.views.sequence.folding import Detail, fold_rows
+from totemviz.tui.views.sequence.rows import RowBuilder
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import MS, SECOND
 
@@ -92,7 +96,7 @@ def test_a_stall_counts_from_the_last_hop_of_a_token_that_is_lost_twice() -> Non
 def test_an_empty_file_is_named_in_a_narrow_box() -> None:
     session = play(make_random_run(31102), 93)
     picture = get_text(draw_scene(build_scene(RenderContext(session, session.cursor_time_ns)), 120, 30))
-    assert (picture.count("pmxcfs crm_comm"), picture.count("empty file")) == (5, 5)
+    assert (picture.count("pmxcfs crm_c…ands"), picture.count("empty file")) == (5, 5)
 
 
 def test_a_paused_node_is_not_said_to_count_the_vote_of_the_qdevice() -> None:
@@ -154,3 +158,56 @@ def test_the_end_of_a_pause_does_not_depend_on_another_node() -> None:
     history = index_world(session.world)
     steps = {step.kind: step for step in history.steps}
     assert steps["kill"].event_id in history.find_unrelated_actions(steps["resumed"].event_id)
+
+
+def test_a_reset_does_not_explain_the_loss_of_peers_that_were_already_excluded() -> None:
+    arrows = list_arrows(index_world(play(make_random_run(31226), 122).world))
+    causes = [arrow for arrow in arrows if arrow.endswith("> A loses its peers")]
+    assert causes and not any("fenced" in arrow for arrow in causes)
+
+
+def test_a_lost_lock_is_traced_to_the_first_loss_of_quorum() -> None:
+    text = explain_last(play(make_random_run(31226), 80), "lrm_state_changed")
+    assert re.search(r"74\.17\d+ s .*A has no quorum", text)
+
+
+def test_a_link_to_an_offline_node_does_not_explain_a_start_without_quorum() -> None:
+    assert "from A to B is cut" not in explain_last(play(make_varied_run(31268), 213), "quorum_changed")
+
+
+def test_every_link_that_drops_join_messages_is_reported() -> None:
+    assert "corosync on C has no active link to A" in read_headline(play(make_random_run(31206), 111.9))
+
+
+def test_the_side_with_the_vote_of_the_qdevice_does_not_rejoin() -> None:
+    session = simulate(45, "partition nodes=1 at=8s", "heal at=35s", nodes=2, qdevice=True, ha=False)
+    assert [step.nodes for step in index_world(session.world).steps if step.kind == "rejoined"] == [[1]]
+
+
+def test_a_failed_command_is_not_shown_without_its_failure() -> None:
+    scene = replace(show(index_world(play(make_varied_run(31218), 50.8).world)), is_compact=True)
+    for width in range(80, 200, 10):
+        picture = get_text(draw_timeline(scene, width, 9).canvas)
+        assert "run on B" not in picture or "fails: " in picture
+
+
+def test_the_waits_are_not_called_short_after_a_token_timeout() -> None:
+    assert "longer than" not in read_timeline(simulate(60, "pause node=1 duration=5s at=11s", nodes=1))
+
+
+def test_a_later_action_is_not_connected_to_a_certain_reset() -> None:
+    picture = read_timeline(play(make_varied_run(31238), 68.5))
+    assert ("will be fenced" in picture, "without a watchdog update" in picture) == (True, False)
+
+
+def test_a_lost_message_does_not_divide_the_cards_of_a_split() -> None:
+    steps = index_world(play(make_random_run(31246), 35).world).steps
+    assert [step.kind for step in steps if step.kind in ("removed", "split")] == ["split"]
+
+
+def test_a_brief_wait_does_not_extend_through_folded_laps() -> None:
+    builder = RowBuilder(ClusterState())
+    builder.add_events(play(make_varied_run(31255), 58.7).timeline)
+    rows = fold_rows(builder.rows, Detail.ESSENTIAL)
+    long_folds = [row for row in rows if re.match(r"\d\d+ more laps", row.text) and row.event.time_ns > 55 * SECOND]
+    assert long_folds and not any(row.lifelines[1].is_blocked for row in long_folds)

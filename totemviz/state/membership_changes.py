@@ -91,6 +91,9 @@ class MembershipChanges:
             stayed = running & self._former_members
             self.departed |= {nodeid for nodeid in stayed if members.isdisjoint(state.nodes[nodeid].members)} - members
         is_merge = bool(body.joined) or not (state.is_simulated or state.is_from_logs)  # A capture can miss a split.
+        if state.is_simulated and state.qdevice is not None and rejoined == members:
+            # After an even split, the side with the QDevice's vote has remained the cluster.
+            rejoined = {nodeid for nodeid in members if not state.nodes[nodeid].quorate} or members
         joined = self._find_newcomers(state, event, body)
         return MembershipChange(
             removed=tuple(sorted(removed)),

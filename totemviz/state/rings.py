@@ -251,7 +251,7 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
     if position is None or position.node not in nodeids or position.status == "none" or not tokens:
         return RingGroup(nodeids, status, group.witness, stalled_ns=stalled_ns)
     seen_ns, token = max(tokens, key=lambda seen: (seen[0], seen[1].token_seq))
-    is_moving = position.status in ("at", "flying") and now_ns - seen_ns < STALL_NS
+    is_moving = position.status in ("at", "flying", "lost") and now_ns - seen_ns < STALL_NS
     holder = state.nodes[position.node]
     is_moving |= position.status == "held" and holder.corosync_alive and "corosync" not in holder.waits
     if state.is_simulated and is_moving:  # The token is back, although it hasn't reached every member yet.

@@ -25,7 +25,7 @@ from totemviz.trace.events import WriteFinished
 from totemviz.tui.views.cluster.contents import CARD_ROWS
 from totemviz.tui.views.cluster.parts import FULL_CARD_WIDTH
 from totemviz.tui.views.cluster.scene import Label, NodeScene, RingScene
-from totemviz.units import MS, SECOND
+from totemviz.units import MS, SECOND, US
 
 
 class Shown(NamedTuple):
@@ -316,7 +316,8 @@ def matches_token(shown: Shown, is_match: Callable[[Token], bool]) -> bool:
 def shows_stall(shown: Shown) -> bool:
     """Return whether no node of a ring has passed the token for as long as the label says, allowing for rounding."""
     sample, nodeids = shown.sample, [node.nodeid for node in shown.nodes]
-    stalled_ns = (shown.numbers[0] - 1) * MS if shown.text.endswith("ms") else (shown.numbers[0] - 0.1) * SECOND
+    unit_ns = {"µs": US, "ms": MS, "s": SECOND}[shown.text.split()[-1]]
+    stalled_ns = shown.numbers[0] * unit_ns - min(unit_ns, 100 * MS)
     passes = (event for event in reversed(sample.world.timeline) if isinstance(event.body, TokenPassed))
     passed_ns = next((event.time_ns for event in passes if event.node in nodeids), 0)
     return not sample.is_token_moving(nodeids) and passed_ns <= sample.now_ns - stalled_ns

@@ -212,12 +212,20 @@ class MembershipRules(NetworkRules):
         installed = self._find_previous(totem.MembershipInstalled, event.node, event)
         if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > installed:
             return timeout if _list_clean_departures(body) else -1
-        killed = max(self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in failed)
-        if killed > installed or not _list_clean_departures(body):
-            return killed if killed > installed else -1
+        kills = (self._find_previous(ev.ProcessKilled, ("corosync", node), event) for node in failed)
+        killed = max((kill for kill in kills if kill > installed and not self._was_excluded(kill, event)), default=-1)
+        if killed >= 0 or not _list_clean_departures(body):
+            return killed
         # The leave message has started the gather state before any token timeout.
         blocked = max(self._find_ongoing_block("corosync", node, event) for node in failed)
         return blocked if blocked >= 0 else self._find_link_fault([(event.node, node) for node in failed], event)
+
+    def _was_excluded(self, failure_id: int, membership: Event) -> bool:
+        """Return whether a node failed only after the node that installs `membership` had already excluded it."""
+        failure = self.timeline[failure_id]
+        gather = self._find_previous(totem.StateEntered, ("gather", membership.node), failure)
+        is_current = gather > self._find_previous(totem.MembershipInstalled, membership.node, membership)
+        return is_current and failure.node in self.timeline[gather].body.failed
 
     def _is_resolved(self, timeout: Event, later: Event) -> bool:
         """Return whether a recorded token timeout had led to another membership before a later event."""
@@ -377,7 +385,12 @@ class MembershipRules(NetworkRules):
             return -1
         faults = [self._find_link_fault([(event.node, peer)], event) for peer in self._node_ids.values()]
         dead = [fault for fault in faults if fault >= 0 and loses_everything(self.timeline[fault].body)]
-        return max(dead) if 2 * len(dead) >= len(faults) else -1  # Otherwise, a majority is within reach.
+        if 2 * len(dead) < len(faults):  # A majority is within reach.
+            return -1
+        # A link to a node that is down makes no difference, so prefer another one, even if it leads to the QNetd host.
+        useful = (one for one in dead if self._find_downtime("corosync", self.timeline[one].body.target, event) < 0)
+        qdevice = self._find_outage((event.node, ev.WORLD), event)
+        return max(useful, default=qdevice if qdevice >= 0 else max(dead))
 
     def _also_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Iterator[int]:
         """Find the other missing votes behind a loss of quorum: the QDevice's, and those of nodes that left earlier.

@@ -108,7 +108,9 @@ class WatchdogRules(MembershipRules, WriteRules):
         """Find a membership that is still forming on a quorate node, or a brief loss of quorum that is already over."""
         verdict = self._find_previous(corosync.QuorumChanged, event.node, event)
         if verdict < 0 or not self.timeline[verdict].body.quorate:
-            return None
+            # A failed merge only repeats the original loss of quorum.
+            first = self._find_first_loss(verdict) if verdict == event.cause >= 0 else verdict
+            return Cause(first, "the lock can't be renewed without quorum") if first != verdict else None
         if (blocked := self._find_ongoing_block("corosync", event.node, event)) >= 0:
             return Cause(blocked, "the lock can't be renewed without corosync")
         if (timeout := self._find_previous(totem.StateEntered, "timeout", event)) > verdict:

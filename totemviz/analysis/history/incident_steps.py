@@ -627,6 +627,8 @@ def _must_precede(step: IncidentStep, kind: str, nodes: set[int]) -> bool:
     """
     if (step.kind, kind) in (("rejoined", "removed"), ("quorum_regained", "quorum_lost")):
         return True
+    if step.kind == "message_lost":  # It doesn't change the state of its nodes.
+        return False
     is_repair = step.kind in _REPAIRS or step.kind == "links_restored"
     return not nodes.isdisjoint(step.nodes) or (is_repair and not step.nodes and kind in _FAULTS_BY_RECOVERY)
 

@@ -402,11 +402,16 @@ def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Lat
 
 
 def report_lost_joins(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement about the first node whose join messages are lost because knet has no active link."""
+    """Yield a statement about each node whose join messages are lost because knet has no active link.
+
+    A node is omitted if all of its failed links were already reported from their other ends.
+    """
+    reported: set[tuple[int, int]] = set()
     for nodeid in state.nodes:
-        if peers := list_unlinked_peers(state, nodeid):
+        peers = list_unlinked_peers(state, nodeid)
+        if any((peer, nodeid) not in reported for peer in peers):
+            reported.update((nodeid, peer) for peer in peers)
             yield KnetLinkDown(nodeid, peers[0], 0, -1, False, peers[1:])
-            return
 
 
 def report_link_down(state: ClusterState) -> Iterator[Statement]:

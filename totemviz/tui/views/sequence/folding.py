@@ -79,5 +79,10 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
         kind = "is a hidden HA or status message" if len(seqs) == 1 else "are hidden HA or status messages"
         are_distinct = len({*seqs}) == len(seqs)  # Each ring has its own sequence numbers.
         texts.append(f"{format_seqs(seqs)} {kind}" if are_distinct else f"{len(seqs)} hidden HA or status messages")
+    # A brief wait that ends within the fold must not seem to last for all of its laps.
+    lifelines = {
+        nodeid: line._replace(is_blocked=line.is_blocked and all(row.lifelines[nodeid].is_blocked for row in rows))
+        for nodeid, line in rows[0].lifelines.items()
+    }
     for text in texts:
-        yield Row(RowKind.FOLD, rows[0].event, Tone.FAINT, ((text, Emphasis.NONE),), rows[0].lifelines)
+        yield Row(RowKind.FOLD, rows[0].event, Tone.FAINT, ((text, Emphasis.NONE),), lifelines)

@@ -52,6 +52,9 @@ _WORST_OUTCOMES = frozenset({"fenced", "corosync_exited", "guest_duplicated", "g
 _REASONS_FOR_FENCING = frozenset({"quorum_lost", "lock_lost"})
 """The kinds of steps whose cards stay open longer if they have led to a fencing."""
 
+_COMMANDS = frozenset({"expected_votes", "ha_manager", "reload_conf"})
+"""The actions that run a command, which can fail."""
+
 _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
 """The badges of cards that aren't steps of the run, by kind. Any other such card gets a bullet."""
 
@@ -143,6 +146,7 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
         for card in (*essential, *others):
             # Without the card for its recovery, a brief loss of quorum would appear to last.
             wanted = {card, *(other for other in cards if _ends_immediately(other.step, card.step))}
+            wanted.update(_list_failures(card, cards))
             if card not in further_causes:
                 wanted.update(_find_root_action(card, cards))
             if lay_out(opened | wanted, NARROW_GAP, merges=merges)[2]:
@@ -243,6 +247,12 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         return weight - 2 if is_side_effect else weight
 
     return essential, sorted((card for card in cards if card not in essential), key=get_importance, reverse=True)
+
+
+def _list_failures(card: StepCard, cards: list[StepCard]) -> list[StepCard]:
+    """Return the cards that say that a command has failed. Without them, it would appear to have worked."""
+    effects = (each for each in cards if card.step in each.step.causes)
+    return [each for each in effects if each.step.kind == "command_failed"] if card.step.kind in _COMMANDS else []
 
 
 def _list_worst_outcomes(cards: list[StepCard]) -> list[StepCard]:

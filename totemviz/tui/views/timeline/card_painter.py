@@ -127,10 +127,14 @@ def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard
         canvas.put_right(card.x - 1, top + 1, f"{badges} ▶", color)
 
 
-def _leads_to_reset(previous: StepCard, card: StepCard) -> bool:
-    """Return whether a card predicts a reset, and the previous card is neither a repair nor about other nodes."""
+def _leads_to_reset(surface: RunCanvas, previous: StepCard, card: StepCard) -> bool:
+    """Return whether a card predicts a reset, and the previous card is neither a repair nor about other nodes.
+
+    An action counts only if it is the first step, because a later one might have nothing to do with the reset.
+    """
     step = (previous.folded or [previous])[-1].step
     is_related = not step.nodes or not set(step.nodes).isdisjoint(card.step.nodes)
+    is_related &= step.type.role is not StepRole.ACTION or step in surface.data.chain.steps[:1]
     return card.step.kind == "watchdog_due" and is_related and not step.is_recovery
 
 
@@ -151,9 +155,9 @@ def _draw_gap(surface: RunCanvas, top: int, height: int, previous: StepCard, car
         has_times = surface.data.has_times and not any(is_undated(surface, end.step) for end in (previous, card))
         if room > len(delay) + 5 and has_times and len(previous.folded) <= 1:
             canvas.put_centered(start + room // 2, y, delay, color)
-    elif room > 4 and not card.causes and (_leads_to_reset(previous, card) or not surface.data.is_simulation):
+    elif room > 4 and not card.causes and (_leads_to_reset(surface, previous, card) or not surface.data.is_simulation):
         labels: tuple[str, ...] = (" later ",)
-        if card.step.kind == "watchdog_due" and previous.step.kind != "watchdog_expired":
+        if card.step.kind == "watchdog_due" and card.step.detail and previous.step.kind != "watchdog_expired":
             labels = (" without a watchdog update ",)
             if previous.step.kind == "pmxcfs_blocked":
                 labels = (

@@ -296,7 +296,9 @@ class PanelRenderer:
         """Return titles that name the explained event, which can differ from the subject of the headline."""
         step = explanation.steps[-1]
         topic = f"“{' '.join(self.surface.run.history.describe(step))}”"
-        topics = ["one event"] if step.kind == "explained_event" else [topic, "one event"]
+        # An action's card also stands for its immediate effects, and the action itself has no causes.
+        is_named = step.kind != "explained_event" and step.type.role is not StepRole.ACTION
+        topics = [topic, "one event"] if is_named else ["the last event below", "one event"]
         if explanation.has_possible_causes:
             return [*(f"Known and possible causes of {each}" for each in topics), "Possible causes"]
         return [*(f"Causes of {each}" for each in topics), "Causes only"]

@@ -397,7 +397,8 @@ class TokenPlot:
         whole = [severity in (LaneSeverity.HEALTHY, LaneSeverity.UNKNOWN) for severity in severities]
         whole[peak.start : peak.stop] = [False] * len(peak)  # The two texts would be read as one.
         labels = ["the token keeps circulating", "circulating"]
-        if set(verdicts) == {_Wait.NORMAL} and surface.data.is_simulation:
+        has_timed_out = surface.data.token_losses.get_count(surface.edges_ns[0], surface.edges_ns[-1])
+        if set(verdicts) == {_Wait.NORMAL} and surface.data.is_simulation and not has_timed_out:
             labels.insert(0, f"{labels[0]}: no node waited longer than {format_duration(max(self._waits_ns))}")
         if not surface.data.is_capture_interrupted:
             _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))

@@ -159,8 +159,10 @@ def _draw_text(surface: RunCanvas, steps: list[TimedTextLine], top: int, bottom:
 def _select_text_lines(lines: list[TimedTextLine], first: int, count: int) -> list[TimedTextLine]:
     """Return at most `count` lines, from about the index `first`. If there is room, the root cause stays on top."""
     root = [lines[0], *takewhile(attrgetter("is_continuation"), lines[1:])]
-    window = lines[first : first + count]
     pinned = [*root, TimedTextLine("⋮ more steps above")] if first and count >= MIN_ROWS_TO_PIN_ROOT else []
+    if pinned:  # Don't hide steps while there are empty rows.
+        first = min(first, max(0, len(lines) - count))
+    window = lines[first : first + count]
     for heading in (pinned, []):
         if rest := [*dropwhile(attrgetter("is_continuation"), window[len(heading) :])]:
             return heading + rest

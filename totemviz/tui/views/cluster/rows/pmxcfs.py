@@ -77,8 +77,7 @@ def _draw_header(card: Card) -> None:
             if scene.explains_layers or (scene.names_write_path and has_room)
             else memdb._replace(wordings=memdb.wordings[-1:])
         )
-        stem = name.partition(".")[0][: max(3, card.width - len(" pmxcfs … "))]
-        short_name = name if stem == name else f"{stem}…"
+        short_name = f"{name.partition('.')[0]}…" if "." in name else min(name, f"{name[:5]}…{name[-4:]}", key=len)
         if name == "corosync.conf":  # Without its extension, it would look like the name of the daemon.
             short_name = "coro….conf"
         is_crowded = len(f" pmxcfs {short_name} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} ")
