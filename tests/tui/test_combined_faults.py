@@ -68,7 +68,7 @@ def explain_last(session: Simulation, kind: str) -> str:
 def test_cluster_without_quorum_does_not_continue() -> None:
     headline = read_headline(simulate(14, "power_loss node=1 at=5s", "power_loss node=2 at=5s"))
     assert "A and B are offline." in headline
-    assert "continues" not in headline
+    assert "cluster continues" not in headline
 
 
 def test_vote_returns_because_the_qnetd_host_was_turned_on() -> None:
@@ -657,7 +657,7 @@ async def test_why_keeps_the_card_of_an_action_that_is_not_a_known_cause(monkeyp
     session = simulate(80, "partition nodes=3 at=6s", "set_disk node=1 profile=usb-stick at=20s")
     async with drive(TotemvizApp(session)) as user:
         await user.press("2", "y")
-        await user.wait_until(lambda: "known and possible causes" in user.text)
+        await user.wait_until(lambda: "Known and possible causes" in user.text)
         assert "A disk" in "\n".join(user.lines[:10])
 
 

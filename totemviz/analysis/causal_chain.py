@@ -222,9 +222,7 @@ def narrate_chain(
             elif action.id in remarks:  # The outcome depends on it, but the next step might not.
                 yield None, f"(meanwhile, {describe_event(action, state)}; {remarks[action.id]})"
             elif not is_too_long:
-                is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
-                doubt = "; this might have contributed" if is_suspected else ""
-                yield None, f"(meanwhile, {describe_event(action, state)}{doubt})"
+                yield None, _describe_other_action(action, state, unrelated_ids)
         if is_too_long:
             yield None, _summarize_actions(len(other_ids), len(other_ids.difference(unrelated_ids)))
         yield from ((None, f"({note})") for note in _describe_survival(step.event, chain.preconditions, state))
@@ -285,6 +283,12 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, 
         case ev.ProcessResumed():
             role = "HA had to wait for the master to resume"
     return f"{describe_event(event, state, cursor.timeline)} ({role})"
+
+
+def _describe_other_action(action: ev.Event, state: ClusterState, unrelated_ids: Collection[int]) -> str:
+    """Describe an action or a reset that isn't known to be a cause."""
+    is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
+    return f"(meanwhile, {describe_event(action, state)}{'; this might have contributed' if is_suspected else ''})"
 
 
 def _describe_survival(start: ev.Event, preconditions: Iterable[ev.Event], state: ClusterState) -> Iterator[str]:

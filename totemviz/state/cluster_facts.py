@@ -82,9 +82,14 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
     lacks_quorum = all(nodes[group.witness].quorate is False for group in rings)
     status = Status.SPLIT if rings[1:] else Status.INCOMPLETE
     fact = Fact(status, missing, memberships=memberships, lacks_quorum=lacks_quorum, is_size_known=is_size_known)
-    if state.is_simulated and state.qdevice is None and any(node.info.votes != 1 for node in nodes.values()):
-        fact = replace(fact, votes=(count_votes(state, memberships[0]), count_votes(state, nodes)))
-    return _note_forming_nodes(state, fact, active)
+    return _note_forming_nodes(state, _note_unequal_votes(state, fact), active)
+
+
+def _note_unequal_votes(state: ClusterState, fact: Fact) -> Fact:
+    """Return `fact`, with the votes of its first membership if the number of simulated nodes doesn't imply them."""
+    if state.is_simulated and state.qdevice is None and any(node.info.votes != 1 for node in state.nodes.values()):
+        return replace(fact, votes=(count_votes(state, fact.memberships[0]), count_votes(state, state.nodes)))
+    return fact
 
 
 def _note_forming_nodes(state: ClusterState, fact: Fact, groups: list[RingGroup]) -> Fact:

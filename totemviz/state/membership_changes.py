@@ -91,9 +91,7 @@ class MembershipChanges:
             stayed = running & self._former_members
             self.departed |= {nodeid for nodeid in stayed if members.isdisjoint(state.nodes[nodeid].members)} - members
         is_merge = bool(body.joined) or not (state.is_simulated or state.is_from_logs)  # A capture can miss a split.
-        if state.is_simulated and state.qdevice is not None and rejoined == members:
-            # After an even split, the side with the QDevice's vote has remained the cluster.
-            rejoined = {nodeid for nodeid in members if not state.nodes[nodeid].quorate} or members
+        rejoined = _omit_quorate_side(state, rejoined, members)
         joined = self._find_newcomers(state, event, body)
         return MembershipChange(
             removed=tuple(sorted(removed)),
@@ -130,6 +128,13 @@ class MembershipChanges:
         for nodeid in (*body.members, *body.left):
             seen_ns.setdefault(nodeid, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
         return newcomers if is_settled else ()
+
+
+def _omit_quorate_side(state: ClusterState, rejoined: set[int], members: set[int]) -> set[int]:
+    """Return the nodes that rejoin, without the side of a simulated split that has kept quorum with a QDevice."""
+    if state.is_simulated and state.qdevice is not None and rejoined == members:
+        return {nodeid for nodeid in members if not state.nodes[nodeid].quorate} or members
+    return rejoined
 
 
 def _compare_sides(state: ClusterState, members: set[int], rivals: set[int], running: set[int]) -> tuple[bool, int]:

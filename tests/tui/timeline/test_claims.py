@@ -203,7 +203,7 @@ def test_the_summary_counts_the_outcomes_that_it_leaves_out():
     history = simulate(45, *faults, cluster=ClusterSpec(nodes=5))
     for width in (60, 80, 120, 200):
         title = get_text(draw_timeline(show(history), width, 35).canvas).splitlines()[0]
-        assert title.count("removed") + sum(map(int, re.findall(r"(\d+) more", title))) == 4
+        assert title.count("removed") + sum(map(int, re.findall(r"(\d+) other event", title))) == 4
 
 
 def test_the_summary_keeps_the_cause_of_a_fencing_instead_of_a_later_split():
@@ -211,7 +211,7 @@ def test_the_summary_keeps_the_cause_of_a_fencing_instead_of_a_later_split():
     history = simulate(80, *faults, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 2, 3, 4, 5)))
     titles = [draw(history, width=width).splitlines()[0] for width in (60, 80, 100, 200)]
     assert all("B E removed" in title for title in titles if "splits" in title)
-    assert re.search(r"B E removed .* B E fenced .* 1 more", titles[2])
+    assert re.search(r"B E removed .* B E fenced .* 1 other event", titles[2])
     assert "splits" in titles[3]
 
 

@@ -21,7 +21,7 @@ async def test_a_repair_has_no_card_among_the_possible_causes_of_a_problem(monke
     monkeypatch.setattr("totemviz.session.reruns.MAX_RERUN_EVENTS", 0)  # A rerun would rule the first crash out.
     async with drive(TotemvizApp(simulate(110, *TWO_CRASHES, seed=5229)), size=(160, 70)) as user:
         await user.press("2", "y")
-        await user.wait_until(lambda: "known and possible causes" in user.text)
+        await user.wait_until(lambda: "Known and possible causes" in user.text)
         assert "(meanwhile, you: start B again)" in user.text
         assert "start requested" not in user.text
 

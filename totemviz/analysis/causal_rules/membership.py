@@ -220,11 +220,11 @@ class MembershipRules(NetworkRules):
         blocked = max(self._find_ongoing_block("corosync", node, event) for node in failed)
         return blocked if blocked >= 0 else self._find_link_fault([(event.node, node) for node in failed], event)
 
-    def _was_excluded(self, failure_id: int, membership: Event) -> bool:
-        """Return whether a node failed only after the node that installs `membership` had already excluded it."""
+    def _was_excluded(self, failure_id: int, event: Event) -> bool:
+        """Return whether a node failed after the event's node had already excluded it from the next membership."""
         failure = self.timeline[failure_id]
-        gather = self._find_previous(totem.StateEntered, ("gather", membership.node), failure)
-        is_current = gather > self._find_previous(totem.MembershipInstalled, membership.node, membership)
+        gather = self._find_previous(totem.StateEntered, ("gather", event.node), failure)
+        is_current = gather > self._find_previous(totem.MembershipInstalled, event.node, event)
         return is_current and failure.node in self.timeline[gather].body.failed
 
     def _is_resolved(self, timeout: Event, later: Event) -> bool:
@@ -301,7 +301,7 @@ class MembershipRules(NetworkRules):
         """
         since = self._find_previous(totem.MembershipInstalled, event.node, event)
         killed = self._find_previous(ev.ProcessKilled, ("corosync", peer), event)
-        killed = killed if killed > since else -1
+        killed = killed if killed > since and not self._was_excluded(killed, event) else -1
         blocked = self._find_ongoing_block("corosync", peer, self.timeline[killed] if killed >= 0 else event)
         has_restarted = 0 <= killed < self._find_previous(ev.ProcessStarted, ("corosync", peer), event)
         faults = sorted(one for one in (killed, blocked, self._find_outage((event.node, peer), event)) if one >= 0)

@@ -238,8 +238,7 @@ class History(IncrementalIndex):
         is_problem = step is not None and (step.is_problem or step.kind == "write_slow")
         if not is_problem and get_event_style(self.timeline[event_id]).tone != "problem":
             resets = [one for one in self.steps if one.kind == "fenced" and one.event_id < event_id]
-            resets = [one for one in resets if self.timeline[event_id].node not in one.nodes]
-            unrelated = {one for one in unrelated if any(_is_followed_by_reset(one, reset) for reset in resets)}
+            unrelated = {one for one in unrelated if _was_too_late(one, resets, self.timeline[event_id].node)}
         else:
             # After a merge, the changes that a forced quorum allowed can cause new problems.
             merged_ns = max((one.time_ns for one in known if one is not None and one.kind == "rejoined"), default=-1)
@@ -248,8 +247,7 @@ class History(IncrementalIndex):
                 unrelated |= {one for one in actions if one.can_restore_quorum and {*one.nodes} <= {*loss.nodes}}
         if self._is_independent_of_guests(step, event_id):
             unrelated |= {one for one in actions if one.kind in _HA_AND_GUEST_ACTIONS}
-        if step is not None and step.ends is not None and step.ends.kind in TEMPORARY_FAULTS and event_id in steps:
-            unrelated |= {one for one in actions if one.nodes and {*one.nodes}.isdisjoint(step.nodes)}
+        unrelated |= _find_actions_unrelated_to_end(steps.get(event_id), actions)
         if step is not None and step.kind == "fenced":
             expiry = self.graph.find_expiry(self.timeline[event_id])
             unrelated |= {one for one in actions if one.event_id > expiry >= 0}
@@ -323,8 +321,17 @@ class History(IncrementalIndex):
         return subject or "cluster", (verb or style.verb).format_map(values).strip()
 
 
-def _is_followed_by_reset(repair: IncidentStep, reset: IncidentStep) -> bool:
-    return repair.kind == "repair_disk" and repair.order < reset.order and {*repair.nodes} <= {*reset.nodes}
+def _was_too_late(repair: IncidentStep, resets: list[IncidentStep], node: int) -> bool:
+    """Return whether a step repairs the disk of a node other than `node`, and that node was fenced anyway."""
+    is_elsewhere = repair.kind == "repair_disk" and node not in repair.nodes
+    return is_elsewhere and any(repair.order < reset.order and {*repair.nodes} <= {*reset.nodes} for reset in resets)
+
+
+def _find_actions_unrelated_to_end(end: IncidentStep | None, actions: list[IncidentStep]) -> set[IncidentStep]:
+    """Return the actions on other nodes if `end` is the scheduled end of a fault, or else an empty set."""
+    if end is None or end.ends is None or end.ends.kind not in TEMPORARY_FAULTS:
+        return set()
+    return {action for action in actions if action.nodes and {*action.nodes}.isdisjoint(end.nodes)}
 
 
 def _are_close(earlier: IncidentStep, later: IncidentStep) -> bool:

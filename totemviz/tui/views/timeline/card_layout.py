@@ -452,10 +452,7 @@ def _link_cards(
     arrows: list[tuple[int, int]] = []
     for index, card in enumerate(row):
         card.causes, card.named_causes, nearest = [], [], panel.causes.get(card.step, [])
-        is_detached = index > 0 and _has_other_chain(row[index - 1], card, panel)
-        if index > 1 and card.step.kind in _WORST_OUTCOMES and row[index - 1].folded[1:] and not row[index - 1].causes:
-            # Otherwise, the action in front of the fold would seem to begin this chain.
-            is_detached |= row[index - 2].is_action and row[index - 2].step not in _collect_ancestors(card.step, panel)
+        is_detached = index > 0 and _has_other_chain(row, index, panel)
         causes = _bypass_fold(row, index, panel) if is_detached else nearest
         for cause in causes:
             start = positions.get(cause, -1)
@@ -494,9 +491,18 @@ def _collect_ancestors(step: IncidentStep, panel: Panel) -> set[IncidentStep]:
     return ancestors
 
 
-def _has_other_chain(fold: StepCard, effect: StepCard, panel: Panel) -> bool:
-    """Return whether a fold also has steps of a chain that doesn't lead to `effect`, so no arrow may connect them."""
-    return len(fold.folded) > 1 and not _explains_all(_collect_ancestors(effect.step, panel), fold, panel)
+def _has_other_chain(row: list[StepCard], index: int, panel: Panel) -> bool:
+    """Return whether an arrow from a fold to the following card `row[index]` would suggest a false cause.
+
+    That is the case if the fold also has steps of another chain, or if an unrelated action seems to lead through the
+    fold to one of the worst outcomes.
+    """
+    fold, effect = row[index - 1], row[index].step
+    if len(fold.folded) <= 1:
+        return False
+    ancestors = _collect_ancestors(effect, panel)
+    follows_other_action = index > 1 and row[index - 2].is_action and row[index - 2].step not in ancestors
+    return (follows_other_action and effect.kind in _WORST_OUTCOMES) or not _explains_all(ancestors, fold, panel)
 
 
 def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
