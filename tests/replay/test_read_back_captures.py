@@ -1,6 +1,7 @@
 """Tests that the lanes, headlines, cards, and findings of captured runs agree with the simulation."""
 
 import re
+from functools import cache
 from itertools import takewhile
 from pathlib import Path
 
@@ -304,7 +305,7 @@ def test_outage_of_the_capturing_node_is_a_gap_even_without_pings(count: int, fa
 
 def test_peers_are_unknown_as_soon_as_the_capturing_node_leaves() -> None:
     text = draw_cluster(read_without_knet(3, 2, "shutdown node=2 at=4s"), 5)
-    assert text.startswith("corosync isn't running on node 2.")
+    assert text.startswith("corosync isn't running on node 2 (inferred).")
     assert "circulating" not in text
 
 
@@ -363,3 +364,70 @@ def test_silence_without_pings_is_not_misread(seed: int, node: int, after_s: flo
     run = capture_run(choose_options(seed), after_s)
     claims = find_false_claims(run, Viewpoint((node,), 5, run.end_s, has_knet=False))
     assert [claim for claim in claims if re.search("stalled|links_cut", claim)] == []
+
+
+def test_leave_message_does_not_hide_that_the_token_was_stuck() -> None:
+    faults = "pause node=2 duration=40s at=8s", "shutdown node=3 at=10s"
+    run = capture_run(ClusterOptions(nodes=3, ha=False, fault=faults, seed=1), 6)
+    assert find_false_claims(run, Viewpoint((1,), 6, run.end_s, has_knet=False)) == []
+
+
+def test_pause_of_the_capturing_node_comes_before_its_rejoin() -> None:
+    timeline = read_without_knet(3, 2, "pause node=2 duration=12s at=4s", after_s=17)
+    assert re.search("might have paused.*rejoined", draw_lanes(timeline))
+    assert "has a gap" in draw_cluster(timeline, 9)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("seed", "view", "claim"),
+    [
+        pytest.param(33307, Viewpoint((2,), 15, 50, has_knet=False), "isolated", id="packet loss at the other end"),
+        pytest.param(33338, Viewpoint(EXPORT, 0, 45), "quor", id="synchronization that never finishes"),
+        pytest.param(33317, Viewpoint(EXPORT, 0, 49, has_logs=True), "links_cut", id="node that is added later"),
+        pytest.param(33320, Viewpoint((2,), 15, 70), "packet_loss", id="lost token long before a link fails"),
+    ],
+)
+def test_network_fault_is_not_overstated(seed: int, view: Viewpoint, claim: str) -> None:
+    assert [each for each in find_false_claims(capture_run(choose_captured_options(seed)), view) if claim in each] == []
+
+
+@cache
+def read_random_run(seed: int, node: int, after_s: float) -> Timeline:
+    """Return the timeline of one node's Totem messages from 5 s on."""
+    run = capture_run(choose_options(seed), after_s)
+    inputs = run.open(Viewpoint((node,), 5, run.end_s, has_knet=False))
+    assert inputs is not None
+    return inputs.timeline
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("seed", "node", "after_s", "words"),
+    [
+        pytest.param(33129, 2, 150, "overwrites", id="both nodes have restarted"),
+        pytest.param(33129, 2, 150, "left and rejoined", id="new process reuses a ring ID"),
+        pytest.param(33569, 1, 40, "blocked", id="failed pmxcfs synchronizes its status"),
+        pytest.param(35229, 3, 30, "silent", id="capturing node loses packets"),
+        pytest.param(35349, 1, -56, "node 1 removed", id="silent node removes its only peer"),
+        pytest.param(35359, 3, 130, "didn't time out", id="timeout during a gap"),
+    ],
+)
+def test_timeline_omits_what_the_packets_do_not_prove(seed: int, node: int, after_s: float, words: str) -> None:
+    assert words not in draw_lanes(read_random_run(seed, node, after_s))
+
+
+@pytest.mark.slow
+def test_silent_pmxcfs_is_not_said_to_be_blocked_since_its_last_message() -> None:
+    text = draw_cluster(read_random_run(35359, 3, 130), 89)
+    assert "Its last message was" in text
+    assert not re.search(r"blocked \(?\d", text)
+
+
+@pytest.mark.slow
+def test_restarted_node_also_lacks_the_vote_of_the_qdevice() -> None:
+    assert "Nodes 1, 2, 3 and 4 have no vote" in draw_cluster(read_random_run(33599, 2, 10), 50)
+
+
+def test_loss_of_a_vote_that_predates_the_capture_has_a_card() -> None:
+    assert "QDevice lost" in draw_lanes(read_random_run(35089, 4, 5))

@@ -57,6 +57,8 @@ class ClusterData:
         deliveries: What each node has delivered, in its own order.
         files: The files on each node, and the user's writes that are stored or lost.
         guests: The HA-managed guests, by service ID, such as `vm:130`.
+        gap_event: The latest `CaptureGap` event with a known length, or None.
+        has_stranded_write: Whether a recording has shown a write that didn't reach the other nodes.
         last_intervention: The latest `Intervened` event, or None if there was none.
     """
 
@@ -119,10 +121,10 @@ class ClusterData:
         self.last_event: ev.Event | None = None
         self.last_notable_event: ev.Event | None = None
         """In logs, the latest event that isn't merely a log line or a routine report."""
+        self.gap_event: ev.Event | None = None
         self.silence_event: ev.Event | None = None
         """In a recording, the `NodeSilent` event that shows where the token stopped. A new membership clears it."""
         self.has_stranded_write = False
-        """Whether a recording has shown a write that didn't reach the other nodes."""
         self.last_intervention: ev.Event | None = None
         self.refused_command: ev.Event | None = None
         """The `ToolAnswered` event if a command has failed since the latest intervention, or else None."""

@@ -309,7 +309,8 @@ class _Network:
         if node.get_silence(self._now_ns) == "cut off" and node.silence == node.doubtful_silence:
             return UNKNOWN_FACT
         if (group := node.get_split_group(self._now_ns)) and state.nodes.keys() - group:
-            return Fact(Status.LINKS_CUT, tuple(peer for peer in state.nodes if peer not in group))
+            peers = tuple(peer for peer in state.nodes if peer not in group)  # Some might not have been added yet.
+            return Fact(Status.LINKS_CUT, tuple(peer for peer in peers if state.nodes[peer].members_ring_id) or peers)
         if self._is_isolated(node):  # In a recording, some of its links might still work.
             return Fact(Status.ISOLATED, name="no link works" if state.is_simulated else "")
         if not (state.is_simulated or nodeid in self._witnesses):

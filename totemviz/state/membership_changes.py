@@ -73,7 +73,7 @@ class MembershipChanges:
             removed = members - self.departed
         elif _have_settled_without(state, rivals, event):
             removed = (members | failed - running) - self.departed
-        elif state.is_simulated or _has_other_side(state, body, running):
+        elif state.is_simulated or _has_other_side(state, body, running) or _was_unheard(state, event):
             removed = (failed | members) - self.departed
         else:  # The recording doesn't show that the other half is still running.
             removed = failed
@@ -207,6 +207,12 @@ def _has_other_side(state: ClusterState, body: MembershipInstalled, running: set
     """Return whether a running node that is missing from a membership is known to have formed another one."""
     memberships = (state.nodes[nodeid].members for nodeid in running.intersection(body.unannounced))
     return any(peers and set(peers).isdisjoint(body.members) for peers in memberships)
+
+
+def _was_unheard(state: ClusterState, event: ev.Event) -> bool:
+    """Return whether the event's node has just been silent in a capture, which shows that its peers were running."""
+    node = state.nodes.get(event.node)
+    return not state.is_from_logs and node is not None and node.get_silence(event.time_ns - SECOND) == "silent"
 
 
 def _might_be_running(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:

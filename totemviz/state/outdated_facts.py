@@ -95,7 +95,7 @@ def end_silence(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
 
 def apply_capture_gap(state: ClusterData, event: ev.Event) -> None:
     """Forget the memberships, silences, and failed links, which might have changed while nothing was captured."""
-    state.silence_event = None
+    state.gap_event, state.silence_event = event, None
     for node in state.nodes.values():
         node.silence = None
         node.forget_waits()

@@ -542,6 +542,8 @@ class StepBuilder:
             self._chain.by_event[event.id] = outage
         elif body.vote != "granted" and (event.node in supported or self._data.source is TimelineSource.LOG):
             self._chain.add_on_node("vote_withheld" if body.vote == "withheld" else "qdevice_lost", event)
+        elif body.vote == "missing" and not self._chain.find_recent(["qdevice_lost"], 0, [event.node]):
+            self._chain.add_on_node("qdevice_lost", event)  # A capture might not show the earlier vote.
         (supported.add if body.vote == "granted" else supported.discard)(event.node)
 
     def _add_regained_vote(self, event: ev.Event) -> None:

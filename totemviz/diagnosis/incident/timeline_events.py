@@ -47,7 +47,7 @@ from totemviz.diagnosis.incident.timeline_recoveries import add_recoveries
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.logcatalog.phrases import phrases
 from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
-from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.guest_outages import find_last_contact_ns
 from totemviz.replay.logs.node_history import HostLog
@@ -371,7 +371,13 @@ def _link_stops_without_leave_message(episodes: EpisodeBuilder, host: HostLog) -
 def _add_pause(episodes: EpisodeBuilder, finding: Finding) -> None:
     nodes = episodes.find_node_ids(finding)
     if not nodes or not (finding.earlier_ms or finding.evidence[0].template == TOKEN_DELAYED):
-        episodes.add_card(finding)  # The log doesn't show when the pause began.
+        # The log doesn't show when the pause began, but a gap in a capture does.
+        gaps = [
+            gap
+            for gap in episodes.history.iter_entries(CAPTURE_GAP)
+            if 0 <= finding.first_entry.time_ns - gap.time_ns - float(gap.values[0]) * MS < episodes.change_ns
+        ]
+        episodes.add_card(finding, replace(finding, evidence=gaps[-1:]) if gaps else None)
         return
     began_ns = episodes.events.locate(finding.first_entry)[0] - round(finding.earlier_ms * MS)
     onset = episodes.find_onset(nodes[0], began_ns - SAME_MOMENT_S * SECOND, began_ns + SAME_MOMENT_S * SECOND)

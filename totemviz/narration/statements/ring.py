@@ -473,7 +473,7 @@ def report_token_position(state: ClusterState, *, is_basic: bool = False) -> Ite
 
     With `is_basic`, yield only the position, in words that don't mention idle rings.
     """
-    position, last = state.token, state.last_event
+    position, last, gap = state.token, state.last_event, state.gap_event
     if position.status == "flying" and last is not None:
         has_arrived = isinstance(last.body, ev.DatagramReceived) and last.body.kind == "orf_token"
         # If a token is still on its way, the packet that has arrived is an older copy.
@@ -485,8 +485,8 @@ def report_token_position(state: ClusterState, *, is_basic: bool = False) -> Ite
         members = state.nodes[position.node].members if position.node in state.nodes else ()
         is_idle = all(node.queue <= 0 for nodeid, node in state.nodes.items() if nodeid in members)
         yield TokenLocated(position, is_idle=is_idle, is_basic=is_basic)
-    elif last is not None and isinstance(last.body, ev.CaptureGap) and last.body.lasted_ns != ev.UNKNOWN:
-        yield EventOccurred(last)
+    elif gap and isinstance(gap.body, ev.CaptureGap) and state.time_ns + 1 < gap.time_ns + gap.body.lasted_ns:
+        yield EventOccurred(gap)
     elif not state.is_simulated or state.visit is None:
         yield TokenLocated(position)
 

@@ -159,6 +159,7 @@ class NodeObserver:
         self._ring = ring
         self._visit: _OpenVisit | None = None
         self._token_in = self._token_out = -1
+        self._own_aru = 0
         self._passed: PendingEvent | None = None
         self._clean_visits = self._rotations = self._install_seq = 0
 
@@ -223,8 +224,12 @@ class NodeObserver:
     def _is_from_new_process(self, message: wire.TotemMessage) -> bool:
         """Return whether a node names a ring that only a new process can be in.
 
-        A new process adds one to the sequence number on its disk, which can be outdated after a power failure.
+        A new process adds one to the sequence number on its disk, which can be outdated after a power failure. If it
+        gets the ID of its old ring again, only its commit token entry shows that it no longer has that ring's messages.
         """
+        if isinstance(message, wire.CommitToken):
+            entry = dict(zip(message.addr, message.entries, strict=True)).get(self.nodeid, wire.EMPTY_ENTRY)
+            return entry.ring_id == self._ring and self._state == GATHER and 0 < entry.aru < self._own_aru
         if self._ring is None or not isinstance(message, wire.Join | wire.MergeDetect):
             return False
         step = (message.ring_seq if isinstance(message, wire.Join) else message.ring_id.seq) - self._ring.seq
@@ -315,6 +320,7 @@ class NodeObserver:
             event.set_cause(self._passed)
             return
         self._token_out, self._token_forwarded_ns = token.token_seq, event.time_ns
+        self._own_aru = token.aru if self._state == OPERATIONAL else 0
         visit, self._visit = self._visit, None
         if visit is not None and token.token_seq == visit.token.token_seq + 1 & 0xFFFFFFFF:
             self._finish_visit(visit, token, event, target)

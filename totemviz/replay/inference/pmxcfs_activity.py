@@ -126,6 +126,7 @@ class _Sender(msgspec.Struct):
     """The messages of one node in one ring. `is_regular` is true once it has sent status messages twice in a row."""
 
     last: wire.Mcast
+    first_ns: int
     last_ns: int
     status_ns: int = 0
     is_regular: bool = False
@@ -200,7 +201,7 @@ class PmxcfsObserver:
         senders = self._rings[message.ring_id]
         sender = senders.get(message.system_from)
         if sender is None:
-            sender = senders[message.system_from] = _Sender(message, time_ns)
+            sender = senders[message.system_from] = _Sender(message, time_ns, time_ns)
         elif seq_lte(message.seq, sender.last.seq):
             return  # This is a copy or a retransmission.
         sender.last, sender.last_ns = message, time_ns
@@ -212,7 +213,8 @@ class PmxcfsObserver:
             yield sender.block
             sender.block = None
         if _STATUS_TRAFFIC.search(data):
-            if time_ns - sender.status_ns > SECOND // 2:
+            # Even a pmxcfs that has failed takes part in the synchronization of the status group in a new ring.
+            if time_ns - sender.status_ns > SECOND // 2 and time_ns - sender.first_ns > MIN_ABSENCE_NS:
                 sender.is_regular = time_ns - sender.status_ns <= MAX_STATUS_INTERVAL_NS
             sender.status_ns = time_ns
             yield from self._check_other_senders(time_ns, message.ring_id, sender)

@@ -149,6 +149,9 @@ class QuorumObserver:
         is_first = announcement is self._announcements[node][0]
         if is_first and not has_vote and self._facts.predates_capture(announcement.ring_id):
             self._have_qdevice_vote.add(node)  # Within a membership, a node announces its flags only if they change.
+        if not has_vote and self._joins_without_vote(announcement):
+            self._have_qdevice_vote.discard(node)
+            return self._pending.add(time_ns, node, QdeviceVoted("missing", 0), inferred=True)
         if has_vote == (node in self._have_qdevice_vote):
             return None
         self._have_qdevice_vote ^= {node}
@@ -160,6 +163,16 @@ class QuorumObserver:
             return None  # The node lost the vote at an unknown time while it was away.
         body = QdeviceVoted("granted", self._qdevice_votes or 1) if has_vote else QdeviceVoted("missing", 0)
         return self._pending.add(time_ns, node, body, inferred=True)
+
+    def _joins_without_vote(self, first: _Announcement) -> bool:
+        """Return whether a node enters a ring with new peers, and doesn't get the QDevice's vote in time."""
+        node, ring_id, due_ns = first.node, first.ring_id, first.time_ns + 2 * QDEVICE_POLL_NS
+        is_merge = len({*self._facts.get_previous_rings(ring_id).values()}) > 1
+        if not (is_merge and first.flags & NodeFlag.QDEVICE_REGISTERED):
+            return False
+        later = (each for each in self._announcements[node] if first.time_ns <= each.time_ns < due_ns)
+        gets_vote = any(each.flags & NodeFlag.QDEVICE_CAST_VOTE for each in later)
+        return not gets_vote and self._facts.has_token_after(due_ns)
 
     def handle_membership(self, installed: PendingEvent) -> None:
         """Add the changes of quorum that follow from a `MembershipInstalled` event.
@@ -215,6 +228,8 @@ class QuorumObserver:
         `cause` is the event that changed the votes or, if there is none, the Unix time of the change.
         """
         is_change = node in (self._lost_quorum if is_quorate else self._quorate)
+        if is_change and is_quorate and self._has_stuck_sync(membership):
+            return
         (self._quorate.add if is_quorate else self._quorate.discard)(node)
         if not is_change:
             return
@@ -228,6 +243,12 @@ class QuorumObserver:
         if self._qdevice_votes and is_delayed and isinstance(cause.body, MembershipInstalled):
             time_ns = self._estimate_count_ns(node, membership.ring_id, time_ns)
         self._pending.add(time_ns, node, body, cause, inferred=True)
+
+    def _has_stuck_sync(self, membership: MembershipInstalled) -> bool:
+        """Return whether the synchronization of a ring never got as far as the announcements of its members."""
+        ring_id, members = membership.ring_id, membership.members
+        has_announcement = any((member, ring_id) in self._first_announcements for member in members)
+        return len(members) > 1 and not (has_announcement or self._facts.is_live or self._facts.has_gaps)
 
     def _estimate_count_ns(self, node: int, ring_id: RingId, installed_ns: int) -> int:
         """Return the Unix time by which a node with a QDevice has counted the votes of a new membership.

@@ -176,6 +176,10 @@ class RingFacts:
         times_ns = self._rings[ring_id].last_token_ns.items() if ring_id in self._rings else ()
         return max((ns for address, ns in times_ns if nodeid in (None, self.node_at(address, ns))), default=0)
 
+    def has_token_after(self, time_ns: int) -> bool:
+        """Return whether the capture has a token of any ring after a Unix time."""
+        return any(self.find_last_token_ns(ring_id) > time_ns for ring_id in self._rings)
+
     def is_last_token(self, token: wire.Token) -> bool:
         """Return whether this is the last captured hop of the ring's token."""
         return token.token_seq == max(self._rings[token.ring_id].last_token_seqs.values(), default=-1)

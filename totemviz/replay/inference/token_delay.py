@@ -70,6 +70,7 @@ class _TokenHop(NamedTuple):
     ring: bytes
     token_seq: int
     time_ns: int
+    source: int
     target: int
     captured_at_target: bool
     canceled_ns: int = 0
@@ -126,6 +127,8 @@ class TokenDelayDetector:
         self._committed_ns: dict[RingId, int] = {}
         self._last_hops: dict[bytes, _TokenHop] = {}
         self._waits: list[_TokenWait] = []
+        self._losses_ns: list[int] = []
+        """When each wait for a lost token ended."""
         self._gap_candidates = [(0, 0)]
         self._gaps: list[tuple[int, int]] = []
         self._highest_ring_seq = 0
@@ -212,7 +215,7 @@ class TokenDelayDetector:
     def _handle_token(self, time_ns: int, route: FlowRoute, data: bytes) -> None:
         token_seq, ring = wire.peek_token_identity(data)
         last = self._last_hops.get(ring)
-        hop = _TokenHop(ring, token_seq, time_ns, route.target, route.captured_at_target)
+        hop = _TokenHop(ring, token_seq, time_ns, route.source, route.target, route.captured_at_target)
         if last is None:
             self._first_hops.append(hop)
             ring_id = wire.decode_ring_id(ring)
@@ -304,7 +307,8 @@ class TokenDelayDetector:
             if not is_own and last.time_ns > dead_ns:
                 continue
             del self._last_hops[ring]
-            if not join.is_leave and time_ns - last.time_ns > min(self._token_ns // 2, MIN_TOKEN_TIMEOUT_NS):
+            is_late = time_ns - last.time_ns > min(self._token_ns // 2, MIN_TOKEN_TIMEOUT_NS)
+            if is_late and not (join.is_leave and self._last_knet_seqs):  # Pings reveal a silence before a leave.
                 self._waits.append(_TokenWait(last, time_ns))
 
     def _check_for_resume(self, time_ns: int, node: int, ring_seq: int) -> None:
@@ -342,13 +346,13 @@ class TokenDelayDetector:
         anomalies: dict[object, CaptureAnomaly] = {}
         possible_holds: dict[object, int] = {}
         self._confirm_gaps(len(nodes), until_ns)
-        for wait in self._waits:
+        for wait in (_name_target(each, facts) for each in self._waits):
             members = facts.list_possible_members(wire.decode_ring_id(wait.last.ring), nodes)
             is_fully_captured = not any(wait.last.time_ns <= begun_ns < wait.until_ns for begun_ns, _ in self._gaps)
             if (
                 wait.hops <= len(members)
                 and is_fully_captured
-                and wait.last.target != UNKNOWN  # A node that is never heard can't be named.
+                and wait.last.target != UNKNOWN
                 and (body := self._explain_wait(wait, facts, members, epoch_ns))
             ):
                 key = body.nodes, body.until_ns if body.is_attributed else wait.until_ns
@@ -387,7 +391,7 @@ class TokenDelayDetector:
                 continue
             ring_id = wire.decode_ring_id(first.ring)
             # Only pings prove a silence immediately, because a working ring can ignore join messages.
-            is_proven = bool(self._last_knet_seqs) or (node, ring_id.seq) in self._declared_failed_ns
+            is_proven = self._last_knet_seqs or self._declared_failed_ns.get((node, ring_id.seq), 0) > quiet.asked_ns
             if not is_proven or facts.find_last_token_ns(ring_id) > half_ns:
                 continue
             members = facts.list_possible_members(ring_id, nodes)
@@ -463,6 +467,7 @@ class TokenDelayDetector:
             return None  # The capture might begin with a retransmission of a token that had stopped elsewhere.
         elif self._was_token_lost(wait, holders) and not self._has_slow_link(wait):
             nodes, kind = (), "lost"
+            self._losses_ns.append(wait.until_ns)
         elif not wait.hops and wait.last.token_seq < len(members) and not facts.predates_capture(ring_id):
             return None  # A node that still waits for the commit token ignores the first token of the new ring.
         return _describe_silence(nodes, kind, _SilentPeriod(heard_ns, since_ns, until_ns), epoch_ns)
@@ -492,6 +497,8 @@ class TokenDelayDetector:
             return kind, tuple(node for node in nodes if kinds[node] == kind), quiet
         rings = facts.list_members_between(quiet.asked_ns + self._token_ns // 2, quiet.until_ns)
         has_link = any(ring & {*nodes} and ring - silent.keys() for ring in rings)
+        if kind != "gone" and not self._last_knet_seqs:  # The packets might get lost at either end.
+            has_link |= any(0 <= quiet.asked_ns - time_ns < 2 * self._token_ns for time_ns in self._losses_ns)
         if kind == "cut off":
             # If the nodes were isolated, the others would have formed a membership without them.
             has_link |= len({*members} - silent.keys()) > 1 and not any(len(ring) > 1 for ring in rings)
@@ -505,6 +512,8 @@ class TokenDelayDetector:
             # Only pings on a fast link prove a silence, because a working ring can ignore join messages.
             return {}, False
         silent = {node: quiet for node in members if (quiet := self._find_node_silence(node, wait))}
+        if leavers := {node for node in members if wait.until_ns in self._leave_times_ns[node]}:
+            return {node: quiet for node, quiet in silent.items() if node not in leavers}, False
         isolated = {node: quiet for node in members if (quiet := self._find_silent_period((node, None), wait))}
         # A node also hears nothing after its peers have failed one by one, so the last two must have gone together.
         limits_ns = sorted(max(quiet.asked_ns, quiet.heard_ns + self._same_failure_ns) for quiet in silent.values())
@@ -637,6 +646,14 @@ class TokenDelayDetector:
             return "ended"
         was_alone = first.seq > ring_id.seq and not facts.has_token_on_wire(first)
         return "cut off" if was_alone and until_ns - quiet.asked_ns > self._token_ns // 2 else "silent"
+
+
+def _name_target(wait: _TokenWait, facts: RingFacts) -> _TokenWait:
+    """Return a wait whose last hop goes to the next member of the ring, if the target's address is never heard."""
+    members = facts.get_members(wire.decode_ring_id(wait.last.ring)) or ()
+    if wait.last.target != UNKNOWN or wait.last.source not in members:
+        return wait
+    return wait._replace(last=wait.last._replace(target=members[(members.index(wait.last.source) + 1) % len(members)]))
 
 
 def _describe_silence(nodes: tuple[int, ...], kind: SilenceKind, quiet: _SilentPeriod, epoch_ns: int) -> NodeSilent:

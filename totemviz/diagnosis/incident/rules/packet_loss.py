@@ -105,7 +105,12 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
         moments = len({(entry.time_ns - period[0].time_ns) // (SAME_MOMENT_S * SECOND) for entry in period})
         # Retransmissions alone can also mean that a node is slow.
         is_loss = moments >= 2 if tokens else moments >= 3 and failed and requests
-        if is_loss and not pauses.has_any_within(period[0].time_ns, REACTION_S, duration_s + REACTION_S):
+        is_coincidence = tokens == 1 and not requests and not outages.has_any_within(period[0].time_ns, 0, REACTION_S)
+        if (
+            is_loss
+            and not is_coincidence
+            and not pauses.has_any_within(period[0].time_ns, REACTION_S, duration_s + REACTION_S)
+        ):
             yield make_finding(
                 # A single log has only the links of its own node.
                 sorted(_find_common_node(failed) - {host.name for host in history.hosts if not history.hosts[1:]}),

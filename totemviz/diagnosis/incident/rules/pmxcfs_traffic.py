@@ -28,6 +28,7 @@ from totemviz.replay.logs import (
     WRITE_RECOVERED,
     LogEntry,
 )
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.group_departures import (
     GroupAbsence,
     find_group_members,
@@ -205,7 +206,9 @@ def _has_returning_leader(history: LogHistory, sync: _Sync) -> bool:
         return False
     if len(own_side) != len(other_side):
         return len(own_side) < len(other_side)
-    return bool(own_side) and own_side <= started and other_side <= {host.name for host in history.hosts} - started
+    # A capture can't show that the other half kept running while the leader was away.
+    logged = {host.name for host in history.hosts if any(line.channel != CAPTURE_CHANNEL for line in host.entries)}
+    return bool(own_side) and own_side <= started and other_side <= logged - started
 
 
 def _was_waiting(host: HostLog, time_ns: int) -> bool:

@@ -497,8 +497,8 @@ class HostLabels:
 
     def _label_recorded_pmxcfs(self) -> LayerLabels:
         memdb = create_label("memdb", Tone.FAINT, "memdb")
-        if stall := self._node.waits.get("pmxcfs"):  # A recording shows only long blocks, in which nothing is sent.
-            wordings = [*self._add_duration(stall.since_ns, "≈ blocked"), "≈ blocked", "blocked"]
+        if "pmxcfs" in self._node.waits:  # A recording shows only long blocks, in which nothing is sent.
+            wordings = ["≈ blocked", "blocked"]
             silence = create_label("pmxcfs_silent", Tone.PROBLEM, "sends nothing (inferred)", "≈ sends nothing")
             return LayerLabels(create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=True), memdb, silence)
         status = read_pmxcfs(self._state, self._node).status
