@@ -410,6 +410,7 @@ def read_random_run(seed: int, node: int, after_s: float) -> Timeline:
         pytest.param(33569, 1, 40, "blocked", id="failed pmxcfs synchronizes its status"),
         pytest.param(35229, 3, 30, "silent", id="capturing node loses packets"),
         pytest.param(35349, 1, -56, "node 1 removed", id="silent node removes its only peer"),
+        pytest.param(35439, 6, 10, "has restarted", id="node is first heard after its rejoin"),
         pytest.param(35359, 3, 130, "didn't time out", id="timeout during a gap"),
     ],
 )

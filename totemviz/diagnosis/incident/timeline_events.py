@@ -375,7 +375,7 @@ def _add_pause(episodes: EpisodeBuilder, finding: Finding) -> None:
         gaps = [
             gap
             for gap in episodes.history.iter_entries(CAPTURE_GAP)
-            if 0 <= finding.first_entry.time_ns - gap.time_ns - float(gap.values[0]) * MS < episodes.change_ns
+            if 0 <= finding.began_ns - gap.time_ns - float(gap.values[0]) * MS < episodes.change_ns
         ]
         episodes.add_card(finding, replace(finding, evidence=gaps[-1:]) if gaps else None)
         return
