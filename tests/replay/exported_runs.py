@@ -293,6 +293,8 @@ def _collect_state_periods(history: History) -> dict[tuple[Hashable, str], list[
             current = {(owner, name_fact(name, value)) for (owner, name), value in facts.items()}
             current |= {(guest.name, name_fact("HA state", guest.state)) for guest in state.guests.values()}
             current |= {(nodeid, "shuts down") for nodeid, node in state.nodes.items() if node.is_shutting_down}
+            if state.qdevice is not None and not state.qdevice.powered:
+                current |= {(nodeid, "has no QNetd host") for nodeid in state.nodes}
             for key in starts_s.keys() - current:
                 periods[key].append((starts_s.pop(key), now_s))
             starts_s = dict.fromkeys(current, now_s) | starts_s

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from itertools import permutations
+from itertools import permutations, product
 from math import inf
 
 from tests.replay.exported_runs import (
@@ -52,6 +52,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "N dropped out of the cluster.*": ("is removed", 0, 2 * DETECTION_S),
     "HA froze guests, .* and N later left the cluster": (f"{STOPPED}, host shutting_down", DETECTION_S, 30),
     "corosync on N was (probably )?stopped cleanly.*": (f"{STOPPED}, leaves", DETECTION_S, 2 * DETECTION_S),
+    "N began to shut down cleanly": ("shuts down", 0, 0),
     "N shut down cleanly.*": (OFF, 0, 30),
     "corosync (started on N|on N restarted.*)": ("starts", 0, 0),
     "corosync and pmxcfs on N restarted.*": ("starts", 0, DETECTION_S),
@@ -88,7 +89,7 @@ NODE_CLAIMS: dict[str, tuple[str, float, float]] = {
     "no leave message arrived, so the token timed out on N": ("times out, token_timeout", 0, 0),
     "(pmxcfs on N couldn't write its database|N reported disk errors).*": ("disk disk_fails, disk disk_full", 0, 0),
     "pmxcfs wasn't running on N": ("pmxcfs killed, pmxcfs crashed, pmxcfs stopped", 0, 0),
-    "pmxcfs on N left its CPG group, while corosync kept running": (OUTSIDE_GROUP, 0, 0),
+    "pmxcfs on N left its CPG group while corosync kept running": (OUTSIDE_GROUP, 0, 0),
     "pmxcfs on N was stopped cleanly.*": ("pmxcfs stopped", 0, 0),
 }
 """For each clause, the conditions of which one must hold for every node in its first list `N`, and how many seconds
@@ -300,7 +301,7 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
         (time_s,) = _parse_times_s(run, clause)
         starts_s = (start_s for node in run.nodes for start_s, _ in run.periods.get((node, "pmxcfs running"), ()))
         return any(abs(start_s - time_s) <= DETECTION_S for start_s in starts_s)
-    for check in (_is_true_of_sync, _is_true_of_group, _is_true_of_last_membership):
+    for check in (_is_true_of_sync, _is_true_of_outage, _is_true_of_group, _is_true_of_last_membership):
         if (is_true := check(run, clause, since_s - TOLERANCE_S, until_s + TOLERANCE_S)) is not None:
             return is_true
     if regained := re.fullmatch(rf"({_NODE_LIST}) (rejoined and )?regained quorum", clause):
@@ -324,6 +325,21 @@ def _is_true(run: ExportedRun, clause: str, since_s: float, until_s: float) -> b
                 holds = quantifier(run.holds(node, conditions, *period_s) for node in nodes)
                 return holds if conditions else bool(run.options.qdevice)
     return None
+
+
+def _is_true_of_outage(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:
+    """Return whether links went down and came up at the stated times, or None if the clause is about something else."""
+    outage = re.fullmatch(rf"({_NODE_LIST}) had no working corosync link to ({_NODE_LIST}) until {_CLOCK}", clause)
+    if outage is None:
+        return None
+    (stated_s,) = _parse_times_s(run, clause)
+    return all(
+        any(
+            since_s <= start_s <= until_s and abs(end_s - stated_s) <= TOLERANCE_S
+            for start_s, end_s in run.periods.get((pair, "link is down: True"), ())
+        )
+        for pair in product(_parse_nodes(outage[1]), _parse_nodes(outage[2]))
+    )
 
 
 def _is_true_of_group(run: ExportedRun, clause: str, since_s: float, until_s: float) -> bool | None:

@@ -92,7 +92,7 @@ _LANES = {
 _NODE_STATEMENTS: dict[type, str] = {
     ring.MembershipsRepeating: "installs",
     quorum.NodesWithoutQuorum: NO_QUORUM,
-    quorum.QdeviceLossLogged: "loses the QDevice",
+    quorum.QdeviceLossLogged: "loses the QDevice, has no QNetd host",  # After a boot, it had no vote to lose.
     watchdog.LockLossLogged: NOT_UPDATED,
 }
 """The conditions for each node of a statement."""

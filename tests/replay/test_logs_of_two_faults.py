@@ -430,3 +430,77 @@ def test_node_that_joins_an_unsynchronized_membership_is_no_longer_removed() -> 
         f"00:20 {COROSYNC} [TOTEM ] A new membership (1.14) was formed. Members joined: 3",
     )
     assert "removed" not in draw_cluster(timeline, 22)
+
+
+def read_seed(seed: int, after_s: int, only: int = 0) -> History:
+    """Like `read_run`, but for the cluster and the faults that a seed chooses."""
+    run = export_run(choose_options(seed), after_s)
+    history = History(run.open_logs([only] if only else run.nodes).timeline)
+    history.update()
+    return history
+
+
+def list_statuses(history: History, node: int, component: Component) -> list[str]:
+    return [change.fact.status for change in history.data.facts.changes if change.key == (node, component)]
+
+
+def test_node_is_not_missing_before_it_is_added() -> None:
+    history = read_run(3, 6, "add_node at=21s", "stop_services node=3 at=23s")
+    changes = (change for change in history.data.facts.changes if change.key.component is Component.MEMBERSHIP)
+    assert min(change.time_ns for change in changes if 4 in change.fact.nodes) >= 21 * SECOND
+    assert ("pve4", "joined") in map(history.describe, history.steps)
+
+
+def test_flapping_is_not_dated_by_an_earlier_failure_of_a_peer() -> None:
+    steps = read_seed(32017, 25, only=2).steps
+    assert [step.time_ns // SECOND for step in steps if step.kind == "finding:link_flapping"] == [67]
+
+
+def test_node_with_packet_loss_does_not_blame_the_links_to_its_peers() -> None:
+    assert [step.nodes for step in read_seed(34113, 5).steps if step.kind == "finding:link_flapping"] == [[2]]
+
+
+def test_nodes_that_are_each_alone_do_not_split_off_together() -> None:
+    history = read_run(4, 10, "fail_switch duration=90s at=20s", "restart_service node=3 process=corosync at=22s")
+    assert history.describe(history.steps[0]) == ("3 nodes", "lose contact")
+
+
+def test_restart_does_not_hide_a_switch_failure_from_the_summary() -> None:
+    run = export_run(choose_options(32317), 70)
+    assert "lost contact" in summarize_incident(run.open_logs(run.nodes).diagnosis)
+
+
+def test_pause_in_the_minority_does_not_change_the_links_of_the_majority() -> None:
+    assert "knet_link_down" not in list_statuses(read_seed(32057, 5), 1, Component.NETWORK)
+
+
+def test_pmxcfs_is_running_after_it_has_reconnected() -> None:
+    assert list_statuses(read_seed(34177, 12), 2, Component.PMXCFS)[-2:] == ["disconnected", "running"]
+
+
+def test_restarted_node_is_reachable_although_a_peer_is_down() -> None:
+    assert list_statuses(read_seed(34023, 8), 2, Component.NETWORK)[-1] == "reachable"
+
+
+@pytest.mark.parametrize(
+    ("seed", "after_s", "cause", "effect"),
+    [
+        (34077, 5, "split", "finding:qdevice_unreachable"),  # The same network fault causes both.
+        (34077, 70, "split", "watchdog_warned"),  # The node keeps quorum, and is paused later.
+        (34077, 115, "split", "master_changed"),
+        (34203, 5, "finding:node_left_in_order", "token_timeout"),  # The node is isolated during its shutdown.
+    ],
+)
+def test_earlier_event_is_not_the_cause(seed: int, after_s: int, cause: str, effect: str) -> None:
+    (step,) = (step for step in read_seed(seed, after_s).steps if step.kind == effect)
+    assert cause not in [each.kind for each in step.causes]
+
+
+def test_one_removal_is_not_shown_twice() -> None:
+    kinds = [step.kind for step in read_seed(34063, 8).steps]
+    assert [kind for kind in kinds if kind in ("removed", "finding:node_vanished")] == ["removed"]
+
+
+def test_repeated_memberships_do_not_seem_to_begin_in_the_middle() -> None:
+    kinds = {step.kind for step in read_seed(34047, 50, only=1).steps}
+    assert kinds & {"finding:no_stable_ring", "formed_again"} == {"finding:no_stable_ring"}

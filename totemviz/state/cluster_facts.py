@@ -308,7 +308,7 @@ class _Network:
             return Fact(Status.NIC_HUNG if "hung" in node.failed_nics.values() else Status.NIC_DOWN, name=names)
         if node.get_silence(self._now_ns) == "cut off" and node.silence == node.doubtful_silence:
             return UNKNOWN_FACT
-        if (group := node.get_split_group(self._now_ns)) and state.nodes.keys() - group:
+        if (group := self._find_split_group(node)) and state.nodes.keys() - group:
             peers = tuple(peer for peer in state.nodes if peer not in group)  # Some might not have been added yet.
             return Fact(Status.LINKS_CUT, tuple(peer for peer in peers if state.nodes[peer].members_ring_id) or peers)
         if self._is_isolated(node):  # In a recording, some of its links might still work.
@@ -323,7 +323,7 @@ class _Network:
         return fact if state.is_simulated else self._limit_to_evidence(node, fact)
 
     def _read_reachability(self, node: NodeSnapshot) -> Fact:
-        """Return which members have logged a working link to a node that doesn't report on its own links."""
+        """Return which members have logged a working link to a node that doesn't report on all of its links."""
         state = self._state
         is_member = state.is_from_logs and node.state == "OPERATIONAL" and not node.is_suspected(self._now_ns)
         peers = find_linked_peers(state, node.info.nodeid).intersection(node.members) if is_member else ()
@@ -344,7 +344,9 @@ class _Network:
         is_shown &= not self._has_late_pongs(nodeid)
         if down := self._unanswered[nodeid] | (state.nodes.keys() - running - {nodeid}):
             fact = Fact(Status.OTHER_LINKS_UP, tuple(sorted({*fact.nodes, *down})))
-        return fact if running - {*fact.nodes} and is_shown and not _is_absent(node) else UNKNOWN_FACT
+        if _is_absent(node) or not running - {*fact.nodes}:
+            return UNKNOWN_FACT
+        return fact if is_shown else self._read_reachability(node)
 
     def _has_late_pongs(self, nodeid: int) -> bool:
         """Return whether a recorded node gets pongs after the ping timeout, which doesn't show that a link is up."""
@@ -429,8 +431,16 @@ class _Network:
         token_ms = self._state.run.timeouts_ms.get("token", 0) if self._state.run else 0  # It sets the ping interval.
         return len(times_ns) == len(peers) > 1 and times_ns[-1] - times_ns[-2] > RECONNECT_NS + token_ms * MS
 
+    def _find_split_group(self, node: NodeSnapshot) -> tuple[int, ...]:
+        """Return the partition with which a recorded node has split off. A later stall doesn't end the split."""
+        if not self._state.is_from_logs or node.get_silence(self._now_ns) == "cut off":
+            return node.get_split_group(self._now_ns)
+        peers = self._state.nodes.values()
+        groups = (peer.get_split_group(self._now_ns) for peer in peers if peer.silence != peer.doubtful_silence)
+        return next((group for group in groups if node.info.nodeid in group), ())
+
     def _is_isolated(self, node: NodeSnapshot) -> bool:
-        if node.get_silence(self._now_ns) == "cut off":
+        if node.get_silence(self._now_ns) == "cut off" or (self._state.is_from_logs and self._find_split_group(node)):
             return True
         return bool(self._cuts[node.info.nodeid]) and is_cut_off(self._state, node.info.nodeid)
 

@@ -124,10 +124,12 @@ class MembershipChanges:
         if state.is_from_logs and (node := state.nodes.get(event.node)) and node.quorate:
             is_settled |= event.time_ns - seen_ns.get(event.node, event.time_ns) >= SETTLED_MEMBERSHIP_NS // 2
         newcomers = tuple(nodeid for nodeid in body.joined if nodeid not in seen_ns)
+        unseen = {*body.members} - seen_ns.keys()
         predates_capture = not (state.is_from_logs or body.joined or body.left)
         for nodeid in (*body.members, *body.left):
             seen_ns.setdefault(nodeid, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
-        return newcomers if is_settled else ()
+        added = {nodeid for nodeid, node in state.nodes.items() if node.is_added and state.is_from_logs}
+        return newcomers if is_settled else tuple(sorted(added & unseen))
 
 
 def _omit_quorate_side(state: ClusterState, rejoined: set[int], members: set[int]) -> set[int]:

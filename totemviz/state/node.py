@@ -668,5 +668,6 @@ class NodeSnapshot(msgspec.Struct):
         """Set `dcdb_mode` if the event is about the pmxcfs state machine that replicates /etc/pve. Ignore others."""
         is_outdated = self.dcdb_mode == "DISCONNECTED" and body.mode in JOINED_MODES  # pmxcfs was blocked until now.
         if body.machine == "dcdb" and not is_outdated:
+            self.is_pmxcfs_heard |= self.has_joined_group and body.mode == "START" and not self.pmxcfs_alive
             self.dcdb_mode = body.mode
             self.has_joined_group |= body.mode != "START"

@@ -61,7 +61,7 @@ def forget_ha(node: NodeSnapshot) -> None:
 
 def mark_pmxcfs_missing(node: NodeSnapshot, *, is_down: bool) -> None:
     """Record a finding that pmxcfs doesn't work. Unless `is_down` is set, the process might be running."""
-    node.pmxcfs_alive, node.dcdb_mode = False, ""
+    node.pmxcfs_alive, node.is_pmxcfs_heard, node.dcdb_mode = False, False, ""
     if is_down and not node.pmxcfs_exit:
         node.pmxcfs_exit = "missing"
 

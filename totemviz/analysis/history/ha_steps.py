@@ -165,6 +165,8 @@ class HaSteps:
             # A recent removal can't be the cause, because the old master's lock wouldn't have expired yet.
             removals = self._chain.find_recent(["removed"], since_ns, [previous])
             causes = [step for step in removals if step.time_ns < event.time_ns - FULL_COUNTDOWN_NS]
+            if not self._chain.find_recent(["quorum_lost"], since_ns, [previous]):  # It might have won the split.
+                causes = [step for step in causes if step.kind != "split"]
             self._chain.add_on_node("master_changed", event, causes)
 
     def _add_maintenance(self, event: ev.Event, body: ev.HaStateChanged) -> None:

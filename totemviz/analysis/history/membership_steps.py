@@ -42,6 +42,7 @@ class MembershipSteps:
         """When the current corosync process of each recorded node was first seen in a membership with others."""
         self._logged_members: dict[int, tuple[int, ...]] = {}
         """The members of the latest membership in each node's log."""
+        self._unstable_ns = -RECURRENCE_WINDOW_NS - 1
 
     def add_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add the steps for a membership that a node has installed."""
@@ -126,9 +127,17 @@ class MembershipSteps:
     def _note_logged_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         if body.members[1:]:
             self._member_since_ns.setdefault(event.node, event.time_ns)
-            if not event.inferred and self._logged_members.get(event.node) == body.members:
+            is_repeat = not event.inferred and self._logged_members.get(event.node) == body.members
+            if is_repeat and not self._extend_instability(event):
                 self._add_unchanged_membership(event, body)
         self._logged_members[event.node] = body.members
+
+    def _extend_instability(self, event: ev.Event) -> bool:
+        """Count a repeated membership as part of an instability that has a step, and return whether there is one."""
+        since_ns = event.time_ns - RECURRENCE_WINDOW_NS
+        if self._unstable_ns >= since_ns or self._chain.find_recent(["finding:no_stable_ring"], since_ns):
+            self._unstable_ns = event.time_ns
+        return self._unstable_ns == event.time_ns
 
     def _note_captured_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         if not self._data.facts.state.nodes[event.node].is_ring_inherited:

@@ -518,7 +518,9 @@ class StepBuilder:
             chain.by_event[event.id] = vanished  # Their silence began earlier, but nobody was there to notice it.
         else:
             nodes = body.nodes if body.is_attributed or kind == "token_held" else ()
-            chain.add(kind, event, nodes, causes=[] if cause is None else [cause])
+            step = chain.add(kind, event, nodes, causes=[] if cause is None else [cause])
+            if kind == "node_isolated" and len(step.nodes) > len(nodes):  # They don't form one partition.
+                step.custom_type = msgspec.structs.replace(step.type, plural_verb="lose contact")
 
     def _find_vanished_step(self, silence: ev.NodeSilent) -> IncidentStep | None:
         """Return the latest step in which a node vanished from a capture, if all silent nodes had already done so."""

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from totemviz.diagnosis.incident.diagnosis import Diagnosis, is_same_incident
 from totemviz.diagnosis.incident.finding import Finding, FindingCategory
+from totemviz.diagnosis.incident.rules.qdevice import has_qdevice
 from totemviz.diagnosis.incident.rules.quorum import QUORUM_GAINED_MESSAGES
 from totemviz.diagnosis.incident.time_windows import REACTION_S, SAME_MOMENT_S
 from totemviz.replay.logs import NO_TIME, LogEntry
@@ -23,7 +24,7 @@ from totemviz.units import SECOND
 _NODE_LOSSES = ("node_vanished", "corosync_gave_up")
 _DEPARTURES = (*_NODE_LOSSES, "split", "node_left_in_order", "fenced_by_watchdog", "node_crashed")
 _ABSENCES = (*_DEPARTURES, "process_not_scheduled")
-_CERTAIN_PARTITIONS = ("smaller", "majority_continued", "halves_running")
+_CERTAIN_PARTITIONS = ("smaller", "majority_continued", "halves_running", "all_isolated")
 _CASES_WITH_REJOIN = ("kept_running", "rejoined_immediately", "corosync_restart")
 
 
@@ -236,6 +237,8 @@ def _find_recovery(diagnosis: Diagnosis, loss: Finding, node: str) -> Finding | 
     ]
     if (ring := min(rings, key=lambda each: each.time_ns, default=None)) is None:
         return None
+    if not ring.quorate and any(map(has_qdevice, history.hosts)):
+        return None  # Quorum returns only after the wait for the QDevice, if it does at all.
     case = "quorate" if ring.quorate else "rejoined"
     return Finding((node,), ring.entries, case, {"might_be_earlier": True}, kind="node_joined")
 

@@ -19,6 +19,7 @@ from totemviz.diagnosis.incident.time_windows import (
     get_membership_change_s,
     get_window_s,
 )
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
 from totemviz.replay.logs.time_index import TimeIndexedList
@@ -105,6 +106,16 @@ class FindingGraph:
             return sign.time_ns < update.time_ns and bool(self._history.find_full_ring(update.time_ns, sign.time_ns))
         return self._history.find_full_ring(finding.time_ns, sign.time_ns) is not None
 
+    def _has_outlasted_split(self, effect: Finding, split: Finding) -> bool:
+        """Return whether a finding is about the watchdog of a node that settled in a quorate partition of a split."""
+        host = self._history.find_host(effect.writer)
+        if split.kind != "split" or effect.kind not in ("fenced_by_watchdog", "watchdog_warning") or host is None:
+            return False
+        ring = host.rings.find_last_before(effect.time_ns)
+        status = host.select(*catalog.QUORATE, *catalog.NOT_QUORATE).find_last_before(effect.time_ns)
+        is_settled = ring and ring.completed and abs(ring.time_ns - split.time_ns) <= REACTION_S * SECOND
+        return bool(is_settled and status and status.template in catalog.QUORATE and status.time_ns < split.began_ns)
+
     def _is_exit_of_later_process(self, absence: Finding, time_ns: int) -> bool:
         """Return whether a finding is the exit of a corosync process that started after a time."""
         host = self._history.find_host(absence.writer) if absence.kind == "corosync_gave_up" else None
@@ -149,6 +160,7 @@ class FindingGraph:
                 nearest = (
                     sign for sign in self._iter_nearest_signs(signs, effect) if _is_in_effect(sign.finding, effect)
                 )
+                nearest = (sign for sign in nearest if not self._has_outlasted_split(effect, sign.finding))
                 yield from islice((sign for sign in nearest if not self._are_separate(effect, sign)), 1)
 
     def _fits(self, cause: Finding, effect: Finding) -> bool:

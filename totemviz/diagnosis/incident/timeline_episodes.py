@@ -181,7 +181,8 @@ class EpisodeBuilder:
         if (is_lost_lock and isinstance(draft.body, ev.NodeFenced)) or (is_timeout and self.is_ambiguous(effect)):
             return False
         if isinstance(draft.body, _DETECTION_EVENTS):  # `draft` and `effect` might be symptoms of the same failure.
-            is_earlier = finding.type.is_fault or finding.kind == "write_lost"  # The detection only reveals these.
+            # These don't depend on the membership, whose change at most reveals them.
+            is_earlier = finding.type.is_fault or finding.kind in ("write_lost", "qdevice_unreachable")
             return not (is_timeout or is_silence or is_foreign or is_earlier)
         if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has already left the ring.
             return effect.time_ns - draft.time_ns < self.change_ns
@@ -348,7 +349,8 @@ class EpisodeBuilder:
         elif (rejoin := self._find_rejoin(nodes, logged_ns + 1)) is not None:
             until_ns = rejoin.time_ns
             links = select_draft_events_between(self._links, since_ns, until_ns) if kind == "cut off" else []
-            ups = (link for link in links if link.node in nodes and getattr(link.body, "change", "") == "up")
+            outward = (link for link in links if link.node in nodes and getattr(link.body, "host", 0) not in nodes)
+            ups = (link for link in outward if getattr(link.body, "change", "") == "up")
             until_ns = next(ups, rejoin).time_ns  # The merge can come seconds after the isolation has ended.
         body = ev.NodeSilent(nodes, kind, ev.UNKNOWN, since_ns, until_ns, might_be_older)
         node = nodes[0] if len(nodes) == 1 else ev.WORLD

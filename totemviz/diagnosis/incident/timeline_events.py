@@ -399,6 +399,8 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
     if finding.earlier_ms:  # A pause that had ended before the failure began doesn't explain it.
         began_ns = since_ns + episodes.change_ns
         onsets |= {node: None for node, onset in onsets.items() if onset and is_over_before(onset, began_ns)}
+    if finding.kind == "split":  # Both sides kept running, so a shutdown hadn't stopped corosync yet.
+        onsets = {node: onset for node, onset in onsets.items() if onset not in episodes.by_kind["node_left_in_order"]}
     causes = [onset for onset in dict.fromkeys(onsets.values()) if onset is not None]
     # A node that gives up on a message leaves on its own. It still has the token, so it isn't silent or isolated.
     gave_up = {
@@ -434,7 +436,9 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
     for cause in sorted(causes, key=partial(episodes.is_after_token_loss, timeout=timeout)):
         episodes.add_episode(finding, [cause, timeout, *memberships])
     if not causes:
-        cards = episodes.create_cards(finding) if finding.case == "rejoined_immediately" else []
+        # The log of a removed node can show that it had been on its own for a while.
+        is_shown = episodes.has_left(episodes.events.find_node_id(finding.writer), since_ns, logged_ns - SECOND)
+        cards = episodes.create_cards(finding) if finding.case == "rejoined_immediately" and not is_shown else []
         episodes.add_episode(finding, [timeout, *cards, *memberships])
 
 

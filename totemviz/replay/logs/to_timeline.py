@@ -17,7 +17,7 @@ from statistics import median
 from msgspec.structs import replace
 
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
-from totemviz.logcatalog.matcher import COROSYNC
+from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents, to_ring_id
@@ -64,10 +64,11 @@ def build_log_timeline(events: LogEvents) -> Timeline:
     if not history.logs.entries:
         raise LogError(f"{', '.join(stats.path for stats in file_stats)}: {explain_why_logs_are_unusable(file_stats)}")
     drafts, nodes = sorted(events.drafts, key=attrgetter("order")), describe_nodes(history, events.node_ids)
+    additions = {draft.node: draft for info in nodes if (draft := _find_addition(events, drafts, info))}
     started = ev.RunStarted(
         world="recorded",
         title=", ".join(Path(stats.path).name for stats in file_stats),
-        nodes=nodes,
+        nodes=tuple(info for info in nodes if info.nodeid not in additions),
         timeouts_ms=infer_timeouts_ms(history, len(nodes)),
         epoch_ns=drafts[0].time_ns if events.has_times else 0,
         has_pmxcfs=history.is_from_proxmox,
@@ -80,9 +81,28 @@ def build_log_timeline(events: LogEvents) -> Timeline:
         finders = (find_log_gaps, find_unexplained_waits, find_unlogged_gathers)
         drafts += [draft for find in finders for draft in find(drafts, started.timeouts_ms)]
         drafts += (*find_unlogged_departures(events, started.timeouts_ms), *find_unlogged_returns(events))
-    for draft in _add_implied_membership(sorted(drafts, key=attrgetter("order"))):
+    for draft in _add_implied_membership(sorted((*additions.values(), *drafts), key=attrgetter("order"))):
         writer.write(draft)
     return writer.timeline
+
+
+def _find_addition(events: LogEvents, drafts: list[DraftEvent], info: ev.NodeInfo) -> DraftEvent | None:
+    """Return the event that adds a node to the configuration, or None if it might have been there from the start.
+
+    When corosync starts, knet reports that it has no link to each configured peer. It does the same for a new peer.
+    """
+    peer, history = str(info.nodeid), events.history
+    lines = history.iter_entries(*catalog.NO_ACTIVE_LINKS, *catalog.LINK_DOWN, *catalog.LINK_UP)
+    first = min((line for line in lines if line.values[0] == peer), key=events.locate, default=None)
+    if first is None or first.template not in catalog.NO_ACTIVE_LINKS or not (host := history.find_host(first.node)):
+        return None
+    rings = [ring for log in history.hosts for ring in log.rings if ring.time_ns < first.time_ns]
+    if not rings or any(peer in {*(ring.members or ()), *ring.joined, *ring.left} for ring in rings):
+        return None
+    if host.is_starting(first.time_ns, 5) or not host.is_starting(next(host.iter_entries(first.template)).time_ns):
+        return None
+    time_ns = min((first.time_ns, *(draft.time_ns for draft in drafts if draft.node == info.nodeid)))
+    return DraftEvent(time_ns, -1, info.nodeid, ev.NodeAdded(info), inferred=True)
 
 
 def _put_expiries_first(drafts: list[DraftEvent]) -> None:

@@ -135,8 +135,9 @@ class LinkHistory:
         own = self._host.rings.find_within(time_ns, 0, SETTLING_S)
         if own and (own[0].joined or own[0].left):  # An excerpt can end before these lines.
             return peer in own[0].joined
-        rings = (ring for other in self._others for ring in other.rings.find_within(time_ns, 0, SETTLING_S)[:1])
-        return any(peer in ring.joined - ring.left and ring.size != 1 for ring in rings)
+        rings = [ring for other in self._others for ring in other.rings.find_within(time_ns, 0, SETTLING_S)[:1]]
+        is_last = self._host.entries.find_first_since(time_ns + REACTION_S * SECOND) is None  # Then a start is enough.
+        return any(peer in ring.joined - ring.left and (ring.size != 1 or is_last) for ring in rings)
 
     def measure_brief_outage_ms(self, entry: LogEntry) -> float | None:
         """Return how long a peer was unreachable after a `host: N has no active links` entry.
@@ -300,11 +301,21 @@ def _find_single_link_failures(
             for down in failures
             if not links.is_membership_lost(peer, down) or series.find_within(down.time_ns, SERIES_S, SERIES_S)[1:]
         ]
+        if failures[2:] and links.is_membership_lost(peer, failures[0]):
+            first = _find_peers_lost_with(host, failures[0])
+            if all(first < _find_peers_lost_with(host, down) for down in failures[1:]):
+                del failures[0]  # The peer had failed before this node's link began to flap.
         if len(failures) == 1 and unreachable[peer].has_any_within(failures[0].time_ns, SAME_MOMENT_S, REACTION_S):
             continue
         if failures and (len(failures) > 1) == repeated:
             by_link[link][peer] = failures
     return by_link
+
+
+def _find_peers_lost_with(host: HostLog, down: LogEntry) -> set[str]:
+    """Return the IDs of the peers to which a link went down at about the same time as in the line `down`."""
+    lines = host.select(*catalog.LINK_DOWN).find_within(down.time_ns, REACTION_S, REACTION_S)
+    return {line.values[0] for line in lines if line.values[1] == down.values[1]}
 
 
 def find_token_delayed_by_link(history: LogHistory, down_ns: int) -> LogEntry | None:
@@ -409,8 +420,10 @@ def detect_link_flapping(history: LogHistory, host: HostLog) -> Iterator[Finding
         one_way = other_side and not any(
             other_side.has_any_within(down.time_ns, REACTION_S, REACTION_S) for down in downs
         )
+        # knet can miss a short outage, so one of the links might have gone down only once.
+        lost = {*peers, *(_find_peers_lost_with(host, downs[0]) if len(peers) > 1 else ())}
         yield make_finding(
-            _select_affected_nodes(history, host, peers, downs[0]),
+            [host.name] if _select_affected_nodes(history, host, lost, downs[0]) == [host.name] else sorted(peers),
             sorted(downs, key=lambda entry: entry.time_ns),
             link=link,
             observer=[host.name],
