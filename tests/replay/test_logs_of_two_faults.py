@@ -449,6 +449,7 @@ def test_node_is_not_missing_before_it_is_added() -> None:
     changes = (change for change in history.data.facts.changes if change.key.component is Component.MEMBERSHIP)
     assert min(change.time_ns for change in changes if 4 in change.fact.nodes) >= 21 * SECOND
     assert ("pve4", "joined") in map(history.describe, history.steps)
+    assert [len(step.nodes) for step in history.steps if step.kind == "quorum_regained"] == [2]
 
 
 def test_flapping_is_not_dated_by_an_earlier_failure_of_a_peer() -> None:

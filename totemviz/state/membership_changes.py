@@ -128,8 +128,8 @@ class MembershipChanges:
         predates_capture = not (state.is_from_logs or body.joined or body.left)
         for nodeid in (*body.members, *body.left):
             seen_ns.setdefault(nodeid, event.time_ns - SETTLED_MEMBERSHIP_NS * predates_capture)
-        added = {nodeid for nodeid, node in state.nodes.items() if node.is_added and state.is_from_logs}
-        return newcomers if is_settled else tuple(sorted(added & unseen))
+        late = {nodeid for nodeid, node in state.nodes.items() if node.is_added and state.is_from_logs}
+        return newcomers if is_settled else tuple(sorted(late & unseen))
 
 
 def _omit_quorate_side(state: ClusterState, rejoined: set[int], members: set[int]) -> set[int]:

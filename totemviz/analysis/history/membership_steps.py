@@ -70,7 +70,7 @@ class MembershipSteps:
             chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
         if change.joined:
             step = chain.add("joined", event, change.joined, causes=None if self._data.is_simulation else [])
-            if self._data.is_simulation and not rejoined:
+            if self._data.source is not TimelineSource.CAPTURE and not rejoined:
                 self._rejoin = body.ring_id, step
 
     def _add_rejoin(self, event: ev.Event, body: totem.MembershipInstalled, nodes: tuple[int, ...]) -> None:

@@ -9,6 +9,7 @@ from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.narration.formatting import format_duration, format_virtual_time, format_wall_time
+from totemviz.trace.events import WORLD
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.drawing.node_glyphs import get_node_letter
@@ -123,7 +124,7 @@ class SequencePainter:
         for nodeid in row.outcomes.keys() & self._columns.keys():
             self._put_marker(self._columns[nodeid], y, "●", row.tone, row.outcomes[nodeid].id)
         start = min(self._columns.values()) - 1
-        label = f" {row.text} "
+        label = f" {row.text} " if columns or row.event.node <= WORLD else f" new node: {row.text} "
         x = self._place_beside(min(columns, default=start), max(columns, default=start), cell_len(label))
         room = self._avoid_marks(x, cell_len(label), set(columns))
         if len(room) < min(MIN_EVENT_LABEL_WIDTH, cell_len(label)):  # The marks mean nothing without their label.
