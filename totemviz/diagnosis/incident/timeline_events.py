@@ -395,12 +395,7 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         return
     logged_ns = episodes.events.locate(finding.first_entry)[0]
     since_ns = logged_ns - round(finding.earlier_ms * MS) - episodes.change_ns
-    onsets = {node: episodes.find_onset(node, since_ns, logged_ns) for node in nodes}
-    if finding.earlier_ms:  # A pause that had ended before the failure began doesn't explain it.
-        began_ns = since_ns + episodes.change_ns
-        onsets |= {node: None for node, onset in onsets.items() if onset and is_over_before(onset, began_ns)}
-    if finding.kind == "split":  # Both sides kept running, so a shutdown hadn't stopped corosync yet.
-        onsets = {node: onset for node, onset in onsets.items() if onset not in episodes.by_kind["node_left_in_order"]}
+    onsets = _find_onsets(episodes, finding, nodes, since_ns, logged_ns)
     causes = [onset for onset in dict.fromkeys(onsets.values()) if onset is not None]
     # A node that gives up on a message leaves on its own. It still has the token, so it isn't silent or isolated.
     gave_up = {
@@ -440,6 +435,19 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         is_shown = episodes.has_left(episodes.events.find_node_id(finding.writer), since_ns, logged_ns - SECOND)
         cards = episodes.create_cards(finding) if finding.case == "rejoined_immediately" and not is_shown else []
         episodes.add_episode(finding, [timeout, *cards, *memberships])
+
+
+def _find_onsets(
+    episodes: EpisodeBuilder, finding: Finding, nodes: tuple[int, ...], since_ns: int, logged_ns: int
+) -> dict[int, DraftEvent | None]:
+    """Return the event that explains each node's removal, or None. Omit a node that splits off during its shutdown."""
+    onsets = {node: episodes.find_onset(node, since_ns, logged_ns) for node in nodes}
+    if finding.earlier_ms:  # A pause that had ended before the failure began doesn't explain it.
+        began_ns = since_ns + episodes.change_ns
+        onsets |= {node: None for node, onset in onsets.items() if onset and is_over_before(onset, began_ns)}
+    if finding.kind == "split":  # Both sides kept running, so a shutdown hadn't stopped corosync yet.
+        onsets = {node: onset for node, onset in onsets.items() if onset not in episodes.by_kind["node_left_in_order"]}
+    return onsets
 
 
 def _add_silences(
