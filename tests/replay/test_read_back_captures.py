@@ -314,7 +314,7 @@ def test_only_peer_of_an_isolated_node_is_not_blamed() -> None:
     timeline = read_without_knet(2, 1, *faults, after_s=15)
     assert "unreachable" in draw_cluster(timeline, 10)
     assert "has a gap" in draw_cluster(timeline, 17)
-    assert "alone" in draw_cluster(timeline, 32)
+    assert "no peers" in draw_cluster(timeline, 32)
 
 
 def test_peer_that_fails_during_a_gap_is_not_dated_by_an_earlier_isolation() -> None:

@@ -211,3 +211,49 @@ def test_a_brief_wait_does_not_extend_through_folded_laps() -> None:
     rows = fold_rows(builder.rows, Detail.ESSENTIAL)
     long_folds = [row for row in rows if re.match(r"\d\d+ more laps", row.text) and row.event.time_ns > 55 * SECOND]
     assert long_folds and not any(row.lifelines[1].is_blocked for row in long_folds)
+
+
+def test_a_lost_token_names_the_link_that_drops_its_resends() -> None:
+    headline = read_headline(play(make_random_run(36026), 36.4))
+    assert ("has no active link to" in headline, "resends it" in headline) == (True, False)
+
+
+def test_the_write_time_includes_a_write_that_fails() -> None:
+    history = index_world(play(make_varied_run(36021), 112).world)
+    assert history.data.write_latency.get_peak(0, 112 * SECOND) // SECOND == 36
+
+
+def test_a_node_that_has_returned_earlier_is_not_said_to_rejoin() -> None:
+    faults = "power_loss node=1 at=5s", "power_loss node=2 at=5s", "power_loss node=3 at=5s"
+    session = simulate(50, *faults, "restart node=1 at=20s", "restart node=3 at=35s", nodes=4, ha=False)
+    history = index_world(session.world)
+    assert [history.describe(step) for step in history.steps if step.kind == "rejoined"] == [
+        ("A C", "in a majority again")
+    ]
+
+
+def test_a_clock_jump_that_is_enough_is_the_only_cause_of_a_fencing() -> None:
+    assert "A services stop requested" not in list_known_causes(play(make_random_run(36056), 55), "fenced")
+
+
+def test_the_files_are_not_called_the_same_while_only_an_offline_node_has_a_write() -> None:
+    run = make_varied_run(36040)
+    picture = read_cluster(play(run._replace(actions=run.actions[:1]), 195.5))
+    assert ("a write is at risk" in picture, "same files" in picture) == (True, False)
+
+
+def test_the_old_vote_of_the_qdevice_does_not_count_in_a_new_membership() -> None:
+    assert "still counts" not in read_cluster(play(make_varied_run(36014), 23.9))
+
+
+def test_a_token_is_not_resent_to_a_node_that_is_leaving() -> None:
+    session = simulate(10, "stop_services node=3 at=10.2s", "write node=1 at=10.1995s", nodes=4, ha=False)
+    first = len(session.timeline)
+    session.advance(SECOND)
+    for event in session.timeline.iter_range(first, len(session.timeline)):
+        session.seek(event.id, event.time_ns)
+        assert "resends it" not in read_headline(session)
+
+
+def test_the_end_of_a_pause_is_not_announced_if_pmxcfs_has_failed() -> None:
+    assert "The pause on A ends" not in read_headline(play(make_random_run(36002), 46.8))

@@ -253,7 +253,7 @@ def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int
         return MissingQuorum(tuple(step.nodes), time_ns) if is_lasting else None
     if step is not None and step.is_problem:
         return Problem(history, step)
-    is_recovery = step is not None and step.kind == "guest_recovered"
+    is_recovery = step is not None and step.kind in ("guest_recovered", "guest_relocated")
     name = event.body.guest if isinstance(event.body, ev.GuestStarted | ev.GuestStopped) else ""
     guest = state.guests.get(step.guests[0] if step is not None and is_recovery else name)
     if guest is None:

@@ -249,11 +249,9 @@ def _order_ring_problems(
     The screen has room for only a few sentences, so a warning or a bad link displaces the details of the ring.
     """
     first, *others = ring_problems
-    bad_links = [] if isinstance(first, nodes.AllNodesDown) else [*ring.report_network_faults(state, now_ns)]
-    is_forming = isinstance(first, _MEMBERSHIP_STATEMENTS)
-    # A link that knet considers down drops every join message, which the loss or the delay alone doesn't suggest.
-    if is_forming and all(isinstance(each, ring.LinksDegraded) for each in bad_links):
-        bad_links += nodes.report_lost_joins(state)
+    bad_links, is_forming = _list_bad_links(state, now_ns, first), isinstance(first, _MEMBERSHIP_STATEMENTS)
+    if isinstance(first, ring.TokenLost) and any(isinstance(each, nodes.KnetLinkDown) for each in bad_links):
+        first = replace(first, is_brief=True)  # Resending the token can't help now.
     is_urgent = any(not isinstance(each, watchdog.FencingPredicted) or each.is_urgent(state) for each in warnings)
     if not is_urgent and any(isinstance(each, ring.TokenTimeoutPending) for each in others):
         return [first, *bad_links, *others, *warnings, *losses]  # That timeout is only seconds away.
@@ -265,6 +263,19 @@ def _order_ring_problems(
     if is_urgent:
         return [*warnings, *losses, *leading, *bad_links, *others]
     return [*leading, *warnings, *bad_links, *others, *losses]
+
+
+def _list_bad_links(state: ClusterState, now_ns: int, problem: Statement) -> list[Statement]:
+    """Return the network faults that can explain a problem of the ring.
+
+    A link that knet considers down drops every packet, which the loss or the delay alone doesn't suggest.
+    """
+    faults = [] if isinstance(problem, nodes.AllNodesDown) else [*ring.report_network_faults(state, now_ns)]
+    if not all(isinstance(each, ring.LinksDegraded) for each in faults):
+        return faults
+    if isinstance(problem, _MEMBERSHIP_STATEMENTS):
+        return [*faults, *nodes.report_lost_joins(state)]
+    return [*faults, *nodes.report_unlinked_hop(state)]
 
 
 def _shorten_forecasts(warnings: list[Statement], *, keep_local_causes: bool) -> list[Statement]:

@@ -86,7 +86,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
 
 
 def _note_unequal_votes(state: ClusterState, fact: Fact) -> Fact:
-    """Return `fact`, with the votes of its first membership if the number of simulated nodes doesn't imply them."""
+    """Add vote counts to `fact` if a simulation has no QDevice, and a node doesn't have exactly one vote."""
     if state.is_simulated and state.qdevice is None and any(node.info.votes != 1 for node in state.nodes.values()):
         return replace(fact, votes=(count_votes(state, fact.memberships[0]), count_votes(state, state.nodes)))
     return fact

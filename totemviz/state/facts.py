@@ -186,7 +186,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
         is_inferred: Whether a recording only implies the fact.
         is_size_known: Whether the first membership is known to have no other members.
         are_others_forming: Whether nodes outside the memberships of a split are forming another one.
-        votes: If the nodes have unequal votes, those of the first membership and those of all nodes. Otherwise ().
+        votes: (votes in the first membership, total votes), or () if the number of nodes is shown instead.
     """
 
     status: Status

@@ -269,7 +269,7 @@ def _forecast_reset(state: ClusterState, nodeid: int, watchdog: Watchdog, cause:
 
 
 def _get_frozen_lead_ns(node: NodeSnapshot, report: WatchdogChanged) -> int:
-    """Return the time from the timeout of a frozen node's watchdog device to the reset, which ends the pause.
+    """Return the delay between a frozen node's watchdog timeout and its reset, which occurs when the pause ends.
 
     The result is 0 if another fault might make the reset certain before that timeout.
     """

@@ -256,12 +256,10 @@ def measure_fence_delay_ns(state: ClusterState, nodeid: int, now_ns: int) -> int
     return now_ns - seen_ns if now_ns - seen_ns < FENCE_DELAY_S * SECOND else -1
 
 
-def measure_time_since_reelection_ns(state: ClusterState, since_ns: int, now_ns: int) -> int:
-    """Return how long ago a former HA master was reelected, or -1 if no reelection occurred after `since_ns`."""
+def was_master_reelected(state: ClusterState, since_ns: int, now_ns: int) -> bool:
+    """Return whether a former HA master has taken over again since the virtual time `since_ns`."""
     master = find_master(_find_quorate_partition(state, now_ns))
-    if master is None or master.crm_since_ns < since_ns or master.crm_since_ns <= master.first_master_ns:
-        return -1
-    return now_ns - master.crm_since_ns
+    return master is not None and master.crm_since_ns >= since_ns and master.crm_since_ns > master.first_master_ns
 
 
 def find_misplaced_config(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> int:

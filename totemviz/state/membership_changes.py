@@ -19,7 +19,10 @@ from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 SETTLED_MEMBERSHIP_NS = 30 * SECOND
-"""A node that joins a younger membership is only part of the startup. With logged quorum, half of this applies."""
+"""A node that joins a younger membership is only part of the startup.
+
+If logs show that the membership is quorate, the limit is half as long.
+"""
 
 
 class MembershipChange(NamedTuple):
@@ -32,6 +35,7 @@ class MembershipChange(NamedTuple):
         joined: The nodes that have joined the running cluster for the first time.
         is_split: Whether every running node has now been removed, because no side has more votes than the other.
         removed_by: The members, if they removed nodes from a cluster that was already split. Otherwise empty.
+        from_minority: The simulated nodes in `rejoined` that had already joined a member that never departed.
     """
 
     removed: tuple[int, ...] = ()
@@ -40,6 +44,7 @@ class MembershipChange(NamedTuple):
     joined: tuple[int, ...] = ()
     is_split: bool = False
     removed_by: tuple[int, ...] = ()
+    from_minority: tuple[int, ...] = ()
 
 
 class MembershipChanges:
@@ -98,6 +103,7 @@ class MembershipChanges:
             left=tuple(sorted(left)),
             rejoined=tuple(sorted(rejoined)) if is_merge and not _gains_only(state, members, joined) else (),
             joined=joined,
+            from_minority=_list_nodes_with_peers(state, rejoined, members - rejoined),
             is_split=bool(removed & running) and (running - outsiders | members) <= self.departed,
             removed_by=body.members if (is_already_split and state.is_simulated) or is_logged_minority else (),
         )
@@ -137,6 +143,12 @@ def _omit_quorate_side(state: ClusterState, rejoined: set[int], members: set[int
     if state.is_simulated and state.qdevice is not None and rejoined == members:
         return {nodeid for nodeid in members if not state.nodes[nodeid].quorate} or members
     return rejoined
+
+
+def _list_nodes_with_peers(state: ClusterState, nodeids: set[int], peers: set[int]) -> tuple[int, ...]:
+    """Return the simulated nodes among `nodeids` that are already in a membership with one of `peers`."""
+    rings = {state.nodes[peer].members_ring_id for peer in peers if state.is_simulated} - {None}
+    return tuple(nodeid for nodeid in sorted(nodeids) if rings and state.nodes[nodeid].members_ring_id in rings)
 
 
 def _compare_sides(state: ClusterState, members: set[int], rivals: set[int], running: set[int]) -> tuple[bool, int]:

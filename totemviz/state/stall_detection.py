@@ -85,7 +85,12 @@ def is_token_link_down(state: ClusterData, position: TokenPosition | None) -> bo
     """Return whether a token is in flight to a node on which knet has marked all links to the sender as down."""
     if position is None or position.status != "flying":
         return False
-    reports = (event.body for key, event in state.host_links.items() if key[:2] == (position.target, position.node))
+    return are_all_links_down(state, position.target, position.node)
+
+
+def are_all_links_down(state: ClusterData, nodeid: int, peer: int) -> bool:
+    """Return whether knet on a node has marked all of its links to a peer as down."""
+    reports = (event.body for key, event in state.host_links.items() if key[:2] == (nodeid, peer))
     return {getattr(report, "change", "") for report in reports} == {"down"}
 
 

@@ -42,7 +42,7 @@ def list_setbacks(sample: Sample, verb: str) -> list[Report]:
     if verb == "quorate":
         starts = find_reports(sample, "A no quorum at start")[1]
         return [report for report in find_reports(sample, "A no quorum")[1] if report not in starts]
-    if verb != "rejoined":
+    if "rejoined" not in verb:
         return find_reports(sample, "A fenced")[1]
     failures = list_failures(sample)
     return [Report(time_ns, (*failed,)) for time_ns, members, failed in failures if is_majority(sample, members)]
@@ -52,7 +52,7 @@ def list_setbacks(sample: Sample, verb: str) -> list[Report]:
 def check_last_recovery(sample: Sample) -> Iterator[str]:
     """Check that a node's last card about quorum, membership, or power doesn't show a recovery that was undone."""
     cards = list_cards(sample, sample.now_ns)
-    for (index, card), verb in product(enumerate(cards), ("quorate", "rejoined", "boots?")):
+    for (index, card), verb in product(enumerate(cards), ("quorate", "(?:rejoined|in a majority again)", "boots?")):
         if not match_words(f"NODES {verb}", text := split_count(card)[0]):
             continue
         later = [other.step for other in cards[index + 1 :] if other.step.type.place == card.step.type.place]

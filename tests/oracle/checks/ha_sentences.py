@@ -44,7 +44,6 @@ _FENCE_DELAY = "first gives <nodes> a minute to return"
 _MISSING_MINUTE = (
     r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> counted so far\))?"
 )
-_SECOND_DELAY = "The HA master took over again <seconds> ago, so it gives <nodes> a minute from then to return"
 _AND_LOCKS = " and (?:waits for )?(?:its HA lock|their HA locks) (?:to expire|expires?)"
 
 
@@ -570,12 +569,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     f"HA gives <nodes> up to a minute to return{_AND_LOCKS}": (
         lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh
     ),
-    _SECOND_DELAY: lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim),
     "The HA master took over again, which restarted its one-minute wait for <nodes>": (
         lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim)
-    ),
-    f"{_SECOND_DELAY}{_AND_LOCKS}": (
-        lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim) and claim.is_lock_fresh
     ),
     f"The new HA master {_FENCE_DELAY}": lambda claim: is_in_fence_delay(claim) and has_new_master(claim),
     f"The new HA master {_FENCE_DELAY}{_AND_LOCKS}": (

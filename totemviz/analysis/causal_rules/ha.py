@@ -448,8 +448,7 @@ class HaRules(WatchdogRules):
         if (changed := self._find_previous(ev.ClockSet, node, before)) < 0:
             return []
         change = self.timeline[changed]
-        earlier = self._find_previous(ev.ClockSet, node, change)
-        setback_ns = (self.timeline[earlier].body.ahead_ns if earlier >= 0 else 0) - change.body.ahead_ns
+        setback_ns = -self._measure_clock_jump_ns(change)
         is_delayed = setback_ns > 0 and before.time_ns < change.time_ns + setback_ns + RESET_AFTER_UPDATE_S * SECOND
         return [change.cause] if is_delayed else []
 

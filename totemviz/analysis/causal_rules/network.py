@@ -244,7 +244,7 @@ class NetworkRules(CausalIndex):
         return newest if token_seqs[newest] >= getattr(self.timeline[expiry.cause].body, "token_seq", 0) else -1
 
     def _blames_spare_copy(self, expiry: Event) -> bool:
-        """Return whether a timer is blamed on a dropped token although another copy was intact or was lost later."""
+        """Return whether a timeout's recorded cause is a dropped token that wasn't the last remaining copy."""
         is_drop = expiry.cause >= 0 and isinstance(self.timeline[expiry.cause].body, ev.DatagramDropped)
         return is_drop and self._find_loss_of_last_copy(expiry.cause, expiry) != expiry.cause
 

@@ -148,7 +148,7 @@ class WatchdogRules(MembershipRules, WriteRules):
 
         What counts is the LRM's last chance to renew the lock, which is one round before the expiry.
         """
-        if not self._is_simulated:
+        if not self._is_simulated or self._is_due_to_clock_alone(event):
             return
         silent_ns, node = body.silent_s * SECOND, event.node
         overdue, last_chance = (
@@ -171,6 +171,18 @@ class WatchdogRules(MembershipRules, WriteRules):
             yield decision
         if not obstacle:
             yield from self._find_faults_of_cluster(event, body, last_chance)
+
+    def _is_due_to_clock_alone(self, expiry: Event) -> bool:
+        """Return whether a node's clock has just jumped so far that even a recent update of the watchdog is too old."""
+        if (changed := self._find_latest(ev.ClockSet, [expiry.node], expiry, 2 * SECOND)) < 0:
+            return False
+        return self._measure_clock_jump_ns(self.timeline[changed]) > CLIENT_TIMEOUT_S * SECOND
+
+    def _measure_clock_jump_ns(self, change: Event) -> int:
+        """Return how far a `ClockSet` event has moved a clock forward. The result is negative if it was set back."""
+        assert isinstance(change.body, ev.ClockSet)
+        earlier = self._find_previous(ev.ClockSet, change.node, change)
+        return change.body.ahead_ns - (self.timeline[earlier].body.ahead_ns if earlier >= 0 else 0)
 
     def _is_inquorate_after_partial_link_failure(self, node: int, obstacle: list[int], loss: Event) -> bool:
         """Return whether a node had no quorum at the event `loss` because only some of its links were cut.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import tomllib
-from bisect import bisect_right, insort
+from bisect import insort
 from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
@@ -493,21 +493,6 @@ class StepChain:
                 main = self._list_simultaneous_departures(found) if is_quorum_loss else [found]
                 return list(dict.fromkeys((*main, *direct)))
         return direct
-
-    def find_time_of_cause(self, cause: IncidentStep, effect: IncidentStep) -> int | None:
-        """Return the virtual time of the repetition of `cause` that led to `effect`, or None if it isn't known.
-
-        A recording doesn't prove which repetition it was, and all repetitions of an action share one event.
-        """
-        repeats_ns = cause.repeats_ns[: bisect_right(cause.repeats_ns, effect.time_ns)]
-        if not repeats_ns:
-            return cause.time_ns
-        if self._is_recording or cause.type.role is StepRole.ACTION or effect.event_id < 0:
-            return None
-        for earlier, _ in islice(self._graph.iter_best_causes(self._graph.timeline[effect.event_id]), MAX_SEARCH_STEPS):
-            if self.by_event.get(earlier.id) is cause:
-                return max((each for each in repeats_ns if each <= earlier.time_ns), default=cause.time_ns)
-        return None
 
     def group_by_causes(
         self, event: ev.Event, nodes: Iterable[int], causes: list[IncidentStep]

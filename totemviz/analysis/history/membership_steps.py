@@ -24,6 +24,7 @@ from totemviz.units import SECOND
 _REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
 """The steps that already explain a new membership with the same members."""
 _UNSEEN_REMOVAL = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="removed and rejoined")
+_MAJORITY_REGAINED = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="in a majority again")
 _MERGE_NS = 5 * SECOND
 """How soon a resumed node merges with its only peer. If that happens later, the peer might have restarted instead."""
 
@@ -84,6 +85,8 @@ class MembershipSteps:
             causes = list(filter(can_cause_recovery, found))
             removal = find_recurring_fault(self._data, "removed", causes)
             self._rejoin = body.ring_id, self._chain.add("rejoined", event, group, causes=causes, ends=removal)
+            if not {*group}.isdisjoint(self._data.facts.membership_change.from_minority):
+                self._rejoin[1].custom_type = _MAJORITY_REGAINED
 
     def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
         """Return the event's node if all of its peers come from another membership, which implies its removal.

@@ -112,7 +112,7 @@ class PlotBuilder:
             self._data.token_waits.open_waits.setdefault(nodeid, since_ns)
 
     def _on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
-        if body.result is not None and body.result >= 0:
+        if body.write > 0 or (body.result is not None and body.result >= 0):  # The user also waits for a failure.
             self._data.write_latency.add(event.time_ns, body.took_ns)
 
     def _on_token_visit(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
@@ -146,7 +146,7 @@ class PlotBuilder:
         """End a node's wait if it might still have been holding the previous token when a new membership formed.
 
         The node never forwards that token. A lost token looks the same, but isn't resent until the hold time is over.
-        With `has_ring_ended`, no later token can show whether the node received the last one, so the time is ignored.
+        If `has_ring_ended` is true, end the wait even after the hold time, because no more tokens will follow.
         The plot shows only the wait that the capture proves, which is why its label says "seen".
         """
         waits, sent_ns = self._data.token_waits, self._unconfirmed_ns.pop(node, -1)

@@ -550,7 +550,8 @@ class StepBuilder:
 
     def _add_regained_vote(self, event: ev.Event) -> None:
         """Add a step if a node that has kept quorum reaches the QDevice again, which no other step would show."""
-        for loss in self._chain.find_recent(["qdevice_lost"], 0, [event.node]):
+        losses = [step for step in self._chain.list_open("qdevice_lost") if event.node in step.nodes]
+        for loss in losses[-1:]:
             kinds = "quorum_lost", "removed", "left", "qdevice_regained"
             if not self._chain.find_recent(kinds, loss.last_ns, [event.node]):
                 self._chain.add("qdevice_regained", event, [event.node], causes=[], ends=loss)

@@ -19,8 +19,8 @@ from totemviz.state.guest_recovery import (
     is_known_to_be_frozen,
     is_manager_lock_valid,
     measure_fence_delay_ns,
-    measure_time_since_reelection_ns,
     read_lock_timeout,
+    was_master_reelected,
 )
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -80,7 +80,7 @@ class GuestsWaiting(Statement, frozen=True):
         are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
         is_manager_lock_valid: For `NO_MASTER`, whether the old master's lock hasn't expired yet.
         missing_ns: How much of `FENCE_DELAY` has passed for each node, or () if that isn't known for all of them.
-        reelected_ago_ns: How long ago a former master took over again, which restarted `FENCE_DELAY`, or -1.
+        is_reelected: Whether a former master took over again, which restarted `FENCE_DELAY`.
         unless: What could delay that.
         frozen: If there is no quorum, the guests that are also in the freeze state, so quorum alone won't start them.
     """
@@ -96,7 +96,7 @@ class GuestsWaiting(Statement, frozen=True):
     are_locks_valid: bool = False
     is_manager_lock_valid: bool = False
     missing_ns: tuple[int, ...] = ()
-    reelected_ago_ns: int = -1
+    is_reelected: bool = False
     frozen: tuple[str, ...] = ()
     unless: Condition = Condition.MEMBERSHIP_CHANGES
 
@@ -212,7 +212,7 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         are_all = len(names) == len(waits)
         missing_ns = _list_fence_delays(state, nodeids, now_ns) if obstacle is RecoveryObstacle.FENCE_DELAY else ()
         since_ns = _find_absence_start_ns(state, names[0], nodeids)
-        ago_ns = -1 if missing_ns else measure_time_since_reelection_ns(state, since_ns, now_ns)
+        is_reelected = not missing_ns and was_master_reelected(state, since_ns, now_ns)
         waiting = GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all)
         if obstacle is RecoveryObstacle.NODE_LOCK:
             yield _add_lock_timeouts(state, waiting, now_ns)
@@ -224,7 +224,7 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
             frozen = (name for name in names if is_known_to_be_frozen(state, state.guests[name]))
             yield replace(waiting, frozen=tuple(frozen))
         else:
-            yield replace(waiting, are_locks_valid=are_valid, missing_ns=missing_ns, reelected_ago_ns=ago_ns)
+            yield replace(waiting, are_locks_valid=are_valid, missing_ns=missing_ns, is_reelected=is_reelected)
 
 
 def _find_absence_start_ns(state: ClusterState, guest: str, nodeids: list[int]) -> int:

@@ -11,7 +11,7 @@ from totemviz.narration.statements.ring import find_peers_with_node_as_member, i
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
 from totemviz.state.rings import is_leave_pending, was_removed
-from totemviz.state.stall_detection import find_process_stall
+from totemviz.state.stall_detection import are_all_links_down, find_process_stall, is_token_lost_between_running_nodes
 from totemviz.state.votes import (
     can_keep_quorum,
     find_lowered_expected_votes,
@@ -412,6 +412,16 @@ def report_lost_joins(state: ClusterState) -> Iterator[Statement]:
         if any((peer, nodeid) not in reported for peer in peers):
             reported.update((nodeid, peer) for peer in peers)
             yield KnetLinkDown(nodeid, peers[0], 0, -1, False, peers[1:])
+
+
+def report_unlinked_hop(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement if knet drops every resend of a lost token, because it has marked a lossy link as down."""
+    hop = state.token.node, state.token.target
+    if is_token_lost_between_running_nodes(state) and hop in state.links and state.links[hop].loss_percent:
+        for nodeid, peer in (hop, hop[::-1]):
+            if are_all_links_down(state, nodeid, peer) and state.nodes[nodeid].corosync_alive:
+                yield KnetLinkDown(nodeid, peer, 0, -1, False)
+                return
 
 
 def report_link_down(state: ClusterState) -> Iterator[Statement]:

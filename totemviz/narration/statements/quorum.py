@@ -51,7 +51,7 @@ class ClusterPartitioned(Statement, frozen=True):
         partitions: The node IDs in each partition.
         quorate_partitions: The partitions that have quorum, or None if that isn't known yet.
         read_only: The IDs of the nodes that are in the other partitions or still alone, if pmxcfs runs on them.
-        unknown: If a recording shows that one partition has no quorum, the nodes of those for which it shows nothing.
+        unknown: The nodes whose quorum a recording doesn't show. It is empty unless another partition lacks quorum.
     """
 
     partitions: tuple[tuple[int, ...], ...]

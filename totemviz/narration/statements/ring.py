@@ -13,7 +13,7 @@ from totemviz.state.cluster_facts import is_sync_stalled
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import group_rings, list_possibly_gathering, list_reforming_nodes
+from totemviz.state.rings import group_rings, is_leave_pending, list_possibly_gathering, list_reforming_nodes
 from totemviz.state.stall_detection import (
     STALL_NS,
     find_process_stall,
@@ -332,7 +332,8 @@ def report_lost_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
         return  # The node can't retransmit it either, and has a statement of its own.
     if position.target and (node is None or node.corosync_alive):
         has_old_timer = node is not None and node.timeouts_lowered_ns >= max(0, node.last_token_ns)
-        is_resent = "token_resend" not in state.missing_rules and not has_old_timer
+        is_leaving = state.is_simulated and is_leave_pending(state, position.target, position.node)
+        is_resent = "token_resend" not in state.missing_rules and not (has_old_timer or is_leaving)
         retransmit_ms = state.get_timeout_ms(position.node, "token_retransmit") if is_resent else 0
         yield TokenLost(position.node, position.target, retransmit_ms)
     elif any(peer.state != "DOWN" and position.node in peer.members for peer in state.nodes.values()):
@@ -575,8 +576,8 @@ class SwitchFailed(Statement, frozen=True):
 def report_network_faults(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement each for a failed switch, flapping NICs, packet loss, and delays that last at `now_ns`."""
     if ports := sorted(nodeid for nodeid, end_ns in state.switch_down_until_ns.items() if now_ns < end_ns):
-        is_redundant = any(state.best_links.values())
-        is_cut = any(link.cut for link in state.links.values())
+        is_redundant = any(state.best_links.values()) or any(number for _, _, number in state.host_links)
+        is_cut = any(link.cut for pair, link in state.links.items() if state.nodes.keys() >= {*pair})
         yield SwitchFailed(() if 0 in ports else tuple(ports), is_redundant and not is_cut)
     if flapping := sorted(nodeid for nodeid, end_ns in state.flapping_until_ns.items() if now_ns < end_ns):
         yield NicsFlapping(tuple(flapping))

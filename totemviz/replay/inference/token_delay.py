@@ -308,7 +308,7 @@ class TokenDelayDetector:
                 continue
             del self._last_hops[ring]
             is_late = time_ns - last.time_ns > min(self._token_ns // 2, MIN_TOKEN_TIMEOUT_NS)
-            if is_late and not (join.is_leave and self._last_knet_seqs):  # Pings reveal a silence before a leave.
+            if is_late and not (join.is_leave and self._last_knet_seqs):  # Pings already show an earlier silence.
                 self._waits.append(_TokenWait(last, time_ns))
 
     def _check_for_resume(self, time_ns: int, node: int, ring_seq: int) -> None:
@@ -417,8 +417,8 @@ class TokenDelayDetector:
     def _confirm_gaps(self, node_count: int, until_ns: int) -> None:
         """Decide which periods without packets before a Unix time are gaps.
 
-        Without pings, a stopped ring is just as silent, so the next token must prove that packets are missing. But a
-        running node never stays silent beyond the token timeout, so a capture on one node has a gap then too.
+        Without pings, a stopped ring is just as silent, so the next token must prove that packets are missing. In a
+        capture from one node, a silence beyond the token timeout is also a gap, because a running node sends packets.
         """
         skips_ns = [wait.until_ns for wait in self._waits if wait.hops > node_count] + self._uncommitted_rings_ns
         # With two nodes, a capture on one of them looks like a capture of the whole network.
@@ -649,7 +649,7 @@ class TokenDelayDetector:
 
 
 def _name_target(wait: _TokenWait, facts: RingFacts) -> _TokenWait:
-    """Return a wait whose last hop goes to the next member of the ring, if the target's address is never heard."""
+    """Return `wait`, with an unknown target replaced by the next member of the ring."""
     members = facts.get_members(wire.decode_ring_id(wait.last.ring)) or ()
     if wait.last.target != UNKNOWN or wait.last.source not in members:
         return wait

@@ -67,9 +67,7 @@ class PlaybackController:
         if backward or not self.workspace.session.can_intervene:
             return f"There is no {'earlier' if backward else 'later'} step of the size “{size}”."
         write, fault = map(self.workspace.keymap.describe, ("write", "fault"))
-        return (
-            f"No step of the size “{size}” follows within two minutes. Press {write} to write, or {fault} for a fault."
-        )
+        return f"The next two minutes have no “{size}” step. Press {write} to write, or {fault} for a fault."
 
     def _advance(self, job: Job[bool], on_done: Callable[[bool], None]) -> None:
         """Run a job that moves the cursor. If it is canceled or reaches the event limit, stay where it stopped."""

@@ -319,6 +319,7 @@ class NetworkLabels:
             # votequorum counts the last vote until it expires or is withdrawn.
             is_stalled = find_process_stall(node, "corosync", self._now_ns) is not None
             is_counted = is_qdevice_vote_counted(self._state, node) and not is_stalled
+            is_counted &= node.quorum_ring_id == node.ring_id  # A new membership needs a new vote.
             wordings = _OLD_VOTE_WORDINGS if is_counted else ("✕ not connected",)
             return create_label("qdevice_unreachable", Tone.PROBLEM, *wordings, "✕ no link", "✕")
         if node.qdevice_vote == "granted":

@@ -243,7 +243,7 @@ class _SceneBuilder:
         no_quorum = ["≈ no quorum", "≈no quorum"] if is_inferred else ["no quorum"]
         if not node.quorate and is_isolated(self._state, node, self._now_ns):
             # A capture doesn't show whether the peers are down instead.
-            word = "isolated" if self._state.is_simulated or self._state.is_from_logs else "alone"
+            word = "isolated" if self._state.is_simulated or self._state.is_from_logs else "no peers"
             wordings = [f"{word}, {no_quorum[0]}", *no_quorum] if node.quorate is False else [word]
             return create_label("isolated", Tone.PROBLEM, *wordings)
         # corosync has no quorum until its first notification.

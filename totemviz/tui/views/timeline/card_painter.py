@@ -144,9 +144,9 @@ def _draw_gap(surface: RunCanvas, top: int, height: int, previous: StepCard, car
     room, color = card.x - start, _get_arrow_color(card)
     if previous in card.causes:
         canvas.put(start, y, f" {'─' * (room - 3)}▶" if room > 2 else "▸", color)
-        if (cause_ns := surface.data.chain.find_time_of_cause(previous.step, card.step)) is None:
-            return
-        delay_ns = card.step.time_ns - cause_ns
+        if previous.step.repeats_ns and previous.step.repeats_ns[0] <= card.step.time_ns:
+            return  # The card has the time of the first occurrence, but a later one might be the cause.
+        delay_ns = card.step.time_ns - previous.step.time_ns
         is_in_whole_seconds = WHOLE_SECONDS_NS <= delay_ns < 1000 * SECOND  # Longer delays are in minutes.
         delay = f" {format_seconds(delay_ns) if is_in_whole_seconds else format_duration(delay_ns)} "
         is_estimate = is_time_inferred(surface, previous.step) or is_time_inferred(surface, card.step)

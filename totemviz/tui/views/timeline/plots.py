@@ -369,7 +369,7 @@ class TokenPlot:
         return range(start, start + len(text) if y > self._top + self._height - 4 else start)
 
     def _attribute_wait(self, duration: str, column: int) -> tuple[str, str]:
-        """Return the longest wait's duration with any node names, as the end of a label and as a label of its own."""
+        """Return (label suffix, standalone label) for the longest wait. Both name the nodes if necessary."""
         data = self._surface.data
         if data.is_simulation and (node := data.token_waits.find_longest_waiter(*self._columns[column])):
             duration = f"{duration} on {data.format_nodes([node])}"

@@ -28,7 +28,7 @@ _PENDING_WORDINGS = {
     Guarantee.NOTHING_LOST: ("a write is at risk", "write at risk"),
     Guarantee.ONE_OWNER: ("failover pending", "failover"),
 }
-_WORDINGS_AFTER_FAILURE = _WORDINGS | {Guarantee.NOTHING_LOST: ("you lost no confirmed write", "writes")}
+_WORDINGS_AFTER_FAILURE = _WORDINGS | {Guarantee.NOTHING_LOST: ("you lost no confirmed write", "no loss")}
 """After a write has failed, "none of your writes" would seem to include it."""
 _MARKS = {
     Status.HOLDING: ("✓", Tone.SUCCESS, Tone.FAINT),
@@ -53,6 +53,8 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     statuses = {guarantee: verdict.status for guarantee, verdict in scene.guarantees.items()}
     if scene.state.is_simulated and not scene.state.guests:
         del statuses[Guarantee.ONE_OWNER]
+    if (statuses[Guarantee.SAME_FILES], statuses[Guarantee.NOTHING_LOST]) == (Status.HOLDING, Status.PENDING):
+        del statuses[Guarantee.SAME_FILES]  # It compares only the running nodes, and an offline one can have more.
     if scene.state.has_stranded_write:  # Only the client knows whether that write was acknowledged.
         del statuses[Guarantee.NOTHING_LOST]
     broken = [guarantee for guarantee, status in statuses.items() if status is Status.BROKEN]
