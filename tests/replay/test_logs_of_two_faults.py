@@ -7,6 +7,7 @@ from tests.diagnosis.incident.test_claims import render
 from tests.replay.exported_runs import ExportedRun, choose_options, export_run
 from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_log_claims import ISOLATION, QUORATE_PAIR, SYNCED, diagnose, read_history, replay
+from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_cluster, draw_lanes
 from totemviz.analysis.history import History
 from totemviz.analysis.history.lane_wording import describe_change
@@ -17,6 +18,8 @@ from totemviz.narration.statements import quorum, ring, watchdog
 from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey
+from totemviz.state.rings import find_linked_peers
+from totemviz.trace.events import might_be_older
 from totemviz.units import SECOND
 
 COROSYNC = "pve1 corosync[5]:"
@@ -505,3 +508,37 @@ def test_one_removal_is_not_shown_twice() -> None:
 def test_repeated_memberships_do_not_seem_to_begin_in_the_middle() -> None:
     kinds = {step.kind for step in read_seed(34047, 50, only=1).steps}
     assert kinds & {"finding:no_stable_ring", "formed_again"} == {"finding:no_stable_ring"}
+
+
+def test_first_failure_to_connect_after_a_restart_is_the_latest_time_of_the_qdevice_loss() -> None:
+    history = read_seed(36057, 20)
+    lost, never_connected = (step for step in history.steps if step.kind == "finding:qdevice_unreachable")
+    assert never_connected.time_ns - lost.time_ns == 23 * SECOND
+    assert not might_be_older(history.timeline[lost.event_id].body)
+    assert might_be_older(history.timeline[never_connected.event_id].body)
+
+
+def test_links_to_a_corosync_that_is_starting_are_not_marked_as_failed() -> None:
+    assert "✕" not in draw_cluster(read_seed(36037, 5).timeline, 72)
+
+
+def test_node_that_restarted_unexpectedly_is_not_shown_as_healthy() -> None:
+    history = read_run(
+        3, 10, "power_loss node=2 at=23.8s", "restart node=2 at=28.8s", "power_loss node=1 at=45s", only=2
+    )
+    assert "no local fault" not in draw_lanes(history.timeline)
+
+
+def test_watchdog_of_a_silent_node_is_unknown() -> None:
+    screen = draw_cluster(read_run(3, 10, "power_loss node=3 at=20s").timeline, 25)
+    assert screen.count("armed") == 2
+
+
+def test_silent_node_does_not_vouch_for_its_links() -> None:
+    timeline = read_run(3, 10, "power_loss node=1 at=8s", "restart node=1 at=18s", "power_loss node=3 at=30s").timeline
+    assert [find_linked_peers(fold(timeline, time_s * SECOND), 1) for time_s in (28, 35, 39)] == [{2, 3}, {2}, {2}]
+
+
+def test_node_without_quorum_might_be_fenced_before_it_logs_the_loss_of_its_lock() -> None:
+    timeline = read_run(7, 15, "fail_switch duration=12s at=24.3s").timeline
+    assert "might be fenced too" in draw_cluster(timeline, 33)

@@ -432,3 +432,24 @@ def test_restarted_node_also_lacks_the_vote_of_the_qdevice() -> None:
 
 def test_loss_of_a_vote_that_predates_the_capture_has_a_card() -> None:
     assert "QDevice lost" in draw_lanes(read_random_run(35089, 4, 5))
+
+
+def test_wait_without_a_proven_timeout_is_not_shown_as_a_late_token() -> None:
+    assert "membership forms" in draw_lanes(read_random_run(36059, 2, 3))
+
+
+def test_node_that_is_added_long_after_a_gap_has_not_rejoined() -> None:
+    run = capture_run(ClusterOptions(nodes=3, ha=False, fault=("add_node at=60s",), seed=1), 6)
+    run = run._replace(totem_packets=[each for each in run.totem_packets if not 8 < each.time_ns / SECOND < 18])
+    inputs = run.open(Viewpoint((2, 4), 5, run.end_s, has_knet=False))
+    assert inputs is not None
+    history = History(inputs.timeline)
+    history.update()
+    assert [step.kind for step in history.steps] == ["capture_gap", "joined"]
+
+
+def test_advice_for_an_even_split_mentions_an_earlier_token_loss() -> None:
+    run = capture_run(ClusterOptions(nodes=2, ha=False, fault=("loss nodes=2 percent=60 at=6s",), seed=3), 40)
+    inputs = run.open(Viewpoint((2,), 4, run.end_s, has_knet=False))
+    assert inputs is not None
+    assert "A token was lost before the split" in " ".join(render_text(inputs.build_report(), 400))

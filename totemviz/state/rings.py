@@ -138,8 +138,12 @@ def list_possibly_gathering(state: ClusterState, now_ns: int) -> list[int]:
 
 
 def find_linked_peers(state: ClusterState, nodeid: int) -> set[int]:
-    """Return the IDs of the nodes whose latest report about one of their links to a node is that it is up."""
-    reports = state.host_links.items()
+    """Return the IDs of the nodes whose latest report about one of their links to a node is that it is up.
+
+    A node that is silent or has departed is left out, because it might be unable to report a change.
+    """
+    absent = {key for key, peer in state.nodes.items() if peer.state == "SILENT" or peer.state_text in _DEPARTED}
+    reports = ((key, event) for key, event in state.host_links.items() if key[0] not in absent)
     return {key[0] for key, event in reports if key[1] == nodeid and getattr(event.body, "change", "") == "up"}
 
 

@@ -162,8 +162,8 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
         # The HA daemons have no waits of their own after a freeze, but they resume a moment after corosync.
         pause = _classify_pause(node, now_ns) if "watchdog-mux" in node.waits else FenceCause.MUX_PAUSED
         return Watchdog(WatchdogState.COUNTING, report.reset_ns, FenceCause.FROZEN if node.is_frozen else pause)
-    if report.reset_ns < 0:
-        return Watchdog(WatchdogState(report.state))
+    if report.reset_ns < 0:  # A node that has gone silent in a recording might have no power.
+        return Watchdog(WatchdogState.UNKNOWN if node.get_silence(now_ns) == "gone" else WatchdogState(report.state))
     cause = _find_fence_cause(node, now_ns)
     reset_ns = get_reset_without_locks_ns(node, report, now_ns) if cause in _LASTING_CAUSES else report.reset_ns
     if reset_ns < 0:

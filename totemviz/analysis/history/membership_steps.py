@@ -96,7 +96,7 @@ class MembershipSteps:
         peers = set(body.members) - {event.node}
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
         were_apart = bool(peers) and peers == set(body.joined) == set(body.left)
-        if (gap := self._chain.get_latest("capture_gap")) and not self._chain.find_recent(["rejoined"], gap.time_ns):
+        if self._follows_capture_gap(event):
             were_apart |= peers == set(body.joined)  # A node that has restarted lists nobody as failed.
         source, resumed_ns = self._data.source, self._data.facts.state.nodes[event.node].corosync_resumed_ns
         window_ns = RECURRENCE_WINDOW_NS if len(peers) > 1 else _MERGE_NS
@@ -104,6 +104,14 @@ class MembershipSteps:
         has_stalled = resumed_ns >= max(0, event.time_ns - window_ns) and event.node not in self._data.facts.departed
         is_unseen = has_stalled if source is TimelineSource.LOG else source is TimelineSource.CAPTURE and len(peers) > 1
         return (event.node,) if is_unseen and were_apart and not is_shown else ()
+
+    def _follows_capture_gap(self, event: ev.Event) -> bool:
+        """Return whether a gap in the capture ended shortly before an event, and no node has rejoined since."""
+        gap = self._chain.get_latest("capture_gap")
+        if gap is None or self._chain.find_recent(["rejoined"], gap.time_ns):
+            return False
+        body = self._data.graph.timeline[gap.event_id].body
+        return isinstance(body, ev.CaptureGap) and event.time_ns < gap.time_ns + body.lasted_ns + RECURRENCE_WINDOW_NS
 
     def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add a step if a node has formed a membership with the same peers twice in a row, at different times."""

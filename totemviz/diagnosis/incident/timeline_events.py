@@ -479,6 +479,9 @@ def _add_qdevice_outage(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add the loss of the QDevice, and each failed attempt to reconnect, which shows that the outage continues."""
     episodes.add_card(finding)
     for card in episodes.by_finding[finding][:1]:
+        first = finding.first_entry
+        if first and first.template in catalog.NO_QNETD and not phrases.QNETD_CONNECTION_LOST.search(first.text):
+            card.body = replace(card.body, might_be_older=True)  # A failure to connect doesn't date the loss.
         for line in (line for line in finding.evidence if line.template in catalog.NO_QNETD):
             time_ns, position = episodes.events.locate(line)
             if time_ns > card.time_ns:

@@ -114,9 +114,13 @@ class WatchdogsAtRisk(Statement, frozen=True):
 
 
 class LockLossLogged(Statement, frozen=True):
-    """A statement that the nodes with the IDs `nodes` lost their HA locks. An excerpt can omit that they recovered."""
+    """A statement that the nodes with the IDs `nodes` lost their HA locks. An excerpt can omit that they recovered.
+
+    `also_at_risk` has the IDs of the nodes that haven't logged that yet, but have an active LRM and no quorum.
+    """
 
     nodes: tuple[int, ...]
+    also_at_risk: tuple[int, ...] = ()
 
 
 class WatchdogsNotArmed(Statement, frozen=True):
@@ -256,7 +260,9 @@ def report_watchdogs_at_risk(state: ClusterState, now_ns: int) -> Iterator[Watch
     reconnecting = (nodeid for nodeid, risk in at_risk.items() if risk is FenceCause.DISCONNECTED)
     restarting.update(nodeid for nodeid in reconnecting if state.nodes[nodeid].lrm_state != "lost_agent_lock")
     if nodeids := tuple(sorted(at_risk.keys() - warned - (restarting if state.is_simulated else set()))):
-        yield WatchdogsAtRisk(nodeids) if state.is_simulated else LockLossLogged(nodeids)
+        inquorate = {key for key, node in state.nodes.items() if node.quorate is False and node.lrm_state == "active"}
+        others = tuple(sorted(inquorate - at_risk.keys() - warned))
+        yield WatchdogsAtRisk(nodeids) if state.is_simulated else LockLossLogged(nodeids, others)
 
 
 def report_unarmed_watchdogs(state: ClusterState, now_ns: int) -> Iterator[WatchdogsNotArmed]:

@@ -25,7 +25,7 @@ def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
     The rule yields findings from logs, and from the output of `pvecm status` and `corosync-qdevice-tool`.
     """
     for host in history.hosts:
-        lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not host.is_stopping(entry.time_ns))
+        lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not _is_due_to_stop(host, entry))
         if lines := sorted(lost, key=lambda entry: entry.time_ns):
             yield _make_qdevice_lost_finding(host, lines)
         else:
@@ -53,6 +53,14 @@ def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
             and not any(status.has_device for status in history.get_outputs(QuorumStatus))
         ):
             yield make_finding([], device.to_entries("State"), "no_vote")
+
+
+def _is_due_to_stop(host: HostLog, error: LogEntry) -> bool:
+    """Return whether a planned stop explains an error. It doesn't explain why a new process can't connect."""
+    start = host.starts.find_last_before(error.time_ns) if error.template in catalog.NO_QNETD else None
+    if start is not None and not host.is_stopping(error.time_ns, (error.time_ns - start.time_ns - 1) / SECOND):
+        return False
+    return host.is_stopping(error.time_ns)
 
 
 def _iter_stopped_votes(host: HostLog) -> Iterator[LogEntry]:
@@ -147,7 +155,7 @@ def _trace_across_restarts(history: LogHistory, host: HostLog, first: LogEntry) 
     An outage continues across a restart of the node or of corosync, unless a line shows that the vote returned.
     """
     errors = host.select(*QDEVICE_LOST_MESSAGES).iter_since(0)
-    earlier = [entry for entry in errors if entry.time_ns < first.time_ns and not host.is_stopping(entry.time_ns)]
+    earlier = [entry for entry in errors if entry.time_ns < first.time_ns and not _is_due_to_stop(host, entry)]
     returns_ns = list(_iter_connected_times(history))
     for entry in reversed(earlier):
         start = host.starts.find_last_before(first.time_ns)

@@ -194,6 +194,8 @@ class NetworkLabels:
 
         # knet has no link to a corosync that isn't running, however good the network is.
         running = {end for end, node in nodes.items() if not node.might_be_stopped}
+        # After a start, the links take a few seconds to come up.
+        running -= {end for end, node in nodes.items() if node.is_starting(self._now_ns) and not node.members[1:]}
         ends = [pair for pair in sorted(self._cuts) if nodeid in pair and running >= set(pair)]
         # A link between two removed nodes would make only one of them look isolated.
         ends = [pair for pair in ends if any(nodes[end].state_text != REMOVED for end in pair)] or ends

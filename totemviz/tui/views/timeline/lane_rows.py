@@ -37,7 +37,7 @@ _LABELS_WITHOUT_LANE = {
     "write_lost": "a write made here was lost",
 }
 _FAULTS_WITHOUT_LANE = tuple(_LABELS_WITHOUT_LANE)
-_LOGGED_FAULTS_WITHOUT_LANE = ("finding:", "lock_expired", "removed")
+_LOGGED_FAULTS_WITHOUT_LANE = ("finding:", "lock_expired", "removed", "corosync_restarted")
 """The kinds of the steps that keep a node out of the row of healthy nodes, although its lanes show no problem."""
 
 _COUNTDOWN = (SpecialLaneState.COUNTDOWN,)

@@ -14,6 +14,7 @@ from totemviz.analysis.history.state_lanes import Lane, LaneSeverity
 from totemviz.analysis.history.time_series import CountSeries, PeakSeries
 from totemviz.narration.formatting import format_duration
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
+from totemviz.state.facts import Status
 from totemviz.tui.drawing.palette import Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_label
 from totemviz.tui.views.timeline.run_canvas import RunCanvas, find_longest_true_streak, tint
@@ -331,9 +332,12 @@ class TokenPlot:
             timeouts_ns = [*map(self._get_timeout_ns, times_ns)]
             # A node that has a longer timeout than the others, or had one when its timer started, is only waiting.
             is_overdue = wait_ns >= max(timeouts_ns) and not any(map(data.do_token_timeouts_differ, times_ns))
+            # A capture can show that a membership forms without showing whose token timed out.
+            fact = membership.get_state(start_ns).fact if data.source is TimelineSource.CAPTURE else None
+            is_forming = fact is not None and fact.status is Status.FORMING and wait_ns and end_ns > late_since_ns
             if wait_ns >= min(timeouts_ns) and data.token_timeouts.get_count(start_ns - wait_ns, end_ns):
                 verdicts.append(_Wait.TIMED_OUT)
-            elif can_time_out and is_overdue and _has_problem(membership, start_ns, end_ns):
+            elif is_forming or (can_time_out and is_overdue and _has_problem(membership, start_ns, end_ns)):
                 verdicts.append(_Wait.FORMING)  # A node in the gather state has no token and no token timer.
             else:
                 verdicts.append(_Wait.LATE if wait_ns and end_ns > late_since_ns else _Wait.NORMAL)

@@ -127,7 +127,7 @@ def _make_partition_finding(
         )
         is_tie &= not has_qdevice(host)
         case = "halves_running" if alive else "halves"
-        values = {"is_tie": is_tie or None, "might_be_down": might_be_down}
+        values = {"is_tie": is_tie or None, "might_be_down": might_be_down, "is_lossy": values.get("is_lossy")}
         return make_finding([], ring.entries, case, values, earlier_ms=since_ms, others=gone)
     values["isolated_node"] = alive if len(gone) == 1 and ring.size not in (None, 1) else None
     return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)
