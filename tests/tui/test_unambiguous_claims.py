@@ -257,3 +257,26 @@ def test_a_token_is_not_resent_to_a_node_that_is_leaving() -> None:
 
 def test_the_end_of_a_pause_is_not_announced_if_pmxcfs_has_failed() -> None:
     assert "The pause on A ends" not in read_headline(play(make_random_run(36002), 46.8))
+
+
+def test_a_paused_node_with_an_overdue_update_is_part_of_the_forecast() -> None:
+    assert "will fence A and B" in read_headline(play(make_varied_run(37070), 24.7))
+
+
+def test_the_end_of_an_outage_does_not_cause_the_loss_of_the_qdevice() -> None:
+    assert "switch works again" not in list_known_causes(play(make_random_run(37032), 35), "qdevice_lost")
+
+
+def test_the_start_of_a_restarted_lrm_has_a_card() -> None:
+    history = index_world(simulate(60, "restart_service node=1 process=pve-ha-lrm downtime=10s at=11s").world)
+    assert "A pve-ha-lrm restart requested > A pve-ha-lrm starts" in list_arrows(history)
+
+
+def test_a_crash_without_a_lane_is_dated() -> None:
+    assert "a guest crashed here at 9 s" in read_timeline(simulate(60, "crash_guest node=3 at=9s"))
+
+
+def test_the_fencing_of_all_nodes_is_explained_instead_of_a_later_repair() -> None:
+    session = simulate(110, "fail_switch duration=90s at=8s")
+    event_id = find_event_to_explain(index_world(session.world), session.cursor.state)
+    assert isinstance(session.timeline[event_id].body, ev.NodeFenced)

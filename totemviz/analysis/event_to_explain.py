@@ -48,6 +48,8 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
         picked_id: The ID of an event that the user selected, or -1.
     """
     timeline, graph, current_id = history.timeline, history.graph, state.event_id
+    if current_id != picked_id and (outage := _find_total_outage(history, state)):
+        return outage.event_id
     if current_id in (-1, picked_id) or current_id in history.data.chain.by_event:
         return current_id
     current = timeline[current_id]
@@ -82,6 +84,18 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
         resets = (one for one in earlier if one.kind == "fenced" and step.time_ns - one.last_ns < RESULT_NS)
         problems = [reset.event_id for reset in resets]
     return _prefer_headline(history, state, earlier, max(problems, default=topic.id))
+
+
+def _find_total_outage(history: History, state: ClusterState) -> IncidentStep | None:
+    """Return the last fencing if every simulated node is offline, and only repairs have followed it.
+
+    Without a running node, there are no more events, so such a repair would remain the current event for minutes.
+    """
+    if not state.is_simulated or not all(node.is_powered_off for node in state.nodes.values()):
+        return None
+    steps = [step for step in history.steps if step.event_id <= state.event_id]
+    last = next((step for step in reversed(steps) if not step.is_recovery), None)
+    return last if last is not None and last.kind == "fenced" and last is not steps[-1] else None
 
 
 def _prefer_headline(history: History, state: ClusterState, steps: list[IncidentStep], topic_id: int) -> int:

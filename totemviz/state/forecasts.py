@@ -214,13 +214,15 @@ def forecast_fencing(state: ClusterState, now_ns: int) -> list[Forecast]:
     if not any(causes):
         return []
     last_ns = max(dog.reset_ns for dog in watchdogs.values() if dog.is_counting_down)
+    causes.add(FenceCause.PAUSED)  # A node whose pause has made an update overdue isn't safe either.
     if state.is_simulated and has_partial_cut(state):
         causes.add(FenceCause.NO_MEMBERSHIP)
     forecasts = [
         _forecast_reset(state, nodeid, dog, cause, now_ns)
         for nodeid, dog in watchdogs.items()
         if (cause := explain_late_update(state.nodes[nodeid], now_ns))
-        if (cause in causes or (dog.risk and (dog.is_late(now_ns) or dog.reset_ns < last_ns))) and dog.reset_ns >= 0
+        if dog.reset_ns >= 0
+        if cause in causes or (dog.risk and (dog.is_late(now_ns) or dog.reset_ns < last_ns))
         if dog.is_counting_down or cause is not FenceCause.NO_MEMBERSHIP or not _is_in_sound_majority(state, nodeid)
     ]
     if len(forecasts) == 1 and _is_repair_early(state, forecasts[0], now_ns):

@@ -40,7 +40,7 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
-_FENCE_DELAY = "first gives <nodes> a minute to return"
+_FENCE_DELAY = "has begun its own one-minute wait for <nodes>"
 _MISSING_MINUTE = (
     r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> counted so far\))?"
 )
@@ -281,11 +281,6 @@ def was_clock_set_back(claim: Claim) -> bool:
     return clock.step_ns < 0 or clock.ahead_ns < 0
 
 
-def was_clock_set_back_after_update(claim: Claim) -> bool:
-    clock, daemons = claim.node.host.processes.clock, claim.node.host.ha._daemons.values()
-    return was_clock_set_back(claim) and any(each.is_watched and each.fed_at_ns <= clock._set_ns for each in daemons)
-
-
 def has_stopped_renewing(claim: Claim) -> bool:
     """Return whether the LRM has missed two rounds since its last update, which was the stated time ago, if any."""
     age_s = (claim.sample.now_ns - claim.node.host.ha._daemons[LRM].fed_at_ns) // SECOND
@@ -445,7 +440,6 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     ),
     "The LRM on <nodes> hasn't renewed its HA lock for <seconds>": has_stopped_renewing,
     "The LRMs on <nodes> have stopped renewing their HA locks": has_stopped_renewing,
-    "The watchdog's last update now appears more recent than it is": was_clock_set_back_after_update,
     "<nodes> won't be fenced, because (?:its watchdog isn't|their watchdogs aren't) armed": lambda claim: (
         "idle" in claim.node.watchdog_states
     ),

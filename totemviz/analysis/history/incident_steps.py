@@ -75,7 +75,7 @@ _FAULTS_BY_RECOVERY = {
 
 _EFFECTS_OF_OUTAGES = frozenset(
     {"token_lost", "token_timeout", "removed", "split", "reformed", "vote_withheld", "quorum_lost"}
-    | {"lock_lost", "lock_delayed"}
+    | {"lock_lost", "lock_delayed", "qdevice_lost"}
 )
 """The step kinds attributed to a flapping NIC or failed switch, even if they occur when the links come back up."""
 

@@ -411,10 +411,11 @@ class StepBuilder:
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         if (body.process, event.node) in self._restarts:
-            causes = self._chain.find_causes(event, can_add=False)[:1]
-            if causes == [self._restarts.pop((body.process, event.node))]:  # A boot can start the service earlier.
+            request = self._restarts.pop((body.process, event.node))
+            # A boot or the user can start the service earlier.
+            if not self._chain.find_recent(("booted", "restart"), request.time_ns, [event.node]):
                 self._chain.close("service_started")
-                self._chain.add_on_node("service_started", event, causes).process = body.process
+                self._chain.add_on_node("service_started", event, [request]).process = body.process
         if body.process == Component.COROSYNC and self._data.is_simulation:
             self._supported_by_qdevice.discard(event.node)  # A node that is still starting has no vote to lose.
         # A capture doesn't show an exit. If the node is back before it is removed, the new process is the only sign.

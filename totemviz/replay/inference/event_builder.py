@@ -601,7 +601,7 @@ class EventBuilder:
             missing_ns = (self._observers[source].open_visit_since_ns or time_ns) - 1
             self.retransmit_requests.add(missing_ns, route.target, message)
         self._observers[source].handle_sent(message, event, route.target)
-        if isinstance(message, wire.Join) and message.is_leave and source == self._capturing_node:
+        if source == self._capturing_node and type(message) is wire.Join and message.is_leave:
             for node in sorted(self._observers.keys() - {source}):  # No capture shows how the other nodes react.
                 self._end_capture(time_ns + 1, node)
         if self._observers[source].is_forming:

@@ -230,9 +230,9 @@ class NodeObserver:
         A new process adds one to the sequence number on its disk, which can be outdated after a power failure. If it
         gets the ID of its old ring again, only its commit token entry shows that it no longer has that ring's messages.
         """
-        if isinstance(message, wire.CommitToken):
+        if self._state == GATHER and isinstance(message, wire.CommitToken):
             entry = dict(zip(message.addr, message.entries, strict=True)).get(self.nodeid, wire.EMPTY_ENTRY)
-            return entry.ring_id == self._ring and self._state == GATHER and 0 < entry.aru < self._own_aru
+            return entry.ring_id == self._ring and 0 < entry.aru < self._own_aru
         if self._ring is None or not isinstance(message, wire.Join | wire.MergeDetect):
             return False
         step = (message.ring_seq if isinstance(message, wire.Join) else message.ring_id.seq) - self._ring.seq

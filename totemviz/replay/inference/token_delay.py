@@ -317,11 +317,11 @@ class TokenDelayDetector:
         Call this for a token, or for a join message that lists no failed nodes. If the node had been running, its own
         token and consensus timeouts would have expired at about the same time as those of its peers.
         """
-        if not self._last_knet_seqs and any(
-            ring_seq - ring.seq == 1 + RING_SEQ_STEP for _, ring in self._own_rings[node]
-        ):
-            return  # A new process has the same number if a reset has undone the last write of its ring ID file.
-        if time_ns - self._declared_failed_ns.get((node, ring_seq), time_ns) > max(SECOND, self._hold_ns):
+        if time_ns - self._declared_failed_ns.get((node, ring_seq), time_ns) <= max(SECOND, self._hold_ns):
+            return
+        # A new process has the same number if a reset has undone the last write of its ring ID file.
+        might_be_new = any(ring_seq - ring.seq == 1 + RING_SEQ_STEP for _, ring in self._own_rings[node])
+        if self._last_knet_seqs or not might_be_new:
             self._resume_times_ns[node].append(time_ns)
 
     def _record_own_ring(self, time_ns: int, node: int, ring_id: RingId) -> None:

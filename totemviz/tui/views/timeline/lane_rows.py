@@ -15,7 +15,7 @@ from totemviz.analysis.history.history_data import HistoryData, TimelineSource
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
 from totemviz.analysis.history.state_lanes import BEGINNING_NS, Lane, LaneSeverity, LaneState, SpecialLaneState
 from totemviz.ha.daemon_base import ROUND_S
-from totemviz.narration.formatting import format_count, format_guest
+from totemviz.narration.formatting import format_count, format_guest, format_seconds
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY, QDEVICE_KEY
 from totemviz.state.facts import BLOCKED_STATUSES, NODE_COMPONENTS, Component, FactKey, Status
 from totemviz.state.node import HA_DAEMONS
@@ -317,7 +317,7 @@ class LaneRows:
             if step.kind == "restart_service" and step.process in HA_DAEMONS:
                 label = f"a restart of {step.process} was requested"
             if label and step.time_ns < self._edges_ns[-1] and (affected := sorted(remaining & {*step.nodes})):
-                state = LaneState(LaneSeverity.INACTIVE, (label,))
+                state = LaneState(LaneSeverity.INACTIVE, (f"{label} at {format_seconds(step.time_ns)}",))
                 rows.append(self._create_summary_row(affected, state, step.time_ns))
                 remaining -= set(affected)
         return rows
