@@ -273,7 +273,8 @@ def test_the_start_of_a_restarted_lrm_has_a_card() -> None:
 
 
 def test_a_crash_without_a_lane_is_dated() -> None:
-    assert "a guest crashed here at 9 s" in read_timeline(simulate(60, "crash_guest node=3 at=9s"))
+    session = simulate(60, "crash_guest node=3 at=9s", "power_loss node=2 at=30s")
+    assert "a guest crashed here at 9 s" in read_timeline(session)
 
 
 def test_the_fencing_of_all_nodes_is_explained_instead_of_a_later_repair() -> None:

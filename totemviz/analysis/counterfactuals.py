@@ -246,8 +246,7 @@ def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int
         start = history.graph.find_start_of_write(event)
         return None if step is None or start < 0 else WriteResult(history.timeline[start], event)
     if step is not None and step.kind == "quorum_lost" and step.detail:
-        is_current = all(state.nodes[nodeid].quorate is False for nodeid in step.nodes)
-        time_ns = now_ns if is_current else min(now_ns, step.time_ns + MARGIN_NS)
+        time_ns = min(now_ns, step.time_ns + MARGIN_NS)
         keys = {FactKey(nodeid, Component.QUORUM) for nodeid in step.nodes}
         later = (each for each in history.data.facts.changes if step.time_ns < each.time_ns <= time_ns)
         is_lasting = not any(each.key in keys and each.fact.status is not Status.NO_QUORUM for each in later)

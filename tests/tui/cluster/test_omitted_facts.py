@@ -42,7 +42,7 @@ IO_ERRORS = do.InjectDiskFault(at=at(12), node=2, fault="io_error")
         (12.3, [RESTART], "corosync isn't running on A", "might be fenced"),
         (16, [RESTART], "on A, but pmxcfs there is disconnected", "has anything to send"),
         (13, [do.BreakWatchdog(at=at(12), node=2)], "The watchdog on B is broken.", "has anything to send"),
-        (13, [do.SkewClock(at=at(12), node=2, offset=at(-90))], "more recent than it is", "fence"),
+        (13, [do.SkewClock(at=at(12), node=2, offset=at(-90))], "can delay HA and the watchdog there", "fence"),
         (30, [IO_ERRORS], "unless its disk and services are fixed", "renews"),
         (
             22,
