@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from tests.analysis.histories import index_world, list_arrows
 from tests.oracle.runner import take_samples
 from tests.oracle.runs import Run, make_random_run, make_varied_run
+from tests.replay.exported_runs import choose_options, export_run
 from tests.session.test_reruns import find_effects
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
-from tests.tui.test_deciding_causes import list_known_causes
+from tests.tui.test_deciding_causes import list_known_causes, open_capture, read_history
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.causal_chain import build_causal_chain, find_last_event, narrate_chain
@@ -22,12 +24,17 @@ from totemviz.session.simulation import Simulation
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.trace import events as ev
+from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
 from totemviz.tui.views.sequence.folding import Detail, fold_rows
 from totemviz.tui.views.sequence.rows import RowBuilder
+from totemviz.tui.views.timeline.card_layout import arrange_cards
+from totemviz.tui.views.timeline.panels import divide_into_panels
+from totemviz.tui.views.timeline.run_canvas import RunCanvas
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+from totemviz.tui.views.timeline.time_axis import fit_axis_to_incident
 from totemviz.units import MS, SECOND
 
 pytestmark = pytest.mark.slow
@@ -281,3 +288,30 @@ def test_the_fencing_of_all_nodes_is_explained_instead_of_a_later_repair() -> No
     session = simulate(110, "fail_switch duration=90s at=8s")
     event_id = find_event_to_explain(index_world(session.world), session.cursor.state)
     assert isinstance(session.timeline[event_id].body, ev.NodeFenced)
+
+
+def test_a_pause_does_not_hide_that_pmxcfs_has_failed() -> None:
+    faults = "disk_fault node=1 fault=io_error at=8s", "pause node=1 process=pmxcfs duration=14s at=35s"
+    assert "unless its disk and services are fixed" in read_headline(simulate(45, *faults))
+
+
+def test_a_card_stays_faded_until_the_cursor_reaches_its_event() -> None:
+    history = index_world(simulate(20, "partition nodes=3 at=5s", ha=False).world)
+    loss = history.steps[-1]
+    for event_id in (loss.event_id - 1, loss.event_id):
+        scene = replace(show(history), cursor_ns=loss.time_ns, cursor_event_id=event_id)
+        (panel,) = divide_into_panels(scene)
+        surface = RunCanvas(Canvas(400, 0), scene, panel.run, fit_axis_to_incident(scene, 80), 0)
+        cards = arrange_cards(surface, panel, 3, has_arrow_row=True)
+        assert [card.is_ahead for card in cards if card.step is loss] == [event_id < loss.event_id]
+
+
+def test_a_logged_fencing_does_not_explain_a_countdown_that_had_already_begun() -> None:
+    run = export_run(choose_options(38017), 80)
+    *_, fencing = (step for step in read_history(run.open_logs(run.nodes)).steps if step.kind == "fenced")
+    assert fencing.root.nodes == fencing.nodes == [7]
+
+
+def test_a_captured_token_is_not_called_new_before_a_node_is_added(tmp_path: Path) -> None:
+    history = read_history(open_capture(simulate(45, "add_node at=35s", ha=False).timeline, tmp_path))
+    assert not re.search("new token|its own token", get_text(draw_timeline(show(history), 200, 54).canvas))

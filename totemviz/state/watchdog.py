@@ -316,6 +316,8 @@ def _classify_stall(node: NodeSnapshot, now_ns: int) -> FenceCause | None:
 
 def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
     stall = _classify_stall(node, now_ns) if node.waits else None
+    if stall is FenceCause.PAUSED and node.dcdb_mode == "ERROR":  # The end of the pause won't help.
+        return FenceCause.NO_PMXCFS
     if stall is not None and stall is not FenceCause.SLOW_DISK:
         return stall
     if node.state == "DOWN":

@@ -505,13 +505,12 @@ def test_a_list_of_causes_shows_that_it_is_incomplete():
     assert [card.format_named_causes(steps[:count]) for count in range(3)] == ["1,2", "2,…", ""]
 
 
-def test_an_arrow_measures_from_the_repetition_that_caused_the_effect():
+def test_an_arrow_from_a_repeated_step_has_no_duration_that_contradicts_its_card():
     flap = do.FlapLink(at=seconds(8), node=1, duration=seconds(50), interval=seconds(7), downtime=seconds(5.5))
     history = simulate(62, flap, cluster=ClusterSpec(nodes=4), seed=6704)
     repair, rejoin = map(history.data.chain.get_latest, ("links_restored", "rejoined"))
     scene = replace(show(history), explanation=EventExplanation([repair, rejoin], []))
-    delay = re.search(r"works again ×8 +─+ (\S+) s ─+▶ +rejoined", get_text(draw_timeline(scene, 140, 30).canvas))
-    assert float(delay[1]) == pytest.approx((rejoin.time_ns - seconds(58)) / seconds(1), abs=0.05)
+    assert re.search(r"works again ×8 +─+▶ +rejoined", get_text(draw_timeline(scene, 140, 30).canvas))
 
 
 def test_an_arrow_has_no_duration_if_the_repetition_that_caused_the_effect_is_unknown():

@@ -15,7 +15,6 @@ from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 from totemviz.diagnosis.incident.time_windows import (
     HA_ROUND_S,
     REACTION_S,
-    WATCHDOG_S,
     get_membership_change_s,
     get_window_s,
 )
@@ -101,8 +100,8 @@ class FindingGraph:
         if finding.kind == "node_vanished" and not absence.nodes:  # Only the time can tell.
             return abs(finding.time_ns - absence.time_ns) > REACTION_S * SECOND
         if isinstance(update, TimeRelativeToEntry):
-            if absence.began_ns - update.time_ns > WATCHDOG_S * SECOND / 2:
-                return True  # Something else had already stopped the updates of the watchdog.
+            if absence.began_ns - update.time_ns > 2 * HA_ROUND_S * SECOND:
+                return True  # The watchdog had already missed two updates for another reason.
             return sign.time_ns < update.time_ns and bool(self._history.find_full_ring(update.time_ns, sign.time_ns))
         return self._history.find_full_ring(finding.time_ns, sign.time_ns) is not None
 

@@ -340,7 +340,7 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
     badge = str(scene.find_number(step) or _UNNUMBERED_BADGES.get(step.kind, "•"))
     if len(subject) == 1 and height > 1:
         subject = f"node {subject}"
-    is_ahead = step.time_ns > surface.cursor_ns and step.kind != "no_timeout"
+    is_ahead = _is_after_cursor(surface, step)
     verb += format_repeats(surface, step)
     time = scene.format_step_time(step.time_ns - surface.run.origin_ns)
     if step.kind == "no_timeout":
@@ -373,6 +373,15 @@ def _make_card(surface: RunCanvas, panel: Panel, step: IncidentStep, height: int
     is_selected = step is selected or (surface.is_gray and selected is not None and scene.matches.get(selected) is step)
     is_gray = surface.is_gray or is_undone
     return StepCard(step, badge, subject, verb, time, is_ahead, is_selected, widths[height], is_gray=is_gray)
+
+
+def _is_after_cursor(surface: RunCanvas, step: IncidentStep) -> bool:
+    """Return whether the cursor has yet to reach a step. Several simulated events can have the same time."""
+    if step.time_ns != surface.cursor_ns:
+        return step.time_ns > surface.cursor_ns and step.kind != "no_timeout"
+    has_cursor = surface.data.is_simulation and surface.run is surface.scene.runs[0]
+    is_later = has_cursor and 0 <= surface.scene.cursor_event_id < step.event_id
+    return is_later and surface.run.history.timeline[step.event_id].time_ns == step.time_ns
 
 
 def format_repeats(surface: RunCanvas, step: IncidentStep) -> str:

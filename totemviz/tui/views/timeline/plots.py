@@ -408,7 +408,7 @@ class TokenPlot:
             _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
         reduced = [severity is LaneSeverity.WARNING for severity in severities]
         # A node that was added but hasn't joined also makes the membership incomplete.
-        is_new = not surface.data.is_simulation or any(step.kind in _DEPARTURES for step in surface.data.chain.steps)
+        is_new = any(step.kind in _DEPARTURES for step in surface.data.chain.steps)
         new_labels = ["the new membership has its own token", "a new token circulates"]
         _annotate(surface, y, reduced, new_labels if is_new else labels[-2:], Tone.DIM)
         split = [severity is LaneSeverity.FAULT for severity in severities]
