@@ -615,6 +615,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "the retransmit timer sends a held token": (make_busy_run(219561),),
     "a node is frozen just after a split": (make_random_run(219500)._replace(duration_s=20),),
     "packet loss delays the first round of a reelected master": (make_random_run(221100)._replace(duration_s=125),),
+    "corosync is killed while the disk stalls": (make_random_run(222040)._replace(duration_s=90),),
     "commands wait for a lock": (
         make_run(
             20,

@@ -344,8 +344,10 @@ def _get_condition(state: ClusterState, nodeid: int, cause: FenceCause) -> Condi
         return Condition.NODE_IS_REPAIRED  # A restart isn't enough, because both daemons must write to the disk.
     if cause is FenceCause.NO_COROSYNC and state.is_simulated and not node.pmxcfs_alive:
         return Condition.SERVICES_START
-    if cause is FenceCause.NO_MEMBERSHIP and state.is_simulated and not can_keep_quorum(state, nodeid):
-        return Condition.LOCK_IS_RENEWED  # The new membership won't help, because it has no quorum.
+    # A new membership doesn't help without quorum, and the end of a stall doesn't help without corosync.
+    lacks_votes = cause is FenceCause.NO_MEMBERSHIP and state.is_simulated and not can_keep_quorum(state, nodeid)
+    if lacks_votes or (cause in (FenceCause.HUNG_DISK, FenceCause.PAUSED) and node.state == "DOWN"):
+        return Condition.LOCK_IS_RENEWED
     if cause is FenceCause.NO_MEMBERSHIP and node.state == "OPERATIONAL":
         return Condition.LOCK_IS_RENEWED  # A renewal from the old membership can arrive before the votes are counted.
     if _CONDITION_BY_CAUSE[cause] is None and node.is_shutting_down and not node.is_frozen:
