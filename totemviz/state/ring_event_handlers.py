@@ -179,10 +179,15 @@ def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDr
         is_discarded = (
             (position.status, position.node) == ("waiting", body.target) and node and "corosync" not in node.waits
         )
-        route = body.kind, body.source, body.target
-        has_copy = any((each.kind, each.source, each.target) == route for each in state.packets_in_flight.values())
-        if is_discarded or (_is_token_in_flight(state, body.source, body.target) and not has_copy):
+        if is_discarded or (_is_token_in_flight(state, body.source, body.target) and not _has_copy(state, body)):
             state.move_token(TokenPosition("lost", body.source, body.target, event.time_ns))
+
+
+def _has_copy(state: ClusterData, drop: ev.DatagramDropped) -> bool:
+    """Return whether another copy of a dropped token is in flight. A token from an earlier lap can't replace it."""
+    route = drop.kind, drop.source, drop.target
+    tokens = (each for each in state.packets_in_flight.values() if (each.kind, each.source, each.target) == route)
+    return any(each.since_ns >= state.nodes[drop.source].last_token_ns for each in tokens)
 
 
 def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> None:
