@@ -48,7 +48,7 @@ _WRITE_EVENTS = frozenset(
         *(ev.WriteStarted, ev.SystemCallMade),
     }
 )
-_POSTPONED_EVENTS = (*_WRITE_EVENTS, ev.DatagramDropped)
+_POSTPONED_EVENTS = (*_WRITE_EVENTS, ev.DatagramDropped, ev.HostLinkChanged, pmxcfs.DfsmModeChanged)
 """The events that get their keys only when a rule asks, because they are frequent and rarely looked up."""
 
 

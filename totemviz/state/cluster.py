@@ -44,14 +44,14 @@ class ClusterState(ClusterData):
         clone.visit = copy.copy(self.visit)
         return clone
 
-    def apply(self, event: ev.Event) -> None:
-        """Update the state with the next event of the timeline."""
+    def apply(self, event: ev.Event, *, tracks_data: bool = True) -> None:
+        """Update the state with the next event. Without `tracks_data`, skip the deliveries and the files."""
         self.time_ns = event.time_ns
         self.event_id = event.id
         self.last_event = event
         if self.is_from_logs and type(event.body) not in _ROUTINE_EVENTS:
             self.last_notable_event = event
-        for handler in _HANDLERS.get(type(event.body), ()):
+        for handler in (_HANDLERS if tracks_data else _HANDLERS_WITHOUT_DATA).get(type(event.body), ()):
             handler(self, event, event.body)
 
 
@@ -63,11 +63,12 @@ _RECOVERY_EVENTS = ev.ProcessStarted, ev.ProcessResumed, ev.DiskRepaired, Quorum
 """The events that can remove the reason why a node doesn't update its watchdog."""
 
 
-def _list_handlers(body_type: type) -> tuple[EventHandler, ...]:
+def _list_handlers(body_type: type, *, tracks_data: bool) -> tuple[EventHandler, ...]:
     """Return the handlers for a type of event, which are none if such events don't change the state."""
     name = "on" + re.sub("[A-Z]", r"_\g<0>", body_type.__name__).lower()
     before = _keep_countdown if body_type in _RECOVERY_EVENTS else None
-    return tuple(filter(None, (before, _find_handler(name), getattr(data_event_handlers, name, None))))
+    after = getattr(data_event_handlers, name, None) if tracks_data else None
+    return tuple(filter(None, (before, _find_handler(name), after)))
 
 
 def _keep_countdown(state: ClusterState, event: ev.Event, body: object) -> None:
@@ -85,4 +86,5 @@ def _find_handler(name: str) -> EventHandler | None:
     return None
 
 
-_HANDLERS = {body: _list_handlers(body) for body in ev.BODY_BY_KIND.values()}
+_HANDLERS = {body: _list_handlers(body, tracks_data=True) for body in ev.BODY_BY_KIND.values()}
+_HANDLERS_WITHOUT_DATA = {body: _list_handlers(body, tracks_data=False) for body in _HANDLERS}

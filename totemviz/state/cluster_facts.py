@@ -184,7 +184,8 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     """Return the fact about the QDevice's vote at the virtual time `now_ns`."""
     if state.qdevice is not None and not state.qdevice.powered:
         return Fact(Status.QNETD_OFFLINE)
-    nodes = [node for node in state.nodes.values() if node.qdevice_vote]
+    if not (nodes := [node for node in state.nodes.values() if node.qdevice_vote]):
+        return UNKNOWN_FACT
     voters = [node for node in nodes if node.qdevice_votes or not node.is_starting(now_ns)]
     if not voters or state.is_from_logs:  # A log shows too few of the votes.
         return UNKNOWN_FACT
@@ -303,6 +304,8 @@ class _Network:
         state, nodeid = self._state, node.info.nodeid
         if node.is_powered_off:
             return read_power_off(state, node)
+        if state.is_simulated:
+            return Fact(Status.ISOLATED, name="no link works") if self._is_isolated(node) else self._read_links(nodeid)
         if node.failed_nics:
             names = ", ".join(name for name in node.failed_nics if name != "?")  # A log might not name the NIC.
             return Fact(Status.NIC_HUNG if "hung" in node.failed_nics.values() else Status.NIC_DOWN, name=names)
@@ -311,16 +314,15 @@ class _Network:
         if (group := self._find_split_group(node)) and state.nodes.keys() - group:
             peers = tuple(peer for peer in state.nodes if peer not in group)  # Some might not have been added yet.
             return Fact(Status.LINKS_CUT, tuple(peer for peer in peers if state.nodes[peer].members_ring_id) or peers)
-        if self._is_isolated(node):  # In a recording, some of its links might still work.
-            return Fact(Status.ISOLATED, name="no link works" if state.is_simulated else "")
-        if not (state.is_simulated or nodeid in self._witnesses):
+        if self._is_isolated(node):  # Some of its links might still work.
+            return Fact(Status.ISOLATED)
+        if nodeid not in self._witnesses:
             # Only the peers tell about this node, and those that have lost their own connection report all links.
             peers = tuple(sorted(self._reports[nodeid]))
             if all(self._is_to_blame(self._reports, peer) for peer in peers):
                 return UNKNOWN_FACT if peers else self._read_reachability(node)
             return replace(self._describe_reports(nodeid, peers), is_inferred=True)
-        fact = self._read_links(nodeid)
-        return fact if state.is_simulated else self._limit_to_evidence(node, fact)
+        return self._limit_to_evidence(node, self._read_links(nodeid))
 
     def _read_reachability(self, node: NodeSnapshot) -> Fact:
         """Return which members have logged a working link to a node that doesn't report on all of its links."""
@@ -440,9 +442,10 @@ class _Network:
         return next((group for group in groups if node.info.nodeid in group), ())
 
     def _is_isolated(self, node: NodeSnapshot) -> bool:
-        if node.get_silence(self._now_ns) == "cut off" or (self._state.is_from_logs and self._find_split_group(node)):
-            return True
-        return bool(self._cuts[node.info.nodeid]) and is_cut_off(self._state, node.info.nodeid)
+        if self._state.is_simulated:
+            return bool(self._cuts[node.info.nodeid]) and is_cut_off(self._state, node.info.nodeid)
+        is_split_off = self._state.is_from_logs and bool(self._find_split_group(node))
+        return is_split_off or node.get_silence(self._now_ns) == "cut off"
 
     def _is_to_blame(self, faults: _Faults, nodeid: int) -> bool:
         """Return whether a node has a fault with all of its peers, or a problem that explains the faults it has."""

@@ -100,7 +100,7 @@ _WATCHDOG_AND_PMXCFS_EVENTS = frozenset(
 _FSYNC_EVENTS = ev.FsyncStarted, ev.FsyncFinished
 _EVENTS_WITHOUT_NODE_FACTS = frozenset(
     {
-        *(ev.LinkChanged, ev.HostLinkChanged, totem.MembershipInstalled, corosync.SyncCompleted),
+        *(ev.LinkChanged, ev.HostLinkChanged, totem.MembershipInstalled),
         *(ev.HaStateChanged, ev.GuestConfigPlaced, ev.GuestStarted, ev.GuestStopped),
     }
 )
@@ -116,6 +116,9 @@ _MEMBERSHIP_CHANGES = (Status.FORMING, Status.SYNCHRONIZING)
 _REFINABLE = (Status.UNKNOWN, Status.UNUSED, Status.RUNNING, Status.ARMED, Status.NOT_UPDATED)
 """The statuses that a later log line can replace retroactively."""
 _ROUTINE_IF_BRIEF = BLOCKED_STATUSES | {Status.RESYNCING, Status.KNET_LINK_DOWN, Status.AWAITING_VOTE}
+_POSSIBLY_ROUTINE = _ROUTINE_IF_BRIEF.union(
+    _MEMBERSHIP_CHANGES, (Status.UNKNOWN, Status.NO_QUORUM, Status.QUORUM_PENDING, Status.INCOMPLETE, Status.SPLIT)
+)
 _INTERRUPTIBLE = (
     *(Status.RUNNING, Status.CONNECTING, Status.DISCONNECTED, Status.RESYNCING),
     *(Status.LINKS_UP, Status.OTHER_LINKS_UP, Status.VOTES_FOR_ALL),
@@ -197,12 +200,14 @@ class FactLog:
             self.advance(time_ns - 1)
         if not state.is_simulated:
             self._add_what_a_recording_omits(event)
+        elif type(body) is corosync.SyncCompleted or (type(body) is pmxcfs.DfsmModeChanged and body.machine != "dcdb"):
+            return  # These matter only in recordings, where they prove that a daemon is running.
         if type(body) is totem.MembershipInstalled:
             self.membership_change = self._memberships.add(state, event, body) if body.members else MembershipChange()
         is_node_affected = self._can_change_node_facts(event)
         if type(body) is corosync.QuorumChanged:
             self._outdated_nodes.discard(event.node)
-        state.apply(event)
+        state.apply(event, tracks_data=False)
         if type(body) in _FSYNC_EVENTS:  # These only say what the next block waits for.
             return
         if type(body) is ev.Intervened and state.is_simulated and event.node == ev.WORLD:
@@ -230,7 +235,7 @@ class FactLog:
             for nodeid in [nodeid for nodeid, due_ns in self._wake_ups_ns.items() if due_ns == time_ns]:
                 node = self.state.nodes[nodeid]
                 self._read_node(node, time_ns, None)
-                if time_ns == node.startup_end_ns or "corosync" in node.waits or node.silence is not None:
+                if self._ends_troubled_startup(node, time_ns) or "corosync" in node.waits or node.silence is not None:
                     self._request_cluster_facts(time_ns)
             for key in [key for key, (due_ns, _) in self._pending.items() if due_ns == time_ns]:
                 self._record(self._pending.pop(key)[1])
@@ -241,6 +246,12 @@ class FactLog:
                 if reader is read_membership_facts and self.state.is_simulated:
                     self._mark_outdated_quorum(time_ns)
             self._update_due_time()
+
+    def _ends_troubled_startup(self, node: NodeSnapshot, now_ns: int) -> bool:
+        """Return whether a node's startup ends now, and might have excused a missing link, member, or vote."""
+        state, membership = self.state, self.get_fact(*MEMBERSHIP_KEY)
+        is_undisturbed = state.is_simulated and not (state.qdevice or state.links or state.host_links or self._pending)
+        return now_ns == node.startup_end_ns and not (is_undisturbed and membership.status is Status.COMPLETE)
 
     def _mark_outdated_quorum(self, now_ns: int) -> None:
         for nodeid in sorted(find_removed_stalled_nodes(self.state, now_ns) - self._outdated_nodes):
@@ -254,8 +265,6 @@ class FactLog:
                 return True  # A new membership ends a synchronization that was stuck.
             # No other fact of a node depends on which of these states it is in.
             return event.body.state not in RING_STATES or self.state.nodes[event.node].state not in RING_STATES
-        if type(event.body) is pmxcfs.DfsmModeChanged:
-            return event.body.machine == "dcdb"
         return type(event.body) not in _EVENTS_WITHOUT_NODE_FACTS
 
     def _is_down_at_other_end(self, nodeid: int, change: ev.HostLinkChanged) -> bool:
@@ -270,7 +279,7 @@ class FactLog:
 
     def _keeps_forming(self, body: ev.Body) -> bool:
         """Return whether the event that was just applied is a step of a membership change that no fact shows."""
-        if not isinstance(body, totem.StateEntered) or body.state == "OPERATIONAL":
+        if type(body) is not totem.StateEntered or body.state == "OPERATIONAL":
             return False
         if body.state != "GATHER":  # The node only proceeds to install the membership that it has proposed.
             return True
@@ -386,7 +395,9 @@ class FactLog:
 
     def _find_end_of_routine_ns(self, change: FactChange) -> int:
         """Return the time until which a new fact is routine. It isn't in the future for a fact that never is."""
-        status, old_status = change.fact.status, self.get_fact(*change.key).status
+        if (status := change.fact.status) not in _POSSIBLY_ROUTINE:
+            return 0
+        old_status = self.get_fact(*change.key).status
         node = self.state.nodes.get(change.key.owner) if isinstance(change.key.owner, int) else None
         if status is Status.NO_QUORUM and node is not None and node.is_starting(change.time_ns):
             is_lasting = old_status is Status.QUORATE or is_cut_off_from_quorum(self.state, node.info.nodeid)

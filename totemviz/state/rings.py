@@ -76,7 +76,7 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
     """
     unassigned = set(state.nodes)
     running = [node for node in state.nodes.values() if node.state in RING_STATES]
-    stalled = {node.info.nodeid for node in running if _is_unresponsive(node, now_ns)}
+    stalled = {node.info.nodeid for node in running if (node.waits or node.silence) and _is_unresponsive(node, now_ns)}
     groups = []
     for node in sorted(running, key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns, node.is_inferred)):
         if (nodeid := node.info.nodeid) not in unassigned:

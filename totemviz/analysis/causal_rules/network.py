@@ -245,7 +245,7 @@ class NetworkRules(CausalIndex):
 
     def _blames_spare_copy(self, expiry: Event) -> bool:
         """Return whether a timeout's recorded cause is a dropped token that wasn't the last remaining copy."""
-        is_drop = expiry.cause >= 0 and isinstance(self.timeline[expiry.cause].body, ev.DatagramDropped)
+        is_drop = expiry.cause >= 0 and type(self.timeline[expiry.cause].body) is ev.DatagramDropped
         return is_drop and self._find_loss_of_last_copy(expiry.cause, expiry) != expiry.cause
 
     def _find_loss_of_last_copy(self, drop_id: int, expiry: Event) -> int:
@@ -262,10 +262,14 @@ class NetworkRules(CausalIndex):
             return drop_id
         send, copies = self.timeline[drop.sent], set()
         for event in map(self.timeline.__getitem__, reversed(range(send.id))):
-            if event.node == send.node and event.body == send.body:
+            if event.node != send.node:
+                continue
+            if event.body == send.body:
                 copies.add(event.id)
-            elif event.node == send.node and type(event.body) is totem.TokenPassed:  # All copies follow this event.
-                break
+            elif type(event.body) is totem.TokenPassed or (
+                type(event.body) is totem.StateEntered and event.body.state == "GATHER"
+            ):
+                break  # All copies follow this event.
         later, last = expiry, drop_id
         while copies and (lost := self._find_previous(ev.DatagramDropped, TOKEN_KEY, later)) > min(copies):
             later = self.timeline[lost]

@@ -489,7 +489,7 @@ class StepChain:
         direct = [step for cause in causes[1:] if (step := self._get_cause(cause.event_id))]
         for earlier, _ in islice(self._graph.iter_best_causes(event, causes), max_steps):
             if found := self._get_cause(earlier.id) or (can_add and self._add_stalled_token(earlier)):
-                is_quorum_loss = isinstance(event.body, QuorumChanged) and not event.body.quorate
+                is_quorum_loss = type(event.body) is QuorumChanged and not event.body.quorate
                 main = self._list_simultaneous_departures(found) if is_quorum_loss else [found]
                 return list(dict.fromkeys((*main, *direct)))
         return direct
@@ -531,6 +531,8 @@ class StepChain:
         return None if step is None or step.kind in _WRITE_RESULTS else step
 
     def _add_stalled_token(self, event: ev.Event) -> IncidentStep | None:
+        if type(event.body) not in (ev.DatagramQueued, ev.DatagramDropped, ev.HostLinkChanged):
+            return None  # This runs for every event on a path, and class patterns are slow.
         match event.body:
             case ev.DatagramQueued(kind="orf_token"):
                 return self.add("token_stuck", event, [event.node])

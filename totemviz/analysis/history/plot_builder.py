@@ -251,7 +251,8 @@ class PlotBuilder:
 
     def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
         data = self._data
-        self._end_wait_for_held_token(event.node, event.time_ns, has_ring_ended=True)
+        if self._unconfirmed_ns:
+            self._end_wait_for_held_token(event.node, event.time_ns, has_ring_ended=True)
         if body.state != "GATHER" or body.reason not in TOKEN_LOSS_REASONS:
             return
         data.token_losses.add(event.time_ns)
