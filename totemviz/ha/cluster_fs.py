@@ -119,7 +119,7 @@ class ClusterFs:
         Raises:
             SyscallError: pmxcfs isn't running, or the content is invalid.
         """
-        path = f"nodes/{node}/lrm_status"
+        path = file_formats.get_lrm_status_path(node)
         content = yield ReadFileCall(path)
         if content is None:
             self._host.log("warning", f"unable to read file '/etc/pve/{path}'")

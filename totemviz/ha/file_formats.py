@@ -247,6 +247,11 @@ def parse_datacenter_setting(content: bytes | None, option: str, key: str = "") 
     return ""
 
 
+def get_lrm_status_path(node: str) -> str:
+    """Return the path of the `LrmStatus` of the node with the name `node`, relative to /etc/pve."""
+    return f"nodes/{node}/lrm_status"
+
+
 def get_guest_config_path(sid: str, node: str) -> str:
     """Return the path of a guest's configuration file, relative to /etc/pve.
 

@@ -14,7 +14,7 @@ from typing import ClassVar
 import msgspec
 
 from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, DaemonStateSpec, HaDaemon
-from totemviz.ha.file_formats import CommandResult, HaResource, LrmStatus, ServiceStatus
+from totemviz.ha.file_formats import CommandResult, HaResource, LrmStatus, ServiceStatus, get_lrm_status_path
 from totemviz.ha.resource_agent import ServiceCommand, execute_command
 from totemviz.ha.service_transitions import SERVICE_STATES
 from totemviz.ha.states import AgentExitCode, HaNodeState, ServiceState
@@ -156,7 +156,7 @@ class LocalResourceManager(HaDaemon):
             return False
         status = LrmStatus(self.state, self.mode, self._results, self.host.now_s)
         try:
-            yield WriteFileCall(f"nodes/{self.host.name}/lrm_status", msgspec.json.encode(status))
+            yield WriteFileCall(get_lrm_status_path(self.host.name), msgspec.json.encode(status))
         except SyscallError as error:
             self.host.log("err", f"unable to write lrm status file - {error}")
             return False

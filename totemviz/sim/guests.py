@@ -234,7 +234,7 @@ class GuestManager:
                 if self.is_running(guest, node):
                     event = self.mark_started(guest, target, self.mark_stopped(guest, node, "moved", event), node)
                 clients.hosts[node].scheduler.after(REMOTE_COMMAND_NS, unlock, event)
-            elif not (by_daemon and is_target_up()):  # The LRM reports its own failures to the HA master.
+            else:
                 event = clients.hosts[node].record(event, ev.GuestMigrationFailed(guest, target))
             on_done(result >= 0, event)
 

@@ -164,7 +164,7 @@ class GuestCopyChanged(Observation, frozen=True, gc=False, tag="guest_copy_chang
 
 
 class GuestMigrationFailed(Observation, frozen=True, gc=False, tag="guest_migration_failed"):
-    """A guest stays on this node, because the target of its migration went down or had no quorum.
+    """A guest stays on this node, because its migration has failed, for example for lack of quorum on either node.
 
     `guest` is the HA service ID, such as `vm:100`. `target` is the ID of the node that it was to move to.
     """
