@@ -77,7 +77,7 @@ def test_loss_of_all_nodes_matters_more_than_the_last_guest() -> None:
 
 
 def test_late_fence_delay_is_attributed_to_the_new_master() -> None:
-    assert "The new HA master began its own 60 s wait for A." in read(
+    assert "The new HA master restarted the 60 s wait for A." in read(
         simulate(160, do.CutPower(at=seconds(10), node=1)), 160
     )
 
@@ -192,8 +192,9 @@ def test_late_crm_is_not_described_as_a_missing_renewal_of_the_node_lock() -> No
 def test_pmxcfs_that_is_starting_is_not_described_as_faulty() -> None:
     faults = "fail_switch duration=30s at=10s", "kill node=4 process=watchdog-mux at=25s"
     simulation = Simulation(*build_scenario(ClusterOptions(nodes=4, fault=faults)))
-    simulation.advance(101 * SECOND)
-    assert "corosync on D has just started, and pmxcfs" in read(Cursor(simulation.timeline), 100)
+    simulation.advance(120 * SECOND)
+    assert "D must wait until its HA lock expires." in read(Cursor(simulation.timeline), 100)
+    assert (simulation.cursor.state.nodes[4].dcdb_mode, simulation.world.guests.list_running(4, 0)) == ("SYNCED", [])
 
 
 @pytest.mark.parametrize(("node", "effect"), [(1, "stop HA in the whole cluster"), (2, "delay HA and the watchdog")])

@@ -275,7 +275,7 @@ def _list_bad_links(state: ClusterState, now_ns: int, problem: Statement) -> lis
         return faults
     if isinstance(problem, _MEMBERSHIP_STATEMENTS):
         return [*faults, *nodes.report_lost_joins(state)]
-    return [*faults, *nodes.report_unlinked_hop(state)]
+    return [*faults, *nodes.report_dropped_resends(state)]
 
 
 def _shorten_forecasts(warnings: list[Statement], *, keep_local_causes: bool) -> list[Statement]:

@@ -84,7 +84,7 @@ def render_ha_manager_status(node: NodeSnapshot, tree: FileTree | None, now_s: i
     try:
         status = file_formats.decode_json(read_file(file_formats.MANAGER_STATUS_PATH), file_formats.ManagerStatus)
         lrms = {
-            name: file_formats.decode_json(read_file(f"nodes/{name}/lrm_status"), file_formats.LrmStatus)
+            name: file_formats.decode_json(read_file(file_formats.get_lrm_status_path(name)), file_formats.LrmStatus)
             for name in sorted(status.node_status)
         }
     except SyscallError as error:

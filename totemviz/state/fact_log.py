@@ -386,7 +386,8 @@ class FactLog:
         if fact == (self._latest[key].fact if key in self._latest else UNKNOWN_FACT):
             return False
         change = FactChange(key, fact, time_ns, event)
-        if (due_ns := min(latest_ns, self._find_end_of_routine_ns(change))) > change.time_ns:
+        due_ns = min(latest_ns, self._find_end_of_routine_ns(change)) if fact.status in _POSSIBLY_ROUTINE else 0
+        if due_ns > change.time_ns:
             self._pending[key] = due_ns, change
             self.due_ns = min(self.due_ns, due_ns)
             return False
@@ -395,9 +396,7 @@ class FactLog:
 
     def _find_end_of_routine_ns(self, change: FactChange) -> int:
         """Return the time until which a new fact is routine. It isn't in the future for a fact that never is."""
-        if (status := change.fact.status) not in _POSSIBLY_ROUTINE:
-            return 0
-        old_status = self.get_fact(*change.key).status
+        status, old_status = change.fact.status, self.get_fact(*change.key).status
         node = self.state.nodes.get(change.key.owner) if isinstance(change.key.owner, int) else None
         if status is Status.NO_QUORUM and node is not None and node.is_starting(change.time_ns):
             is_lasting = old_status is Status.QUORATE or is_cut_off_from_quorum(self.state, node.info.nodeid)
@@ -414,7 +413,7 @@ class FactLog:
             return 0
         if old_status is Status.OTHER_LINKS_UP and change.fact.nodes in ((), self.get_fact(*change.key).nodes):
             return change.time_ns + RECONNECT_NS  # The old fact is still true, and this node is only the last one.
-        if status in BLOCKED_STATUSES and node is not None and node.disk_fault == "stuck":
+        if status is Status.PAUSED or (status in BLOCKED_STATUSES and node is not None and node.disk_fault == "stuck"):
             return 0  # There is no need to wait and see.
         if status in BLOCKED_STATUSES and self._has_just_resumed(change):
             return change.time_ns + STALL_NS

@@ -35,6 +35,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         is_being_recovered: Whether HA has fenced the guest's node, and the guest hasn't started elsewhere yet.
         is_start_inferred: Whether a log shows only that HA assigned the guest to its node, and not the start.
         is_start_requested: Whether HA is waiting for the start of a simulated guest that was stopped on purpose.
+        is_broken: Whether an injected fault keeps the guest from starting on its node.
         has_moved: Whether a log shows that HA has moved the guest to another node since it last started.
         problem: Why a log says that the guest can't run, in a few words, or "". It can contain `{node}`.
         problem_node: The ID of the node on which that problem occurred.
@@ -61,6 +62,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     is_being_recovered: bool = False
     is_start_inferred: bool = False
     is_start_requested: bool = False
+    is_broken: bool = False
     has_moved: bool = False
     problem: str = ""
     problem_node: int = 0

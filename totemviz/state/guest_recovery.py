@@ -8,12 +8,19 @@ pve-ha-manager then take a known number of rounds, whatever happened earlier.
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
 from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S
-from totemviz.ha.file_formats import MANAGER_STATUS_PATH, ManagerStatus, decode_json, get_guest_config_path
+from totemviz.ha.file_formats import (
+    MANAGER_STATUS_PATH,
+    LrmStatus,
+    ManagerStatus,
+    decode_json,
+    get_guest_config_path,
+    get_lrm_status_path,
+)
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.ha.syscalls import SyscallError
 from totemviz.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
@@ -24,6 +31,8 @@ from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import can_keep_quorum, find_unreachable_peers, has_degraded_link
 from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.units import SECOND
+
+_Status = TypeVar("_Status", ManagerStatus, LrmStatus)
 
 MANAGER_LOCK = "ha_manager_lock"
 
@@ -53,6 +62,7 @@ class RecoveryObstacle(StrEnum):
         CONFIG_LOST: The guest's configuration is no longer in /etc/pve.
         CONFIG_MOVED: The user has moved the guest's configuration to another node, without telling HA.
         FROZEN: The guest is in the freeze state.
+        FREEZE_REQUESTED: The guest's node is missing, and its last LRM status will make the HA master freeze the guest.
         SHUTDOWN: The guest's node is shutting down.
         DISK: pmxcfs on a node that HA needs waits for a hung disk, or has failed on one that is full or has errors.
         PMXCFS_START: corosync on such a node has just started, and pmxcfs hasn't joined its CPG group yet.
@@ -82,6 +92,7 @@ class RecoveryObstacle(StrEnum):
     CONFIG_LOST = "config_lost"
     CONFIG_MOVED = "config_moved"
     FROZEN = "frozen"
+    FREEZE_REQUESTED = "freeze_requested"
     SHUTDOWN = "shutdown"
     DISK = "disk"
     PMXCFS_START = "pmxcfs_start"
@@ -215,6 +226,8 @@ def find_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -> G
         return GuestWait(RecoveryObstacle.CONFIG_LOST, guest.home)
     if _is_waiting_for_reboot(state, guest, members):
         return GuestWait(RecoveryObstacle.REBOOT, guest.home)
+    if _is_freeze_requested(state, guest, members):
+        return GuestWait(RecoveryObstacle.FREEZE_REQUESTED, guest.home)
     is_home_back = home in members and guest.state not in ("fence", "recovery")
     wait = (_find_own_start_wait if is_home_back else _find_failover_wait)(guest, home, members, now_ns)
     is_predictable = guest.state in ("started", "fence") and _is_undisturbed(state, members, now_ns)
@@ -301,13 +314,26 @@ def _find_lasting_obstacle(
 
 def _has_missed_freeze(state: ClusterState, guest: GuestSnapshot, node: NodeSnapshot) -> bool:
     """Return whether a node's copy of the HA master's status is from before a guest was frozen."""
-    replica = state.files.replicas.get(node.info.nodeid)
-    entry = replica.entries.get(MANAGER_STATUS_PATH) if replica is not None else None
-    try:
-        service = decode_json(entry.data if entry else None, ManagerStatus).service_status.get(guest.name)
-    except SyscallError:
-        return False  # The user can overwrite the file with anything.
+    service = _read_status(state, node, MANAGER_STATUS_PATH, ManagerStatus).service_status.get(guest.name)
     return service is not None and service.state != "freeze"
+
+
+def _is_freeze_requested(state: ClusterState, guest: GuestSnapshot, members: list[NodeSnapshot]) -> bool:
+    """Return whether a missing node's last status asks the master to freeze its guests (`Manager.pm: manage`)."""
+    home = state.nodes[guest.home]
+    if home in members or guest.state != "started":
+        return False
+    return _read_status(state, members[0], get_lrm_status_path(home.info.name), LrmStatus).mode == "restart"
+
+
+def _read_status(state: ClusterState, node: NodeSnapshot, path: str, status_type: type[_Status]) -> _Status:
+    """Return a status file in a node's replica of /etc/pve, or the defaults if it is missing or invalid."""
+    replica = state.files.replicas.get(node.info.nodeid)
+    entry = replica.entries.get(path) if replica is not None else None
+    try:
+        return decode_json(entry.data if entry else None, status_type)
+    except SyscallError:
+        return status_type()  # The user can overwrite the file with anything.
 
 
 def _can_be_quorate(state: ClusterState, nodeid: int) -> bool:
@@ -359,13 +385,17 @@ def _find_own_start_wait(
     guest: GuestSnapshot, home: NodeSnapshot, members: list[NodeSnapshot], now_ns: int
 ) -> GuestWait:
     """Return what keeps a node of the quorate partition from starting its own guest."""
-    if impairment := _find_impairment(home, "pve-ha-lrm", now_ns):
-        return impairment
+    impairment, free_ns = _find_impairment(home, "pve-ha-lrm", now_ns), _find_lock_expiry_ns(members, home.ha_lock_name)
+    is_new_lrm = home.lrm_state == "wait_for_agent_lock" and home.ha_lock != "held"
+    if impairment:
+        # The wait for the lock outlasts the start of pmxcfs, after which the node with the lowest ID times the locks.
+        is_locked = is_new_lrm and _find_lock_expiry_ns(members[:1], home.ha_lock_name) > now_ns + ROUND_NS
+        is_brief = impairment.obstacle is RecoveryObstacle.PMXCFS_START
+        return GuestWait(RecoveryObstacle.OWN_LOCK, guest.home) if is_brief and is_locked else impairment
     if home.lrm_state in ("", "stopped"):
         return GuestWait(RecoveryObstacle.LRM_STOPPED, guest.home)
     if home.ha_lock != "held":
-        free_ns = _find_lock_expiry_ns(members, home.ha_lock_name)
-        if free_ns <= now_ns or home.lrm_state != "wait_for_agent_lock":  # An LRM that has lost its lock can renew it.
+        if free_ns <= now_ns or not is_new_lrm:  # An LRM that has lost its lock can renew it.
             return GuestWait(RecoveryObstacle.LRM_START, guest.home)
         can_be_fenced = home.ha_offline_since_ns >= 0
         due_ns = -1 if can_be_fenced else free_ns + LOCK_RETRY_NS + START_NS

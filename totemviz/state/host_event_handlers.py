@@ -236,6 +236,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     state.is_ha_overridden |= body.action in ("ha_manager", "restart_service")
     _record_network_outage(state, event, body)
     _record_guest_creation(state, body)
+    _record_guest_fault(state, event, body)
     if body.action == "power_loss":
         node = state.get_or_add_node(event)
         _mark_powered_off(state, node)
@@ -257,6 +258,15 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     elif body.action == "pause" and body.arguments.get("process") == "host":  # A freeze extends all current pauses.
         node = state.get_or_add_node(event)
         node.schedule_pause_end(node.waits, event.time_ns + body.arguments["duration"])
+
+
+def _record_guest_fault(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
+    """Record which guests an intervention keeps from starting, or repairs."""
+    is_fault = body.arguments.get("can_start") in ("elsewhere", "nowhere")
+    for guest in [*state.guests.values()] if is_fault or body.action == "repair_guest" else ():
+        is_selected = str(body.arguments.get("vmid", 0)) in ("0", guest.vmid)
+        if is_selected and (event.node in guest.runs_on or not is_fault):
+            _update_guest(state, guest.name, is_broken=is_fault)
 
 
 def _record_guest_creation(state: ClusterData, body: ev.Intervened) -> None:

@@ -74,8 +74,8 @@ class MembershipChanges:
         is_majority, lead = _compare_sides(state, members, rivals, running)
         if is_majority or lead > 0:
             removed = failed
-        elif lead < 0:
-            removed = members - self.departed
+        elif lead < 0:  # A simulated node that comes from another membership reports its own losses.
+            removed = members - self.departed - set(body.joined if state.is_simulated and failed else ())
         elif _have_settled_without(state, rivals, event):
             removed = (members | failed - running) - self.departed
         elif state.is_simulated or _has_other_side(state, body, running) or _was_unheard(state, event):

@@ -14,8 +14,10 @@ from typing import NamedTuple, TypeAlias
 
 from msgspec.structs import astuple
 
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.deliveries import MAX_RECENT_DELIVERIES, Configuration, Delivery, Membership, Message
+from totemviz.totem.effects import RingId
 
 Item: TypeAlias = Message | Configuration
 _Place: TypeAlias = tuple[int, float, int]
@@ -84,7 +86,19 @@ def summarize_order_inputs(state: ClusterData) -> object:
         [astuple(message) for message in multicasts.messages.values()],
         [(nodeid, received.ring_id, received.aru) for nodeid, received in multicasts.receive_states.items()],
         dict(multicasts.safe),
+        find_rejected_packets(state),
     )
+
+
+def find_rejected_packets(state: ClusterData) -> set[tuple[RingId | None, int]]:
+    """Return the ring ID and sequence number of each message whose operations pmxcfs has rejected.
+
+    Only errors about a name count, because a disk error can be limited to one node.
+    """
+    failed = (change for write in state.writes.values() if write.failed for change in write.changes)
+    errors, find_changes = (-Errno.EEXIST, -Errno.ENOENT), state.write_tracker.find_changes_in_packet
+    packets = {(change.ring_id, change.seq) for change in failed if change.result in errors}
+    return {packet for packet in packets if all(change.result in errors for _, change in find_changes(*packet))}
 
 
 def _is_notable(item: Item) -> bool:

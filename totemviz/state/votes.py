@@ -8,7 +8,7 @@ from totemviz.corosync.effects import QuorumChanged, VotesChanged
 from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.stall_detection import STALL_NS, find_process_stall
+from totemviz.state.stall_detection import STALL_NS, are_all_links_down, find_process_stall
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -166,6 +166,12 @@ def is_qdevice_vote_counted(state: ClusterState, node: NodeSnapshot) -> bool:
     return bool(node.qdevice_votes) and not (has_counted and node.votes <= count_votes(state, node.members))
 
 
+def relies_on_last_qdevice_vote(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether a responsive node has counted the QDevice's last vote for its current membership."""
+    is_current = node.quorum_ring_id == node.ring_id and not find_process_stall(node, "corosync", now_ns)
+    return is_current and is_qdevice_vote_counted(state, node)
+
+
 def is_connected_to_qdevice(state: ClusterState, nodeid: int) -> bool:
     """Return whether a node has a working connection to the QDevice, even if neither side has noticed a cut yet."""
     is_listed = state.qdevice is None or (state.qdevice.powered and nodeid in state.qdevice.nodes)
@@ -237,12 +243,8 @@ def list_unlinked_peers(state: ClusterState, nodeid: int) -> tuple[int, ...]:
     node = state.nodes[nodeid]
     if not state.is_simulated or node.state != "GATHER" or "corosync" in node.waits:
         return ()
-    changes: dict[int, set[str]] = {}
-    for (source, host, _), event in state.host_links.items():
-        if source == nodeid:
-            changes.setdefault(host, set()).add(getattr(event.body, "change", ""))
     awaited = {*node.proc} - {*node.failed} - find_unreachable_peers(state, nodeid)
-    peers = (state.nodes[peer] for peer in sorted(awaited) if changes.get(peer) == {"down"})
+    peers = (state.nodes[peer] for peer in sorted(awaited) if are_all_links_down(state, nodeid, peer))
     return tuple(peer.info.nodeid for peer in peers if peer.corosync_alive and "corosync" not in peer.waits)
 
 

@@ -73,7 +73,7 @@ class GuestsWaiting(Statement, frozen=True):
         nodes: The IDs of the nodes that the obstacle is about.
         within_ns: The time within which HA will try to start the guests, or -1 if that can't be predicted.
         are_all: Whether no other guest is down, so the guests don't have to be named again.
-        lock_ages_ns: The ages of the HA locks that the master waits for, if the downtime doesn't imply them.
+        lock_ages_ns: The ages of the HA locks that must expire, if the downtime doesn't imply them.
         expires_by_age: Whether those locks expire 2 minutes after their last renewal. A restart of their timeouts or a
             change of the clock can prevent that.
         restarted_ago_ns: How long ago pmxcfs restarted the timeouts of all those locks, or -1.
@@ -214,10 +214,10 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
         since_ns = _find_absence_start_ns(state, names[0], nodeids)
         is_reelected = not missing_ns and was_master_reelected(state, since_ns, now_ns)
         waiting = GuestsWaiting(tuple(names), obstacle, tuple(nodeids), within_ns, are_all)
-        if obstacle is RecoveryObstacle.NODE_LOCK:
+        # A pmxcfs that is about to join its group can restart the timeouts.
+        is_timed = obstacle is RecoveryObstacle.OWN_LOCK and all(state.nodes[one].replicates_files for one in nodeids)
+        if obstacle is RecoveryObstacle.NODE_LOCK or is_timed:
             yield _add_lock_timeouts(state, waiting, now_ns)
-        elif obstacle is RecoveryObstacle.OWN_LOCK:
-            yield replace(waiting, restarted_ago_ns=_add_lock_timeouts(state, waiting, now_ns).restarted_ago_ns)
         elif obstacle is RecoveryObstacle.NO_MASTER:
             yield replace(waiting, is_manager_lock_valid=is_manager_lock_valid(state, now_ns))
         elif obstacle is RecoveryObstacle.NO_QUORUM:
@@ -256,7 +256,8 @@ def _add_lock_timeouts(state: ClusterState, waiting: GuestsWaiting, now_ns: int)
         return replace(waiting, expires_by_age=False)
     ages_ns = tuple(timeout.elapsed_ns for timeout in timeouts)
     gaps_ns = (abs(now_ns - guest.down_since_ns - age_ns) for guest, age_ns in zip(guests, ages_ns, strict=True))
-    return replace(waiting, lock_ages_ns=ages_ns) if max(gaps_ns) > LOCK_AGE_TOLERANCE_NS else waiting
+    has_ages = waiting.obstacle is RecoveryObstacle.OWN_LOCK or max(gaps_ns) > LOCK_AGE_TOLERANCE_NS
+    return replace(waiting, lock_ages_ns=ages_ns) if has_ages else waiting
 
 
 def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statement]:

@@ -414,7 +414,7 @@ def report_lost_joins(state: ClusterState) -> Iterator[Statement]:
             yield KnetLinkDown(nodeid, peers[0], 0, -1, False, peers[1:])
 
 
-def report_unlinked_hop(state: ClusterState) -> Iterator[Statement]:
+def report_dropped_resends(state: ClusterState) -> Iterator[Statement]:
     """Yield a statement if knet drops every resend of a lost token, because it has marked a lossy link as down."""
     hop = state.token.node, state.token.target
     if is_token_lost_between_running_nodes(state) and hop in state.links and state.links[hop].loss_percent:

@@ -14,7 +14,7 @@ from totemviz.state.fact_log import BRIEF_NS
 from totemviz.state.facts import Status
 from totemviz.state.forecasts import Forecast, forecast_fencing_after, forecast_quorum_loss
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.rings import is_network_restored
+from totemviz.state.rings import is_network_restored, list_unconnected_nodes
 from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     can_keep_quorum,
@@ -61,9 +61,13 @@ class ClusterPartitioned(Statement, frozen=True):
 
 
 class NetworkRestored(Statement, frozen=True):
-    """A statement that all links between `nodes` work again, but that the partitions haven't merged yet."""
+    """A statement that all links between `nodes` work again, but that the partitions haven't merged yet.
+
+    If no link was repaired, `unconnected` has the IDs of the nodes that have been alone since corosync started.
+    """
 
     nodes: tuple[int, ...]
+    unconnected: tuple[int, ...] = ()
 
 
 class NodesWithoutQuorum(Statement, frozen=True):
@@ -198,10 +202,12 @@ def _list_nodes_with_unknown_quorum(state: ClusterState, partitions: Iterable[tu
 
 
 def report_restored_network(state: ClusterState, split: ClusterPartitioned) -> Iterator[Statement]:
-    """Yield a statement if the links between the partitions have been restored."""
+    """Yield a statement if the links between the partitions have been restored, or haven't come up yet."""
     nodeids = {nodeid for partition in split.partitions for nodeid in partition}
     if is_network_restored(state, nodeids):
         yield NetworkRestored(tuple(sorted(nodeids)))
+    elif unconnected := list_unconnected_nodes(state, nodeids):
+        yield NetworkRestored(tuple(sorted(nodeids)), unconnected)
 
 
 def _has_settled(node: NodeSnapshot, partition: tuple[int, ...]) -> bool:
