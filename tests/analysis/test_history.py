@@ -205,8 +205,8 @@ WRITES = do.WriteFile(at=seconds(6), node=3, count=3)
         (19, [do.PauseProcess(at=START, node=3, duration=seconds(9))], {}, "C corosync resumes > C rejoined"),
         (12, [do.KillProcess(at=START, node=3, process="corosync")], HA, "C corosync killed > C HA lock lost"),
         (12, [do.StopClusterServices(at=START, node=3)], HA, "C services stop requested > C HA lock lost"),
-        (69, [do.ShutDownNode(at=START, node=3)], HA, "C shuts down > VM 130 in recovery"),
-        (78, [do.ShutDownNode(at=START, node=3, reboot=True)], HA, "C shuts down > C boots"),
+        (69, [do.ShutDownNode(at=START, node=3)], HA, "C shutdown requested > VM 130 in recovery"),
+        (78, [do.ShutDownNode(at=START, node=3, reboot=True)], HA, "C reboot requested > C boots"),
         (12, [do.CutLinks(at=START, nodes=(3,)), WRITES], {}, "C no quorum > write on C fails"),
         (
             11,

@@ -135,13 +135,13 @@ def test_token_plot_names_the_earlier_value_under_which_a_timeout_occurred() -> 
 def test_headline_mentions_a_reelection_between_the_departure_of_a_node_and_its_fencing() -> None:
     faults = "flap_link node=4 duration=30s interval=12s downtime=8s at=6s", "stop_services node=2 at=11s"
     headline = read_headline(simulate(80, *faults, nodes=4, seed=5938))
-    assert "The HA master took over again, which restarted its one-minute wait for B." in headline
+    assert "The HA master took over again, which restarted its 60 s wait for B." in headline
 
 
 def test_headline_says_that_a_reelected_master_restarts_the_fence_delay() -> None:
     faults = "fail_switch duration=85s at=14s", "kill node=2 process=pve-ha-lrm at=25s", "power_loss node=3 at=50s"
     headline = read_headline(simulate(280, *faults, seed=4734))
-    assert "The HA master took over again, which restarted its one-minute wait for C." in headline
+    assert "The HA master took over again, which restarted its 60 s wait for C." in headline
 
 
 def test_a_frozen_node_is_in_no_membership_with_a_peer_that_was_fenced() -> None:

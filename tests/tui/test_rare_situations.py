@@ -368,7 +368,7 @@ def test_the_reason_for_a_long_downtime_comes_before_an_old_outage() -> None:
 
 def test_a_lock_that_outlasts_two_minutes_is_explained() -> None:
     headline = read_headline(simulate(200, "pause node=1 process=host duration=47s at=26s", nodes=4, seed=10203))
-    assert ("becomes available" in headline, "The 2-minute timeout restarted " in headline) == (True, True)
+    assert ("must wait until" in headline, "The 2-minute timeout restarted " in headline) == (True, True)
 
 
 def test_all_members_wait_for_the_qdevice_and_its_votes_stay_the_same_meanwhile() -> None:

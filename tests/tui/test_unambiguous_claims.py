@@ -235,7 +235,7 @@ def test_a_node_that_has_returned_earlier_is_not_said_to_rejoin() -> None:
     session = simulate(50, *faults, "restart node=1 at=20s", "restart node=3 at=35s", nodes=4, ha=False)
     history = index_world(session.world)
     assert [history.describe(step) for step in history.steps if step.kind == "rejoined"] == [
-        ("A C", "in a majority again")
+        ("A C", "back in a majority")
     ]
 
 
@@ -315,3 +315,85 @@ def test_a_logged_fencing_does_not_explain_a_countdown_that_had_already_begun() 
 def test_a_captured_token_is_not_called_new_before_a_node_is_added(tmp_path: Path) -> None:
     history = read_history(open_capture(simulate(45, "add_node at=35s", ha=False).timeline, tmp_path))
     assert not re.search("new token|its own token", get_text(draw_timeline(show(history), 200, 54).canvas))
+
+
+def list_cards(session: Simulation) -> list[str]:
+    history = index_world(session.world)
+    return [" ".join(history.describe(step)) for step in history.steps]
+
+
+def test_a_migration_fails_if_its_source_loses_quorum() -> None:
+    assert "A no quorum" in list_known_causes(play(make_varied_run(38005), 45), "migration_aborted")
+
+
+def test_no_failover_is_suggested_for_a_node_that_has_announced_a_restart() -> None:
+    session = play(make_random_run(37006), 91)
+    assert "HA won't move the guest, because A had announced a restart." in read_headline(session)
+    assert "A reboot requested" in list_cards(session)
+    session.advance(40 * SECOND)
+    assert session.cursor.state.guests["vm:110"].state == "freeze"
+
+
+def test_a_stopped_corosync_does_not_seem_to_exchange_join_messages() -> None:
+    assert "joins get no answer" in read_cluster(simulate(10, "kill node=2 at=5s", nodes=2, ha=False))
+
+
+def test_a_write_that_ends_with_its_host_has_a_card() -> None:
+    faults = "pause node=2 process=pmxcfs duration=20s at=5s", "write node=2 at=6s", "power_loss node=2 at=9s"
+    assert "write on B aborted" in list_cards(simulate(10, *faults, ha=False))
+
+
+def test_the_order_log_marks_an_operation_that_was_rejected() -> None:
+    writes = (f"write_in_place node={node} path=nodes/pve{node}/qemu-server/200.conf at={4 + node}s" for node in (1, 2))
+    assert "✕ rejected" in read_cluster(simulate(7, *writes, ha=False))
+
+
+def test_a_node_that_joins_a_minority_does_not_lose_peers() -> None:
+    assert not [card for card in list_cards(play(make_random_run(39002), 29)) if "F lose" in card or "F rejoin" in card]
+
+
+def test_a_frozen_host_has_a_fault_immediately() -> None:
+    assert "now: paused" in read_timeline(simulate(5.1, "pause node=2 process=host duration=9s at=5s", ha=False))
+
+
+@pytest.mark.parametrize(("seed", "until_s", "fault"), [(39006, 100, "D disk stalls"), (39012, 108, "A disk is full")])
+def test_a_fault_that_delays_the_recovery_is_a_cause_of_the_fencing(seed: int, until_s: int, fault: str) -> None:
+    history = index_world(play(make_random_run(seed), until_s).world)
+    resets = [step for step in history.steps if step.kind == "fenced"]
+    assert resets
+    for reset in resets:
+        assert fault in [" ".join(history.describe(step)) for step in history.explain(reset.event_id, "")]
+
+
+def test_the_timeline_admits_that_it_might_omit_a_cause_only_if_there_are_several_faults() -> None:
+    faults = "disk_load node=1 duration=20s at=5s", "power_loss node=3 at=6s"
+    assert "might omit causes" in read_timeline(simulate(15, *faults, ha=False))
+    assert "might omit causes" not in read_timeline(simulate(15, faults[1], ha=False))
+
+
+def test_the_wait_for_a_lock_is_named_while_pmxcfs_is_still_starting() -> None:
+    session = play(make_varied_run(39001), 142.6)
+    assert "A must wait until its HA lock expires." in read_headline(session)
+    session.advance(90 * SECOND)
+    assert not session.cursor.state.guests["vm:110"].runs_on
+
+
+def test_a_node_that_connects_slowly_is_distinguished_from_a_network_fault() -> None:
+    assert "corosync on E hasn't connected yet" in read_headline(play(make_varied_run(39058), 185))
+
+
+def test_a_guest_that_cannot_start_must_be_repaired_first() -> None:
+    session = simulate(8, "crash_guest node=2 can_start=nowhere at=7s", "repair_guest at=9s")
+    assert [name for name, guest in session.cursor.state.guests.items() if guest.is_broken] == ["vm:120"]
+    session.advance(2 * SECOND)
+    assert not session.cursor.state.guests["vm:120"].is_broken
+    assert "Repair the guest, and then start it manually." in read_headline(play(make_varied_run(39048), 70))
+
+
+def test_a_lossy_link_that_fails_again_does_not_seem_to_have_stayed_down() -> None:
+    history = index_world(play(make_varied_run(39028), 130).world)
+    assert history.data.chain.get_latest("link_down").repeats_ns
+
+
+def test_the_loss_on_a_link_does_not_overlap_the_name_of_the_link() -> None:
+    assert not re.search(r"packet loss\w", read_cluster(play(make_varied_run(39018), 127.1)))

@@ -42,6 +42,9 @@ AVAILABILITY_STATES = ("online", "maintenance")
 AVAILABILITY_KEY = ("a node has become available or unavailable",)
 """The HA states of a node that can make guests migrate, and the index key of the events in which a node enters one."""
 
+GUEST_CONFIG_PATTERN = re.compile(r"(?:^|/)(qemu-server|lxc)/(\d+)\.conf$")
+"""Matches the path of a guest's configuration as the user enters it, which can begin with a link such as `local`."""
+
 _WRITE_EVENTS = frozenset(
     {
         *(totem.MessageSubmitted, totem.MessageOrdered, pmxcfs.ChangeQueued, pmxcfs.ChangeApplied),
@@ -168,7 +171,7 @@ def _get_dropped_keys(event: Event, body: ev.DatagramDropped, timeline: Timeline
 def find_removed_guest(body: ev.Intervened) -> str:
     """Return the service ID of the guest whose configuration file an intervention deletes or renames, or ""."""
     path = body.arguments.get("path", "") if body.action in ("delete", "rename") else ""
-    match = re.search(r"(?:^|/)(qemu-server|lxc)/(\d+)\.conf$", path)
+    match = GUEST_CONFIG_PATTERN.search(path)
     return f"{'ct' if match[1] == 'lxc' else 'vm'}:{match[2]}" if match and path != body.arguments.get("to") else ""
 
 

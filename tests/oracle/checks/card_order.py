@@ -52,7 +52,7 @@ def list_setbacks(sample: Sample, verb: str) -> list[Report]:
 def check_last_recovery(sample: Sample) -> Iterator[str]:
     """Check that a node's last card about quorum, membership, or power doesn't show a recovery that was undone."""
     cards = list_cards(sample, sample.now_ns)
-    for (index, card), verb in product(enumerate(cards), ("quorate", "(?:rejoined|in a majority again)", "boots?")):
+    for (index, card), verb in product(enumerate(cards), ("quorate", "(?:rejoined|back in a majority)", "boots?")):
         if not match_words(f"NODES {verb}", text := split_count(card)[0]):
             continue
         later = [other.step for other in cards[index + 1 :] if other.step.type.place == card.step.type.place]

@@ -323,7 +323,7 @@ def list_first_memberships(sample: Sample, _words: re.Match[str]) -> list[Report
     return [Report(time_ns, (node,)) for node, time_ns in firsts.items()]
 
 
-def list_rejoins(sample: Sample, _words: re.Match[str]) -> list[Report]:
+def list_rejoins(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List the members of each membership that gained a node, unless it gained only nodes that are new.
 
     Nodes that were already in a majority didn't rejoin.
@@ -342,7 +342,20 @@ def list_rejoins(sample: Sample, _words: re.Match[str]) -> list[Report]:
         if is_majority(sample, {*event.body.members} - {*event.body.joined})
     }
     rejoins = (event for event in merges if event.body.ring_id not in expansions)
+    if "majority" in words[0]:
+        rejoins = (event for event in rejoins if sample.world.qnetd or is_majority(sample, {*event.body.members}))
     return [Report(event.time_ns, returned.get(event.body.ring_id, event.body.members)) for event in rejoins]
+
+
+def list_name_conflicts(sample: Sample, words: re.Match[str]) -> list[Report]:
+    """List the writes that failed with EEXIST. Only the configuration of a guest can have a VMID that is in use."""
+    paths = {event.body.write: event.body.path for event in sample.list_events(ev.WriteStarted)}
+    return [
+        Report(event.time_ns, (event.node,))
+        for event in sample.list_events(ev.WriteFinished)
+        if event.body.result == -Errno.EEXIST
+        if "VMID" not in words[0] or re.search(r"/\d+\.conf$", paths[event.body.write])
+    ]
 
 
 def list_late_locks(sample: Sample, _words: re.Match[str]) -> list[Report]:
@@ -487,7 +500,7 @@ REPORTS: dict[str, Reporter] = {
     "cluster splits": list_splits,
     "NODES left(?: cleanly)?": list_membership_changes(lambda body: set(body.left) - set(body.unannounced)),
     "NODES joined": list_first_memberships,
-    "NODES (?:(?:had )?rejoined|in a majority again)": list_rejoins,
+    "NODES (?:(?:had )?rejoined|back in a majority)": list_rejoins,
     "NODES (?:no quorum|no quorum at start|quorate|was quorate)": list_quorum_changes,
     "NODES still no quorum": lambda sample, words: [*list_startups_without_quorum(sample, words)],
     "QDevice rejects NODES": reported(ev.QdeviceVoted, lambda body, _: body.vote == "withheld"),
@@ -502,9 +515,8 @@ REPORTS: dict[str, Reporter] = {
     "write on NODES fails": reported(
         ev.WriteFinished, lambda body, _: body.write > 0 > (body.result or 0) and body.result != -Errno.EEXIST
     ),
-    "write on NODES fails: (?:name|VMID) in use": reported(
-        ev.WriteFinished, lambda body, _: body.result == -Errno.EEXIST
-    ),
+    "write on NODES aborted": reported(ev.WriteFinished, lambda body, _: body.write > 0 and body.result is None),
+    "write on NODES fails: (?:name|VMID) in use": list_name_conflicts,
     "NODES (?:replaces its|replace their) files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
     "write on NODES lost on every node": list_lost_writes,
     "NODES (?:HA lock regained|HA lock was regained)": reported(
@@ -566,9 +578,11 @@ ACTIONS: dict[str, dict[str, Any]] = {
     r"NODES (?P<process>\S+) killed": {"action": "kill"},
     "NODES loses? power": {"action": "power_loss"},
     "NODES (?:started|services start requested)": {"action": "restart"},
-    "NODES shuts? down": {"action": "shutdown"},
+    "NODES shutdown requested": {"action": "shutdown", "reboot": False},
+    "NODES reboot requested": {"action": "shutdown", "reboot": True},
     "NODES services stop requested": {"action": "stop_services"},
     r"NODES (?P<process>\S+) restart requested": {"action": "restart_service"},
+    r"NODES (?P<process>\S+) (?P<downtime_s>\d+) s stop requested": {"action": "restart_service"},
     r"NODES (?P<process>\S+) paused": {"action": "pause"},
     "NODES frozen": {"action": "pause", "process": "host"},
     "NODES clock .+": {"action": "skew_clock"},
@@ -639,7 +653,7 @@ def selects_links(sample: Sample, body: ev.Intervened, text: str) -> bool:
 
 
 def has_fields(body: ev.Intervened, expected: dict[str, Any]) -> bool:
-    fields = {"action": body.action, **body.arguments}
+    fields = {"action": body.action, "downtime_s": body.arguments.get("downtime", 0) // SECOND, **body.arguments}
     if body.action == "delay":
         delay_ns, jitter_ns = fields["delay"], fields["jitter"]
         latency = f"≤ {format_duration(delay_ns + jitter_ns)}" if jitter_ns else format_duration(delay_ns)

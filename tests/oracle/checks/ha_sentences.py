@@ -40,7 +40,7 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
-_FENCE_DELAY = "began its own 60 s wait for <nodes>"
+_FENCE_DELAY = "restarted the 60 s wait for <nodes>"
 _MISSING_MINUTE = (
     r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> counted so far\))?"
 )
@@ -89,6 +89,20 @@ def has_migration_failed(claim: Claim) -> bool:
         return True
     logged = f"service '{claim.guest}' - migration failed"
     return any(event.body.text.startswith(logged) for event in claim.sample.list_events(Log))
+
+
+def has_announced_restart(claim: Claim) -> bool:
+    path = f"nodes/{claim.node.host.info.name}/lrm_status"
+    files = [node.host.processes.read_file(path) or b"" for node in claim.quorate if node.host.pmxcfs]
+    return any(b'"mode":"restart"' in content for content in files) and "fence" not in claim.ha_states
+
+
+def waits_for_own_lock(claim: Claim) -> bool:
+    """Return whether a node's LRM can't get its lock, and any stated age is right. pmxcfs counts whole seconds."""
+    low_s = claim.seconds if claim.low_s < 0 else claim.low_s
+    has_age = any(count_s is not None and low_s <= count_s <= claim.seconds + 1 for count_s in claim.lock_counts_s)
+    is_waiting = claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
+    return bool(is_waiting) and (has_age or claim.seconds < 0)
 
 
 def is_config_missing(claim: Claim) -> bool:
@@ -500,6 +514,9 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA isn't managing it|No other node starts the guest|Start the guest manually(?: when . has quorum)?": (
         lambda claim: "ignored" in claim.ha_states
     ),
+    "Repair the guest, and then start it manually": lambda claim: (
+        "ignored" in claim.ha_states and any(guest == claim.guest for guest, _ in claim.sample.world.guests.broken)
+    ),
     "Start <nodes>, or move the configuration to a quorate node that can access the disks": lambda claim: (
         not claim.node.is_powered
     ),
@@ -545,10 +562,10 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA is waiting for the LRM on <nodes> to start <guests>": lambda claim: (
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
+    "HA won't move <guests>, because <nodes> had announced a restart": has_announced_restart,
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,
-    "(?:To start <guests>, )?<nodes> must wait until (?:its|their) HA locks? expires? and becomes? available": (
-        lambda claim: claim.node.get_ha_daemon(LRM) and not claim.node.holds_ha_lock and claim.is_lock_fresh
-    ),
+    "(?:To start <guests>, )?<nodes> must wait until (?:its|their) HA locks? expires?"
+    r"(?: \((?:(?P<low>\d+) to )?<seconds> of 2 minutes so far\))?": waits_for_own_lock,
     "(?:To start <guests>, )?HA needs a master, but the old master's lock hasn't expired": (
         lambda claim: is_master_missing(claim) and claim.is_manager_lock_fresh
     ),
@@ -563,7 +580,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     f"HA gives <nodes> up to a minute to return{_AND_LOCKS}": (
         lambda claim: is_in_fence_delay(claim) and claim.is_lock_fresh
     ),
-    "The HA master took over again, which restarted its one-minute wait for <nodes>": (
+    "The HA master took over again, which restarted its 60 s wait for <nodes>": (
         lambda claim: is_in_fence_delay(claim) and has_reelected_master(claim)
     ),
     f"The new HA master {_FENCE_DELAY}": lambda claim: is_in_fence_delay(claim) and has_new_master(claim),

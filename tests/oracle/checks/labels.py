@@ -430,6 +430,9 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "shutting_down": lambda shown: shown.sample.is_shutting_down(shown.node.nodeid),
     "maintenance": is_in_maintenance,
     "master_in_maintenance": lambda shown: is_in_maintenance(shown) and shown.node.is_ha_master,
+    "node_votes": lambda shown: (
+        shown.value[0] == shown.node.host.info.votes and (shown.node.is_ha_master or not shown.value[1])
+    ),
     "ha_master": lambda shown: shown.node.is_ha_master,
     "guests": lists_guests,
     "guests_frozen": lambda shown: (

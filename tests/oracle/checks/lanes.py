@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import cache
 
 from tests.oracle.actual import Actual
+from tests.oracle.checks.card_words import count_votes
 from tests.oracle.checks.labels import is_not_updated, was_clock_set_back
 from tests.oracle.sample import Sample, sometimes
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
@@ -264,6 +265,8 @@ def check_membership_lane(sample: Sample) -> Iterator[str]:
             yield f"the membership lane says {fact.status}, but corosync is still synchronizing its services"
     elif (fact.status, {*fact.memberships}) != (status if rings else Status.NO_MEMBERS, rings):
         yield f"the membership lane says {fact.status} {fact.memberships}, but the memberships are {rings}"
+    elif fact.votes and fact.votes != (count_votes(sample, fact.memberships[0]), count_votes(sample, sample.actual)):
+        yield f"the membership lane counts {fact.votes} votes for {fact.memberships[0]}"
     elif fact.are_others_forming:
         yield "the membership lane says that other nodes are forming a membership, but all nodes are operational"
 
@@ -371,6 +374,8 @@ def check_drawn_lanes(sample: Sample) -> Iterator[str]:
         words = re.sub(r"[─╌┄┊│▏█▒░]", " ", row[stretch.region.x : stretch.region.right])
         words = re.sub(r"◂ \S+(?: \S+)*", "", words)  # This label belongs to the previous stretch.
         yield from find_misleading_labels(picture, y)
+        if "later: " in row:
+            yield f"a label is about the future, although the cursor is at the end of the run: “{row}”"
         keys = [FactKey(nodeid, Component(name)) for nodeid in owners] if name in NODE_COMPONENTS else []
         keys += [key for key in data.lanes if name == (key.component if key.owner == 0 else None)]
         keys += [key for key in data.lanes if key.component is Component.GUEST and name == format_guest(key.owner)]

@@ -34,7 +34,7 @@ from totemviz.narration.statements import nodes, quorum, ring, writes
 from totemviz.pmxcfs.corosync_conf import parse_config_version
 from totemviz.sim.interventions import FailSwitch, FlapLink
 from totemviz.state.stall_detection import STALL_NS
-from totemviz.totem.effects import StateEntered, TokenReceived, TotemTimer
+from totemviz.totem.effects import MembershipInstalled, StateEntered, TokenReceived, TotemTimer
 from totemviz.totem.states import COMMIT, GATHER, RECOVERY
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
@@ -453,6 +453,9 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "@ (?:has|have) no quorum, so /etc/pve is read-only there": each(is_read_only),
     "@ (?:has|have) no quorum, so /etc/pve is read-only on all nodes": lambda sample, _: all(
         map(is_read_only, sample.actual.values())
+    ),
+    "The network works, but corosync on @ hasn't connected yet after its start": lambda sample, named: all(
+        find_last_event(sample, node, MembershipInstalled).body.joined == (node.nodeid,) for node in named
     ),
     "The QDevice hasn't answered yet": is_vote_pending,
     "corosync on @ has just started and is looking for other nodes": have_just_started,

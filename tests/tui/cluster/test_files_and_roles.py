@@ -30,7 +30,7 @@ def test_master_that_returns_is_not_new() -> None:
     assert "The new HA master began" in read_narration(session)
     (master,) = (node for node in state.nodes.values() if node.crm_state == "master")
     master.first_master_ns, state.nodes[1].first_master_ns = 0, -1  # As if it had been the master before.
-    assert "again, which restarted its one-minute wait for A" in read_narration(session)
+    assert "again, which restarted its 60 s wait for A" in read_narration(session)
 
 
 def test_cards_show_the_file_whose_write_they_follow() -> None:

@@ -120,7 +120,7 @@ def test_a_paused_corosync_is_no_fault_of_the_network():
 @pytest.mark.slow
 def test_migrations_for_a_reboot_lead_back_to_it():
     arrows = list_arrows(simulate(125, do.ShutDownNode(at=START, node=1, reboot=True, policy="migrate"), ha=HA))
-    assert {"A shuts down > VM 110 migrated to B", "A rejoined > VM 110 migrated to A"} <= {*arrows}
+    assert {"A reboot requested > VM 110 migrated to B", "A rejoined > VM 110 migrated to A"} <= {*arrows}
 
 
 @pytest.mark.slow

@@ -478,14 +478,18 @@ class HaRules(WatchdogRules):
         return Cause(request, "so HA starts it")
 
     def _why_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Cause | None:
-        """Attribute a failed migration to a failure of its target since the request, or to its lack of quorum."""
+        """Attribute a failed migration to a failure of its target since the request, or to a lack of quorum."""
         request = next(self._also_guest_migration_failed(event, body))
         ended = self._find_previous(EXIT_EVENTS, ("corosync", body.target), event)
         if ended > request or ended == self._find_downtime("corosync", body.target, event) >= 0:
             return Cause(self._resolve_to_reset(ended), "the target can't take the guest")
         lost = self._find_previous(corosync.QuorumChanged, ("lost", body.target), event)
         is_relevant = lost > request or lost == self._find_previous(corosync.QuorumChanged, body.target, event)
-        return Cause(lost, "the target can't take the guest") if is_relevant else None
+        if is_relevant:
+            return Cause(lost, "the target can't take the guest")
+        lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+        is_read_only = lost == self._find_previous(corosync.QuorumChanged, event.node, event)
+        return Cause(lost, "/etc/pve is read-only") if is_read_only else None
 
     def _also_guest_migration_failed(self, event: Event, body: ev.GuestMigrationFailed) -> Iterator[int]:
         """Find the request for a migration."""

@@ -171,6 +171,18 @@ class WatchdogRules(MembershipRules, WriteRules):
             yield decision
         if not obstacle:
             yield from self._find_faults_of_cluster(event, body, last_chance)
+        if not obstacle or obstacle == self._find_recent_isolation(node, last_chance):
+            yield from self._find_delays_of_recovery(event)
+
+    def _find_delays_of_recovery(self, expiry: Event) -> Iterator[int]:
+        """Find what has kept a node from writing after a repair: a failing synchronization, or a peer that hangs."""
+        if (left := self._find_exit_from_group(expiry)) >= 0 and self._find_database_fault(expiry):
+            yield left
+        verdict = self._find_previous(corosync.QuorumChanged, expiry.node, expiry)
+        if verdict >= 0 and not self.timeline[verdict].body.quorate:
+            reachable = (peer for peer in self._votes if self._find_outage((expiry.node, peer), expiry) < 0)
+            blocks = (self._find_ongoing_block("corosync", peer, expiry) for peer in reachable)
+            yield from (self._resolve_to_fault(block) for block in blocks if block >= 0)
 
     def _is_due_to_clock_alone(self, expiry: Event) -> bool:
         """Return whether a node's clock has just jumped so far that even a recent update of the watchdog is too old."""

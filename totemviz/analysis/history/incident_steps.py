@@ -63,7 +63,7 @@ _CHANGES_OF_FACTS = frozenset(
 )
 """The kinds that are added only once for each node that they happen to, however many nodes report them."""
 
-_WRITE_RESULTS = frozenset({"write_failed", "write_slow", "write_lost", "name_in_use"})
+_WRITE_RESULTS = frozenset({"write_failed", "write_aborted", "write_slow", "write_lost", "name_in_use"})
 """The kinds that are never a cause, because later events would also have followed a successful write."""
 
 _FAULTS_BY_RECOVERY = {
@@ -268,6 +268,11 @@ class IncidentStep:
             self.spread_ns = max(self.spread_ns, event.time_ns - self.time_ns)
             self.repeats_ns.clear()
 
+    def add_repetition(self, event: ev.Event) -> None:
+        """Count an event as a repetition on its node, without making it a cause of later steps."""
+        self.reports_ns.setdefault(event.node, [self.time_ns]).append(event.time_ns)
+        self.repeats_ns.append(event.time_ns)
+
     def count_repeats(self, node: int) -> int:
         """Return how many times the step was repeated on a node. A repetition might affect only some nodes."""
         return len(self.reports_ns[node]) - 1 if node in self.reports_ns else 0
@@ -401,7 +406,7 @@ class StepChain:
         added = set(nodes) - set(step.nodes)
         later = takewhile(lambda other: other is not step, reversed(self.steps))
         is_in_order = not added or not any(_must_precede(other, step.kind, added) for other in later)
-        return is_in_order and _collect_origins(causes) == _collect_origins(step.causes)
+        return is_in_order and collect_origins(causes) == collect_origins(step.causes)
 
     def add_on_node(self, kind: str, event: ev.Event, causes: list[IncidentStep] | None = None) -> IncidentStep:
         """Add and return a step that affects the node on which the event occurred, if there is such a node."""
@@ -510,7 +515,7 @@ class StepChain:
             kept = (
                 cause
                 for cause in causes
-                if not own or any(origin in own or origin.nodes == [node] for origin in _collect_origins([cause]))
+                if not own or any(origin in own or origin.nodes == [node] for origin in collect_origins([cause]))
                 if not own or cause in own or cause.kind != "fenced" or node in cause.nodes
             )
             groups.setdefault(tuple(dict.fromkeys((*kept, *own))), []).append(node)
@@ -590,7 +595,7 @@ def _has_same_origin(step: IncidentStep, causes: list[IncidentStep], ends: Incid
     return is_same_loss or set(causes) <= set(step.causes)
 
 
-def _collect_origins(causes: Iterable[IncidentStep]) -> set[IncidentStep]:
+def collect_origins(causes: Iterable[IncidentStep]) -> set[IncidentStep]:
     """Return the given steps together with all of their direct and indirect causes."""
     origins: set[IncidentStep] = set()
     pending = set(causes)
@@ -628,7 +633,7 @@ def _can_join(step: IncidentStep, nodes: list[int], time_ns: int) -> bool:
     if time_ns - step.last_ns < MAX_SPREAD_NS:
         return True
     if step.kind in _SYMPTOMS_OF_LOSS:
-        return any(origin.last_ns > step.last_ns for origin in _collect_origins(step.causes))
+        return any(origin.last_ns > step.last_ns for origin in collect_origins(step.causes))
     return set(nodes) <= set(step.nodes)
 
 

@@ -24,7 +24,7 @@ from totemviz.units import SECOND
 _REFORMING_KINDS = ("removed", "capture_gap", "finding:no_stable_ring")
 """The steps that already explain a new membership with the same members."""
 _UNSEEN_REMOVAL = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="removed and rejoined")
-_MAJORITY_REGAINED = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="in a majority again")
+_MAJORITY_REGAINED = msgspec.structs.replace(STEP_TYPES["rejoined"], verb="back in a majority")
 _MERGE_NS = 5 * SECOND
 """How soon a resumed node merges with its only peer. If that happens later, the peer might have restarted instead."""
 

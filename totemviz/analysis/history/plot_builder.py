@@ -114,6 +114,8 @@ class PlotBuilder:
     def _on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
         if body.write > 0 or (body.result is not None and body.result >= 0):  # The user also waits for a failure.
             self._data.write_latency.add(event.time_ns, body.took_ns)
+        if body.write > 0:
+            self._data.user_write_latency.add(event.time_ns, body.took_ns)
 
     def _on_token_visit(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
         """Record a simulated token visit. Each has one retransmit check, at the time at which the token is received."""

@@ -6,13 +6,12 @@ rule here. The rules for memberships are in `membership_steps` and `departure_st
 
 from __future__ import annotations
 
-import re
 import textwrap
 from itertools import islice
 
 import msgspec
 
-from totemviz.analysis.causal_index import find_removed_guest
+from totemviz.analysis.causal_index import GUEST_CONFIG_PATTERN, find_removed_guest
 from totemviz.analysis.history.ha_steps import HaSteps
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
@@ -471,9 +470,12 @@ class StepBuilder:
             self._add_failure_of_lossy_link(event, body.host)
 
     def _add_failure_of_lossy_link(self, event: ev.Event, peer: int) -> None:
-        """Add a step the first time that packet loss makes knet on a node mark a link as down."""
+        """Add or repeat the step in which packet loss makes knet on a node mark a link as down."""
         loss, shown = self._chain.find_causing_action(event), self._chain.get_latest("link_down")
-        if loss is None or loss.kind != "loss" or (shown and loss in shown.causes and event.node in shown.nodes):
+        if loss is None or loss.kind != "loss":
+            return
+        if shown and loss in shown.causes and event.node in shown.nodes:
+            shown.add_repetition(event)  # Otherwise, the link would seem to have stayed down.
             return
         pairs, links = ((event.node, peer), (peer, event.node)), self._data.facts.state.links
         is_lossy = any(links[pair].loss_percent for pair in pairs if pair in links)
@@ -560,6 +562,8 @@ class StepBuilder:
     # Writes to /etc/pve
 
     def _on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
+        if body.result is None and body.write > 0 and self._data.is_simulation:
+            self._chain.add_on_node("write_aborted", event)
         if body.result is None or body.write <= 0:
             return
         if body.result >= 0 and self._data.is_simulation:
@@ -570,7 +574,7 @@ class StepBuilder:
         if body.result == -Errno.EEXIST:  # The cause is another write, which has no step.
             graph = self._data.graph
             path = graph.timeline[start].body.path if (start := graph.find_start_of_write(event)) >= 0 else ""
-            is_guest = re.search(r"(qemu-server|lxc)/\d+\.conf$", path)
+            is_guest = GUEST_CONFIG_PATTERN.search(path)
             self._chain.add_on_node("name_in_use", event, []).set_detail(event, "VMID" if is_guest else "")
         elif body.result < 0:  # A failure that surfaces when a block ends is due to the block.
             step = self._chain.add_on_node(

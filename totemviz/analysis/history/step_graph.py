@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from totemviz.analysis.history.incident_steps import IncidentStep
+from totemviz.analysis.history.incident_steps import IncidentStep, StepRole, collect_origins
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -52,6 +52,19 @@ def promote_causes(ranked: list[IncidentStep]) -> list[IncidentStep]:
         first = min((each for each in ranked if each.kind == step.kind), key=lambda each: each.order)
         result += [*(each for each in similar if each.order < step.order), first if step.is_problem else step, step]
     return list(dict.fromkeys(result))
+
+
+def might_lack_causes(steps: list[IncidentStep]) -> bool:
+    """Return whether a problem among these steps follows several faults, but isn't traced to all of them.
+
+    The causes of a step show what triggered it. Only a rerun can show that another fault played no part.
+    """
+    actions = (step for step in steps if step.type.role is StepRole.ACTION)
+    faults = [step for step in actions if not (step.is_recovery or step.type.has_no_effect)]
+    for problem in (step for step in steps if faults[1:] and step.is_problem and step.order > faults[1].order):
+        if {fault for fault in faults if fault.order < problem.order} - collect_origins([problem]):
+            return True
+    return False
 
 
 def find_nearest_causes(steps: list[IncidentStep]) -> dict[IncidentStep, list[IncidentStep]]:

@@ -93,6 +93,7 @@ def _draw_cables(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: C
         first, *others = scene.redundant_links
         second = next((link for link in others if link.tone is not Tone.FAINT), others[0])
         buses = [(rows[LayoutRow.NETWORK], first), (rows[LayoutRow.SECOND_LINK], second)]
+    link_label_rows = {region.y for region in _place_link_labels(scene, layout).values()}
     for y, label in buses:
         is_down = label.tone is Tone.PROBLEM
         color = Blend(Tone.PAGE, label.tone, 0.7) if is_down or label.tone is Tone.MEMBERSHIP else Tone.LINE
@@ -102,7 +103,7 @@ def _draw_cables(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: C
         _draw_bus(canvas, stems, y, Tone.LINE, joints + "─")
         for x in range(start, end + 1):
             canvas.put(x, y, "┄" if is_down and x not in stems else canvas.get_cell(x, y)[0], color)
-        if label:
+        if label and y not in link_label_rows:
             _draw_bus_label(canvas, scene, nodeids, layout, label, y)
 
 

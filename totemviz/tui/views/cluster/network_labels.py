@@ -16,13 +16,12 @@ from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import REMOVED, NodeSnapshot
 from totemviz.state.rings import RingGroup
-from totemviz.state.stall_detection import find_process_stall
 from totemviz.state.votes import (
     count_qdevice_votes,
     is_connected_to_qdevice,
     is_link_down_both_ways,
-    is_qdevice_vote_counted,
     list_unlinked_peers,
+    relies_on_last_qdevice_vote,
 )
 from totemviz.trace import events as ev
 from totemviz.tui.drawing.node_glyphs import format_node_set
@@ -146,6 +145,8 @@ class NetworkLabels:
             return create_label("joins_lost", Tone.PROBLEM, *wordings)
         nodes = (state.nodes[nodeid] for nodeid in ring.nodeids)
         if any(node.state == "GATHER" and "corosync" not in node.waits for node in nodes):
+            if sum(state.nodes[nodeid].state != "DOWN" for nodeid in ring.nodeids) == 1 < len(ring.nodeids):
+                return create_label("joins", Tone.MEMBERSHIP, "joins get no answer", "no answer")
             interval_ms = state.get_timeout_ms(ring.witness, "join")
             wordings = [f"join messages every {interval_ms} ms"] if interval_ms else []
             return create_label("joins", Tone.MEMBERSHIP, *wordings, "join messages", "joins")
@@ -319,9 +320,7 @@ class NetworkLabels:
             return NO_LABEL
         if not (node.corosync_alive and is_connected_to_qdevice(self._state, node.info.nodeid)):
             # votequorum counts the last vote until it expires or is withdrawn.
-            is_stalled = find_process_stall(node, "corosync", self._now_ns) is not None
-            is_counted = is_qdevice_vote_counted(self._state, node) and not is_stalled
-            is_counted &= node.quorum_ring_id == node.ring_id  # A new membership needs a new vote.
+            is_counted = relies_on_last_qdevice_vote(self._state, node, self._now_ns)
             wordings = _OLD_VOTE_WORDINGS if is_counted else ("✕ not connected",)
             return create_label("qdevice_unreachable", Tone.PROBLEM, *wordings, "✕ no link", "✕")
         if node.qdevice_vote == "granted":

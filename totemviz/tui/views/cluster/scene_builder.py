@@ -269,6 +269,10 @@ class _SceneBuilder:
             return create_label("master_in_maintenance", Tone.TEXT, *wordings)
         if is_in_maintenance:
             return create_label("maintenance", Tone.TEXT, "in maintenance mode", "maintenance", "maint.")
+        if self._state.is_simulated and node.info.votes != 1:  # Otherwise, the ring's votes don't seem to add up.
+            votes = format_count(node.info.votes, "vote")
+            wordings_with_role = (f"HA master, {votes}", f"master, {votes}") if is_master else ()
+            return create_label("node_votes", Tone.DIM, *wordings_with_role, votes, value=(node.info.votes, is_master))
         if is_master:
             return create_label("ha_master", Tone.DIM, "HA master", "master")
         if twins := node.info.might_be:

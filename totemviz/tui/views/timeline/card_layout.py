@@ -52,6 +52,8 @@ _WORST_OUTCOMES = frozenset({"fenced", "corosync_exited", "guest_duplicated", "g
 _REASONS_FOR_FENCING = frozenset({"quorum_lost", "lock_lost"})
 """The kinds of steps whose cards stay open longer if they have led to a fencing."""
 
+_BEFORE_FENCING = frozenset({"watchdog_warned", "watchdog_expired"})
+
 _COMMANDS = frozenset({"expected_votes", "ha_manager", "reload_conf"})
 """The actions that run a command, which can fail."""
 
@@ -453,7 +455,7 @@ def _link_cards(
     """Set the causes of each card. Arrows above the cards can share a stretch only if they share their cause.
 
     If an arrow has no room or comes from the shared panel, an open card names the cause, and a folded one omits it.
-    A folded watchdog warning names its cause too, because the fencing that follows would otherwise have none.
+    A folded warning or expiry names its cause too, because the fencing that follows would otherwise have none.
     A card that names one cause names all of them, because the list would otherwise seem complete.
     """
     positions = {part.step: index for index, card in enumerate(row) for part in card.folded or [card]}
@@ -473,7 +475,7 @@ def _link_cards(
             elif is_alone and has_room and len(card.folded) <= 1:
                 arrows.append((start, index))
                 card.causes.append(row[start])
-            elif not card.folded or (len(card.folded) == 1 and card.step.kind == "watchdog_warned"):
+            elif not card.folded or (len(card.folded) == 1 and card.step.kind in _BEFORE_FENCING):
                 card.named_causes.append(originals[cause])
         if len(card.folded) == 1 and len(card.causes) < len({positions.get(cause) for cause in causes}):
             card.causes = []  # The remaining arrows would seem to be the whole explanation.

@@ -9,7 +9,7 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
-from totemviz.analysis.history.step_graph import promote_causes
+from totemviz.analysis.history.step_graph import might_lack_causes, promote_causes
 from totemviz.narration.formatting import format_count
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.state.node import HA_DAEMONS
@@ -39,6 +39,8 @@ from totemviz.tui.views.timeline.scene import EventExplanation
 from totemviz.units import SECOND
 
 _READING_NOTICES = "Still reading the events…", "Reading…"
+
+_OVERLAP_NOTICES = "With several faults, the arrows might omit causes", "Arrows might omit causes"
 
 _RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
 _EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.QUORUM, Component.WATCHDOG)
@@ -241,6 +243,8 @@ class PanelRenderer:
         if incident := self._describe_incident():
             titles = [" · ".join(filter(None, (titles[0], incident))), *(titles if surface.run.label else [incident])]
         reserved = cell_len(surface.run.label) + 2  # The label says what is being compared, so it comes first.
+        if titles == [""] and surface.scene.explanation is None and might_lack_causes(self._steps):
+            titles, reserved = [*_OVERLAP_NOTICES], len(_OVERLAP_NOTICES[-1]) + 2
         summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
         canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)
         canvas.put(x, y, choose_label(titles, canvas.width - x - cell_len(summary) - 2), Tone.DIM)

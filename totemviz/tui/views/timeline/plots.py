@@ -58,6 +58,7 @@ def _format_rate(per_second: float) -> str:
 
 FSYNC = Plot("fsync", "fsync time", "fsync", Tone.DATA, lambda c: c.fsync_waits, _format_latency)
 WRITES = Plot("write_latency", "write time", "client", Tone.DATA, lambda c: c.write_latency, _format_latency)
+USER_WRITES = Plot("write_latency", "write time", "client", Tone.DATA, lambda c: c.user_write_latency, _format_latency)
 QUEUE = Plot("queue", "send queue", "send queue", Tone.DATA, lambda c: c.queue_depth, str)
 TOKENS_RESENT = Plot("tokens_resent", "token retry", "token", Tone.TOKEN, lambda c: c.tokens_resent, _format_rate)
 MESSAGES_RESENT = Plot("messages_resent", "retransmits", "rtr", Tone.DATA, lambda c: c.messages_resent, _format_rate)
@@ -78,7 +79,9 @@ def choose_plots(surface: RunCanvas, steps: Sequence[IncidentStep]) -> list[Plot
     plots = [FSYNC] if measure(FSYNC) >= SLOW_FSYNC_NS else []
     plots += [plot for plot in (MESSAGES_RESENT, TOKENS_RESENT) if plot.place in repeated and measure(plot)]
     is_lossy = MESSAGES_RESENT in plots or TOKENS_RESENT in plots
-    if any(step.kind == "write_slow" for step in steps) or (is_lossy and measure(WRITES)):
+    if any(step.kind == "write_slow" for step in steps):  # A longer write by HA would seem to contradict the card.
+        plots.append(USER_WRITES)
+    elif is_lossy and measure(WRITES):
         plots.append(WRITES)
     if measure(QUEUE) >= LONG_QUEUE:
         plots.append(QUEUE)

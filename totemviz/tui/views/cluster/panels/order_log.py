@@ -16,7 +16,14 @@ from totemviz.narration.formatting import format_node, format_nodes
 from totemviz.narration.message_text import describe_message, label_message
 from totemviz.sanitize import escape_controls
 from totemviz.state.deliveries import Configuration, Message
-from totemviz.state.order_table import Absence, Item, OrderBlock, OrderTable, summarize_order_inputs
+from totemviz.state.order_table import (
+    Absence,
+    Item,
+    OrderBlock,
+    OrderTable,
+    find_rejected_packets,
+    summarize_order_inputs,
+)
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.palette import TINT, Blend, Tone
 from totemviz.tui.drawing.text import choose_fitting_wording, choose_label, fit_text
@@ -97,6 +104,7 @@ class _BlockPainter:
         self._has_footer, self._line_count = has_footer, region.height - 1 - has_footer
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
+        self._rejected_packets = find_rejected_packets(scene.state)
         lost = find_displayed_loss(scene.state)
         self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
 
@@ -186,7 +194,8 @@ class _BlockPainter:
             wordings, watched = label_message(self._state, message.contents), self._scene.watched
             # The cards already name the watched file.
             unnamed = tuple(text for text in wordings if not (watched and text.endswith(f" {watched.file_name}")))
-            self._wordings[message] = unnamed or wordings
+            is_rejected = (message.membership.ring_id, message.seq) in self._rejected_packets
+            self._wordings[message] = ("✕ rejected",) if is_rejected else unnamed or wordings
         return self._wordings[message]
 
     def _measure_sender(self, message: Message) -> int:
