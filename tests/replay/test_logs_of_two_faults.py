@@ -542,3 +542,85 @@ def test_silent_node_does_not_vouch_for_its_links() -> None:
 def test_node_without_quorum_might_be_fenced_before_it_logs_the_loss_of_its_lock() -> None:
     timeline = read_run(7, 15, "fail_switch duration=12s at=24.3s").timeline
     assert "might be fenced too" in draw_cluster(timeline, 33)
+
+
+def list_links(history: History) -> set[tuple[str, str]]:
+    """Return the kinds of the cause and the effect of each arrow."""
+    return {(cause.kind, step.kind) for step in history.steps for cause in step.causes}
+
+
+@pytest.mark.parametrize(("fault", "is_kept"), [("stop_services", True), ("shutdown", False)])
+def test_lock_is_taken_over_if_a_node_kept_it_when_it_left_cleanly(fault: str, *, is_kept: bool) -> None:
+    links = list_links(read_run(3, 150, f"{fault} node=3 at=20s", only=1))
+    assert ({("left", "lock_expired"), ("lock_expired", "guest_recovered")} <= links) == is_kept
+
+
+@pytest.mark.parametrize(("fault", "time_s"), [("stall_disk duration=90s", 45), ("power_loss", 25)])
+def test_lock_is_not_simply_held_after_renewals_have_stopped(fault: str, time_s: int) -> None:
+    assert draw_cluster(read_run(3, 70, f"{fault} node=3 at=20s").timeline, time_s).count("held") == 2
+
+
+@pytest.mark.parametrize(("fault", "time_s"), [("pause duration=150s", 50), ("power_loss", 100)])
+def test_node_that_fails_in_its_own_partition_is_not_shown_as_quorate(fault: str, time_s: int) -> None:
+    history = read_run(2, 80, "partition nodes=2 at=24s", f"{fault} node=1 at=34s", "heal at=36s", has_qdevice=True)
+    node = fold(history.timeline, time_s * SECOND).nodes[1]
+    assert (node.state, node.quorate) == ("", None)
+
+
+def test_corosync_might_have_been_killed_together_with_pmxcfs() -> None:
+    state = fold(read_run(3, 80, "kill node=3 at=20s", only=3).timeline, 40 * SECOND)
+    assert not any(node.members for node in state.nodes.values())
+
+
+def test_packet_loss_is_not_moved_back_to_the_failure_of_another_node() -> None:
+    (loss,) = (step for step in read_seed(40123, 45).steps if step.kind == "finding:packet_loss")
+    assert loss.time_ns > 65 * SECOND
+
+
+def test_stall_does_not_explain_the_earlier_loss_of_links_and_of_the_token() -> None:
+    effects = {effect for cause, effect in list_links(read_seed(40097, 25)) if cause == "node_stalled"}
+    assert "removed" in effects
+    assert effects <= {"removed", "quorum_lost"}
+
+
+def test_membership_keeps_forming_if_the_node_that_logged_the_timeout_stalls() -> None:
+    assert "forming a new membership" in draw_cluster(read_seed(40157, 100).timeline, 40)
+
+
+def test_node_that_starts_before_its_removal_has_still_gone_silent_and_booted() -> None:
+    assert "booted" in [step.kind for step in read_seed(40133, 1).steps]
+
+
+def test_countdown_of_a_silent_node_is_not_attributed_to_a_later_fault() -> None:
+    history = read_run(3, 30, "pause node=2 duration=90s at=20.8s", "kill node=2 process=pmxcfs at=65.8s")
+    (warning,) = (step for step in history.steps if step.kind == "watchdog_warned")
+    assert [cause.time_ns < 30 * SECOND for cause in warning.causes] == [True]
+
+
+def test_expiry_without_a_countdown_shows_its_likely_cause() -> None:
+    links = list_links(read_run(3, 15, "skew_clock node=2 offset=90s at=20s"))
+    assert ("finding:clock_jumped", "watchdog_expired") in links
+
+
+@pytest.mark.parametrize(
+    ("faults", "kinds"),
+    [
+        (("kill node=2 process=pmxcfs at=20s", "restart node=2 at=25s"), ["pmxcfs_left"]),
+        (("restart_service node=2 process=pmxcfs at=20s",), ["finding:pmxcfs_stopped"]),
+        (("pause node=1 duration=12s at=20s",), []),
+    ],
+)
+def test_brief_outage_of_only_pmxcfs_has_a_card(faults: tuple[str, ...], kinds: list[str]) -> None:
+    assert [step.kind for step in read_run(3, 20, *faults).steps if "pmxcfs" in step.kind] == kinds
+
+
+def test_node_with_failed_links_has_a_card_if_other_nodes_are_removed() -> None:
+    first = next(step for step in read_seed(40313, 10).steps if step.is_problem)
+    assert (first.kind, [*first.nodes]) == ("finding:node_unreachable", [3])
+
+
+def test_quick_restart_of_one_of_two_nodes_is_not_a_split() -> None:
+    history = read_run(2, 10, "kill node=2 process=corosync at=21.8s", "restart node=2 at=26.8s")
+    assert [(step.kind, [*step.nodes]) for step in history.steps if step.kind in ("split", "removed")] == [
+        ("removed", [2])
+    ]

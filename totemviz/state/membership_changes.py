@@ -78,7 +78,7 @@ class MembershipChanges:
             removed = members - self.departed - set(body.joined if state.is_simulated and failed else ())
         elif _have_settled_without(state, rivals, event):
             removed = (members | failed - running) - self.departed
-        elif state.is_simulated or _has_other_side(state, body, running) or _was_unheard(state, event):
+        elif state.is_simulated or _has_other_side(state, event, body, running) or _was_unheard(state, event):
             removed = (failed | members) - self.departed
         else:  # The recording doesn't show that the other half is still running.
             removed = failed
@@ -217,9 +217,13 @@ def _is_in_rival_membership(state: ClusterState, nodeid: int, members: set[int])
     return any(count_votes(state, rival) >= count_votes(state, members) for rival in rivals)
 
 
-def _has_other_side(state: ClusterState, body: MembershipInstalled, running: set[int]) -> bool:
-    """Return whether a running node that is missing from a membership is known to have formed another one."""
-    memberships = (state.nodes[nodeid].members for nodeid in running.intersection(body.unannounced))
+def _has_other_side(state: ClusterState, event: ev.Event, body: MembershipInstalled, running: set[int]) -> bool:
+    """Return whether a running node that is missing from a membership is known to have formed another one.
+
+    If a log shows that the node has just restarted, it is only waiting for its links.
+    """
+    nodes = (state.nodes[nodeid] for nodeid in running.intersection(body.unannounced))
+    memberships = (node.members for node in nodes if not (state.is_from_logs and node.is_starting(event.time_ns)))
     return any(peers and set(peers).isdisjoint(body.members) for peers in memberships)
 
 

@@ -227,6 +227,11 @@ def apply_quorum(state: ClusterData, event: ev.Event, body: QuorumChanged) -> No
     elif state.is_from_logs and node.state == "GATHER":  # Votes are counted only in a complete membership.
         forget_membership(state, node, event.time_ns)
     if body.quorate and node.reported_quorate is False:
+        # The QDevice votes for only one partition, so the other one might have failed without logging anything.
+        for peer in state.nodes.values() if state.is_from_logs and node.qdevice_vote and node.members else ():
+            if peer.quorate and peer.ring_members and {*peer.members}.isdisjoint(node.members):
+                forget_membership(state, peer, event.time_ns)
+                forget_corosync(state, peer)
         _forget_lost_qdevice(state, node)
     for peer in state.nodes.values():
         if peer.is_inferred and peer.info.nodeid in node.members and peer.quorate != body.quorate:

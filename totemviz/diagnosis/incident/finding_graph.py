@@ -159,8 +159,20 @@ class FindingGraph:
                 nearest = (
                     sign for sign in self._iter_nearest_signs(signs, effect) if _is_in_effect(sign.finding, effect)
                 )
+                nearest = (sign for sign in nearest if not self._began_too_late(sign.finding, effect))
                 nearest = (sign for sign in nearest if not self._has_outlasted_split(effect, sign.finding))
                 yield from islice((sign for sign in nearest if not self._are_separate(effect, sign)), 1)
+
+    def _began_too_late(self, cause: Finding, effect: Finding) -> bool:
+        """Return whether a finding certainly began after a possible effect, although their lines are close enough."""
+        if cause.is_current or effect.is_current or NO_TIME in (cause.time_ns, effect.time_ns):
+            return False
+        if cause.kind == "process_not_scheduled" and cause.earlier_ms:  # corosync has measured the pause.
+            return cause.writer == effect.writer and cause.began_ns > effect.time_ns + SECOND
+        # HA reports a node long after the last contact, so an unrelated fault can begin in between.
+        limit_s = get_window_s(cause.type.logged_within, self._history) + HA_ROUND_S
+        is_late = cause.began_ns > effect.began_ns + limit_s * SECOND
+        return is_late and effect.kind == "node_fenced" and cause.type.category is FindingCategory.CAUSE
 
     def _fits(self, cause: Finding, effect: Finding) -> bool:
         """Return whether the kinds and the nodes of two findings allow one to have led to the other."""

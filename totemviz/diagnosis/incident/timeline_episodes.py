@@ -185,7 +185,7 @@ class EpisodeBuilder:
             is_earlier = finding.type.is_fault or finding.kind in ("write_lost", "qdevice_unreachable")
             return not (is_timeout or is_silence or is_foreign or is_earlier)
         if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has already left the ring.
-            return effect.time_ns - draft.time_ns < self.change_ns
+            return effect.time_ns - draft.time_ns < self.change_ns and not self.is_late_stall(draft, effect)
         if is_silence and isinstance(draft.body, ev.NicChanged):  # corosync detects a failure of its NIC quickly.
             return effect.time_ns - draft.time_ns < get_window_s("failure_detection", self.history) * SECOND
         return not (is_silence and is_over_before(draft, effect.time_ns))
@@ -243,10 +243,10 @@ class EpisodeBuilder:
         bodies = map(get_membership_event_body, later)  # A node that starts alone hasn't rejoined.
         return None if any(node in body.joined and body.members[1:] for body in bodies) else onsets[-1]
 
-    def has_left(self, node: int, since_ns: int, until_ns: int) -> bool:
-        """Return whether a membership lost a node between two local times."""
+    def find_departure(self, node: int, since_ns: int, until_ns: int) -> DraftEvent | None:
+        """Return the last membership that lost a node between two local times, or None."""
         memberships = select_draft_events_between(self._memberships, since_ns, until_ns)
-        return any(node in get_membership_event_body(draft).left for draft in memberships)
+        return next((draft for draft in reversed(memberships) if node in get_membership_event_body(draft).left), None)
 
     def find_blameless_nodes(self, nodes: Collection[int], membership: DraftEvent) -> set[int]:
         """Return those `nodes` that the link failures before a membership change don't identify as faulty.
@@ -255,7 +255,7 @@ class EpisodeBuilder:
         can omit the link failures, so without them, a node that returns immediately isn't blamed either.
         """
         until_ns, body = membership.time_ns, get_membership_event_body(membership)
-        earlier = select_draft_events_between(self._memberships, until_ns - 2 * self.change_ns, until_ns - SECOND)
+        earlier = self._select_changes(until_ns - 2 * self.change_ns, until_ns - SECOND)
         since_ns = earlier[-1].time_ns - SECOND if earlier else until_ns - 2 * self.change_ns
         recent = select_draft_events_between(self._links, since_ns, until_ns)
         links = [link.body for link in recent if link.node in body.members]
@@ -263,6 +263,11 @@ class EpisodeBuilder:
         kept = set(body.left) - lost if links else self._find_prompt_returns(membership)
         has_lost_all = body.members[1:] and lost >= {*body.members} - {*body.joined, membership.node} | {*body.left}
         return set(nodes) if (kept if membership.node in nodes else has_lost_all) else kept
+
+    def _select_changes(self, since_ns: int, until_ns: int) -> list[DraftEvent]:
+        """Return the memberships in a period, except those in which a node starts, which its peers don't notice."""
+        memberships = select_draft_events_between(self._memberships, since_ns, until_ns)
+        return [draft for draft in memberships if get_membership_event_body(draft).joined != (draft.node,)]
 
     def _find_prompt_returns(self, removal: DraftEvent) -> set[int]:
         """Return the IDs of the removed nodes that are members again a moment later, in the same log."""
@@ -313,6 +318,11 @@ class EpisodeBuilder:
     def is_after_token_loss(self, draft: DraftEvent, timeout: DraftEvent | None) -> bool:
         """Return whether the token that timed out was already missing at the time of an event."""
         return timeout is not None and draft.time_ns > timeout.time_ns - self._token_ns + SECOND
+
+    def is_late_stall(self, draft: DraftEvent, timeout: DraftEvent) -> bool:
+        """Return whether an event is a stall that began too late to have caused a token timeout."""
+        is_stall = isinstance(draft.body, ev.NodeSilent) and draft.body.silence_kind == ev.STALLED
+        return is_stall and draft.time_ns > timeout.time_ns - self._token_ns // 2 + SECOND // 2
 
     @cached_property
     def _token_ns(self) -> int:
@@ -420,7 +430,7 @@ class EpisodeBuilder:
         covers the time since the previous membership, up to the duration of a few attempts to form one.
         """
         since_ns = membership_ns - 2 * self.change_ns
-        if earlier := select_draft_events_between(self._memberships, since_ns, membership_ns - SECOND - 1):
+        if earlier := self._select_changes(since_ns, membership_ns - SECOND - 1):
             since_ns = earlier[-1].time_ns + 1
         return next(iter(select_draft_events_between(self._timeouts, since_ns, membership_ns)), None)
 

@@ -70,6 +70,9 @@ _ISOLATION_SYMPTOMS = (
 _RENEWALS_STOPPED = ev.ProblemReported(
     "renewals_stopped", "{node} HA lock", "not renewed", "watchdog", description="{node} stops renewing its HA lock"
 )
+_CLOCK_JUMPED = ev.ProblemReported(
+    "clock_jumped", "{node} clock", "probably jumps", "host", description="the clock on {node} probably jumps forward"
+)
 _HA_DAEMON_DIED = ev.ProblemReported(
     "ha_daemon_died", "{node} HA daemon", "exits", "watchdog", description="an HA daemon on {node} exited unexpectedly"
 )
@@ -130,6 +133,8 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
             handlers.get(finding.kind, EpisodeBuilder.add_card)(episodes, finding)
     for host in diagnosis.history.hosts:
         _link_stops_without_leave_message(episodes, host)
+        _add_brief_pmxcfs_stops(episodes, host)
+        _add_takeovers_after_clean_stops(episodes, host)
     episodes.events.add_remaining_exits()
     episodes.link_causes()
     _check_causes_of_countdowns(episodes)
@@ -429,10 +434,11 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
     if causes and timeout is not None and episodes.is_ambiguous(timeout):
         timeout = None
     for cause in sorted(causes, key=partial(episodes.is_after_token_loss, timeout=timeout)):
-        episodes.add_episode(finding, [cause, timeout, *memberships])
+        is_late = timeout is not None and episodes.is_late_stall(cause, timeout)
+        episodes.add_episode(finding, [cause, None if is_late else timeout, *memberships])
     if not causes:
         # The log of a removed node can show that it had been on its own for a while.
-        is_shown = episodes.has_left(episodes.events.find_node_id(finding.writer), since_ns, logged_ns - SECOND)
+        is_shown = episodes.find_departure(episodes.events.find_node_id(finding.writer), since_ns, logged_ns - SECOND)
         cards = episodes.create_cards(finding) if finding.case == "rejoined_immediately" and not is_shown else []
         episodes.add_episode(finding, [timeout, *cards, *memberships])
 
@@ -526,6 +532,15 @@ def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
             episodes.add_card(finding, replace(finding, case="retries") if is_delay else None)
 
 
+def _add_brief_pmxcfs_stops(episodes: EpisodeBuilder, host: HostLog) -> None:
+    """Add a card for each clean stop of only pmxcfs that did no harm, and therefore has no finding."""
+    shown = [finding.first_entry for finding in episodes.by_finding if finding.kind == "pmxcfs_stopped"]
+    for stop in host.select(*catalog.PMXCFS_STOPS):
+        if host.rings and stop not in shown and not host.is_stopping(stop.time_ns):
+            for card in episodes.create_cards(Finding((host.name,), [stop], kind="pmxcfs_stopped")):
+                card.body = replace(card.body, is_harmless=True)
+
+
 def _add_lost_write(episodes: EpisodeBuilder, finding: Finding) -> None:
     """Add the moment at which the other nodes turned out to lack a write, and the one at which it was undone."""
     cards = episodes.create_cards(replace(finding, case=""))
@@ -570,6 +585,9 @@ def _add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
         if isinstance(first.body, ev.WatchdogExpired) and not first.body.silent_s:
             countdown.insert(0, episodes.events.add_at(first.time_ns, first.position - 0.25, node, _HA_DAEMON_DIED))
         during = findings.find_possibly_within(first.time_ns, 0, (countdown[-1].time_ns - first.time_ns) / SECOND)
+        if any(each.case == "clock_jumped" and not episodes.diagnosis.graph.find_causes(each) for each in during):
+            for expiry in (step for step in countdown if isinstance(step.body, ev.WatchdogExpired)):
+                expiry.cause = episodes.events.add_at(expiry.time_ns, expiry.position - 0.25, node, _CLOCK_JUMPED)
         # A node that only loses its lock has no finding, but the loss has the same causes as a reset.
         line = host.entries.find_first_since(first.time_ns) or host.entries[-1]
         for finding in during or [Finding((host.name,), [line], kind="fenced_by_watchdog")]:
@@ -579,13 +597,14 @@ def _add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
 def _check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
     """Handle each root cause of a watchdog's warning or expiry that was logged long after the updates had stopped.
 
-    A reported problem or a silence might have begun earlier. Any other event has an exact time, so it isn't the cause.
+    If the node dropped out when the updates stopped, that is the cause. Otherwise, a reported problem or a silence
+    might have begun earlier. Any other event has an exact time, so it isn't the cause.
     """
     for draft in episodes.events.drafts:
         if not isinstance(draft.body, ev.WatchdogWarned | ev.WatchdogExpired) or not draft.body.silent_s:
             continue
         root = draft.cause
-        if root is None or isinstance(root.body, ev.WatchdogWarned):
+        if root is None or isinstance(root.body, ev.WatchdogWarned) or root.body is _CLOCK_JUMPED:
             continue
         stopped_ns = draft.time_ns - round((draft.body.silent_s - HA_ROUND_S - REACTION_S) * SECOND)
         if isinstance(root.body, QuorumChanged) and root.time_ns > stopped_ns:  # The updates had already stopped.
@@ -593,7 +612,10 @@ def _check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
         while root.cause is not None and root.cause.order < root.order:
             root = root.cause
         late_s = (root.time_ns - stopped_ns) / SECOND
-        if late_s > 0 and isinstance(root.body, ev.ProblemReported | ev.NodeSilent):
+        onset = episodes.find_onset(draft.node, stopped_ns - 2 * HA_ROUND_S * SECOND, stopped_ns)
+        if late_s > 0 and onset is not None:
+            draft.cause = onset
+        elif late_s > 0 and isinstance(root.body, ev.ProblemReported | ev.NodeSilent):
             root.body = replace(root.body, might_be_older=True)
         elif late_s > get_failure_detection_s(episodes.history) and not root.is_captured:
             draft.cause = None
@@ -636,8 +658,8 @@ def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
     logged_ns = episodes.events.locate(finding.first_entry)[0]
     # If only pmxcfs fails, HA misses the node long before the other nodes do.
     period_ns = logged_ns - INCIDENT_S * SECOND, logged_ns + HA_LOCK_S * SECOND
-    is_shown = select_draft_events_between(episodes.onsets[node], *period_ns) or episodes.has_left(node, *period_ns)
-    if finding.earlier_ms and not is_shown:
+    onsets = select_draft_events_between(episodes.onsets[node], *period_ns)
+    if finding.earlier_ms and not (onsets or episodes.find_departure(node, *period_ns)):
         changes = episodes.history.iter_entries(*catalog.HA_NODE_STATE)
         misses = TimeIndexedList(entry for entry in changes if entry.values[:3] == (name, "online", "unknown"))
         first = misses.find_last_before(logged_ns) or finding.first_entry
@@ -645,10 +667,28 @@ def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
         episodes.add_episode(finding, [episodes.add_silence(missed, (node,), "missed")])
     for entry in episodes.history.iter_entries(*catalog.HA_TOOK_OVER):
         if entry.values[0] == name and not was_shutdown_planned(episodes.history, name, entry.time_ns):
-            body = LockExpired(f"priv/lock/ha_agent_{name}_lock", ev.UNKNOWN)
-            expired = episodes.events.add(entry, episodes.events.node_ids[entry.node], body, inferred=True)
+            expired = _add_lock_expiry(episodes, entry)
             onset = episodes.find_onset(node, expired.time_ns - INCIDENT_S * SECOND, expired.time_ns)
             episodes.add_episode(finding, [onset, expired])
+
+
+def _add_takeovers_after_clean_stops(episodes: EpisodeBuilder, master: HostLog) -> None:
+    """Add the expiry of each HA lock that a node kept when it left cleanly, as it does if only corosync is stopped."""
+    for entry in master.select(*catalog.HA_TOOK_OVER):
+        name, host = entry.values[0], episodes.history.find_host(entry.values[0])
+        node, since_ns = episodes.events.find_node_id(name), entry.time_ns - INCIDENT_S * SECOND
+        left = episodes.find_departure(node, since_ns, entry.time_ns)
+        is_released = host and host.select(*catalog.WATCHDOG_CLOSED).has_any_within(entry.time_ns, INCIDENT_S, 0)
+        has_waited = left and entry.time_ns - left.time_ns >= (HA_LOCK_S - HA_ROUND_S - REACTION_S) * SECOND
+        if left and has_waited and not is_released and was_shutdown_planned(episodes.history, name, entry.time_ns):
+            expired = _add_lock_expiry(episodes, entry)
+            expired.cause = episodes.find_onset(node, since_ns, left.time_ns) or left
+            episodes.add_episode(Finding((name,), [entry], kind="node_fenced"), [expired])
+
+
+def _add_lock_expiry(episodes: EpisodeBuilder, takeover: LogEntry) -> DraftEvent:
+    body = LockExpired(f"priv/lock/ha_agent_{takeover.values[0]}_lock", ev.UNKNOWN)
+    return episodes.events.add(takeover, episodes.events.node_ids[takeover.node], body, inferred=True)
 
 
 def _continues_countdown(host: HostLog, episode: list[DraftEvent], step: DraftEvent) -> bool:

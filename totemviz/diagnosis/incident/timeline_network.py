@@ -80,9 +80,12 @@ def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
     since_ns, until_ns = time_ns - episodes.change_ns, time_ns + episodes.change_ns
     nodes = (*episodes.find_node_ids(shown), episodes.events.find_node_id(finding.writer))
     causes = episodes.diagnosis.graph.find_causes(finding)
-    if any(cause.kind == "split" and cause.case != "halves" for cause in causes):
-        return  # Each side of a partition is unreachable only for the other side.
-    if not any(select_draft_events_between(episodes.onsets[node], since_ns, until_ns) for node in nodes):
+    splits = {cause.case for cause in causes if cause.kind == "split"}
+    if any(select_draft_events_between(episodes.onsets[node], since_ns, until_ns) for node in nodes):
+        return
+    if splits == {"other_links"} and len(shown.nodes) == 1:  # Otherwise, only the removed nodes would have a card.
+        episodes.add_episode(finding, episodes.create_cards(shown))
+    elif splits <= {"halves"}:  # Each side of a partition is unreachable only for the other side.
         episodes.add_card(finding, shown, _name_both_ends(episodes, shown))
 
 

@@ -46,10 +46,12 @@ def find_log_gaps(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iter
     by_node: defaultdict[int, list[DraftEvent]] = defaultdict(list)
     for draft in drafts:
         by_node[draft.node].append(draft)
+    witnesses = {draft.node for draft in drafts if isinstance(draft.body, MembershipInstalled)}
     # Forming a membership can take two attempts.
     max_forming_ns = 2 * (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS
     for node, own in by_node.items():
         deadlines_ns = (*_iter_missed_deadlines(own, drafts[-1], max_forming_ns), *_iter_missed_boots(own, drafts[-1]))
+        deadlines_ns += (*_iter_unwitnessed_hangs(own), *_iter_unwitnessed_exits(own if witnesses == {node} else []))
         for time_ns in {*deadlines_ns, *_iter_missed_changes(own), *_iter_missed_lock_loss(own, drafts[-1])}:
             yield DraftEvent(time_ns, len(drafts), node, ev.LogInterrupted(), inferred=True)
 
@@ -144,6 +146,38 @@ def _iter_missed_boots(own: list[DraftEvent], last: DraftEvent) -> Iterator[int]
         is_logged = isinstance(following.body, ev.NodeBooted) and not following.inferred
         if isinstance(change.body, ev.NodeFenced) and not is_logged and following.time_ns > change.time_ns + _REBOOT_NS:
             yield change.time_ns + _REBOOT_NS
+
+
+def _iter_unwitnessed_hangs(own: list[DraftEvent]) -> Iterator[int]:
+    """Yield the time of the first missed watchdog update if a node was quorate on its own and then stopped logging.
+
+    The node has hung, and it has no peer that would notice if its corosync had hung too.
+    """
+    is_alone, is_quorate, line_ns = False, False, 0
+    for draft in own:
+        match draft.body:
+            case MembershipInstalled(members=members):
+                is_alone = len(members) == 1
+            case QuorumChanged(quorate=quorate):
+                is_quorate = quorate
+            case Log():
+                line_ns = draft.time_ns
+            case ev.WatchdogWarned(silent_s=silent_s) if is_alone and is_quorate:
+                if line_ns < (missed_ns := draft.time_ns - round((silent_s - ROUND_S) * SECOND)):
+                    yield missed_ns
+
+
+def _iter_unwitnessed_exits(own: list[DraftEvent]) -> Iterator[int]:
+    """Yield the time at which pmxcfs went missing, if corosync then shows no sign of life until the node goes down.
+
+    Both might have been killed, which only the log of a peer would show.
+    """
+    changes = (
+        each for each in own if isinstance(each.body, _COROSYNC_CHANGES) or getattr(each.body, "is_daemon_down", False)
+    )
+    for change, following in pairwise(changes):
+        if isinstance(change.body, ev.ProblemReported) and isinstance(following.body, _RESTARTS):
+            yield change.time_ns - 1
 
 
 def _is_temporary(body: ev.Body) -> bool:

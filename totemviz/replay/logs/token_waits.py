@@ -54,16 +54,22 @@ def find_unlogged_gathers(drafts: list[DraftEvent], timeouts_ms: dict[str, int])
     """Yield an inferred gather state for each wait that outlasts the token timeout, unless a log has shown one by then.
 
     A node that receives a join message just before its own timeout expires enters gather without logging it,
-    except at the debug level (`totemsrp.c: memb_state_gather_enter`). The arguments are as in `find_unexplained_waits`.
+    except at the debug level (`totemsrp.c: memb_state_gather_enter`). A node that stalls no longer shows that the
+    other nodes are in gather. The arguments are as in `find_unexplained_waits`.
     """
     gathers = [draft for draft in drafts if isinstance(draft.body, StateEntered) and draft.body.state == "GATHER"]
+    silences = [
+        each for each in drafts if isinstance(each.body, ev.NodeSilent) and each.body.silence_kind == ev.STALLED
+    ]
     for ring, sign, since_ns, due_ns, until_ns in _iter_waits(drafts, timeouts_ms):
         old = ring.body if ring is not None and isinstance(ring.body, MembershipInstalled) else None
+        stalled = {each.node for each in _select(silences, due_ns - SECOND, until_ns)}
         is_shown = any(
             gather.node == sign.node or (gather.time_ns <= due_ns and (old is None or gather.node in old.members))
             for gather in _select(gathers, since_ns, until_ns)
+            if gather.node not in stalled
         )
-        if sign.time_ns < due_ns < until_ns and not is_shown:
+        if (stalled or sign.time_ns < due_ns) and due_ns < until_ns and not (is_shown or sign.node in stalled):
             body = StateEntered("GATHER", ev.UNKNOWN, "", old.ring_id if old else NO_RING, (), ())
             yield DraftEvent(due_ns, sign.position, sign.node, body, inferred=True, cause=sign)
 

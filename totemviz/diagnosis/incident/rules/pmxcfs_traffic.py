@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, register_host_rule, register_rule
 from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence
+from totemviz.diagnosis.incident.rules.pmxcfs import detect_unavailable_pmxcfs
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
     DAY_S,
@@ -80,33 +81,51 @@ def detect_pmxcfs_outside_group(history: LogHistory, host: HostLog) -> Iterator[
 def detect_pmxcfs_missing_from_peers(history: LogHistory) -> Iterator[Finding]:
     """Detect in the logs of its peers that a node's pmxcfs was outside its CPG group while corosync kept the node.
 
-    The rule ignores a brief absence, as in a restart, and a node whose own pmxcfs log would be more specific.
+    The rule ignores an absence that the node's own log explains. Without that log, it ignores a brief absence,
+    which might be a clean restart.
     """
     if history.logs.captured_ns is not None:
         return
-    found = [
-        (host, each) for host in history.hosts for each in iter_group_absences(host) if _is_unexplained(host, each)
-    ]
+    found = [(host, each) for host in history.hosts for each in iter_group_absences(host) if _is_member(host, each)]
     node_ids = assign_node_ids(history) if found else {}
-    logged = {node_ids.get(host.name) for host in history.hosts if any(line.process == PMXCFS for line in host.entries)}
+    logs = {node_ids.get(log.name): log for log in history.hosts if any(line.process == PMXCFS for line in log.entries)}
     witnesses: dict[int, HostLog] = {}
     for host, (node, departures, end) in found:
-        if node not in logged and witnesses.setdefault(node, host) is host:
+        left_ns = departures[0].time_ns
+        is_lasting = end is None or end.time_ns - left_ns > SETTLING_S * SECOND
+        is_news = _has_left_silently(history, logs[node], left_ns) if node in logs else is_lasting
+        if is_news and witnesses.setdefault(node, host) is host:
             values = {"returned_at": end, "stays_outside": end is None or None, "repeats": len(departures) - 1 or None}
             yield make_finding(history.resolve_names([str(node)]), departures, "left_group", values)
 
 
-def _is_unexplained(host: HostLog, absence: GroupAbsence) -> bool:
-    """Return whether an absence lasted longer than a restart, and the host's log shows that corosync kept the node."""
+def _has_left_silently(history: LogHistory, own: HostLog, left_ns: int) -> bool:
+    """Return whether a node's own log doesn't show that its pmxcfs stopped or failed, as when it is killed."""
+    lines = own.entries.find_within(left_ns, SETTLING_S, SAME_MOMENT_S)
+    has_logged = any(
+        line.template in catalog.PMXCFS_STOPS or (line.process, line.level) == (PMXCFS, "crit") for line in lines
+    )
+    return not (has_logged or own.is_stopping(left_ns, after_s=0) or any(detect_unavailable_pmxcfs(history, own)))
+
+
+def _is_member(host: HostLog, absence: GroupAbsence) -> bool:
+    """Return whether the host's log shows that corosync kept a node whose pmxcfs was absent."""
     node, left_ns = str(absence.node), absence.departures[0].time_ns
-    if absence.end is not None and absence.end.time_ns - left_ns <= SETTLING_S * SECOND:
+    is_brief = absence.end is not None and absence.end.time_ns - left_ns <= SETTLING_S * SECOND
+    nearby = host.rings.find_within(left_ns, REACTION_S, REACTION_S)
+    if is_brief and (not host.rings or any(node in ring.gone | ring.joined for ring in nearby)):
         return False
     changes = (ring for ring in host.rings.iter_since(left_ns - REACTION_S * SECOND) if node in ring.gone | ring.joined)
     change = next(changes, None)
     if change is not None and node in change.gone and (absence.end is None or change.time_ns < absence.end.time_ns):
         # In a shutdown, corosync can stop well after pmxcfs.
         return change.time_ns - left_ns > (HA_ROUND_S + REACTION_S if change.unannounced else BOOT_S) * SECOND
-    return stays_in_status_group(host, absence.node, left_ns, SETTLING_S)
+    ring = host.rings.find_last_before(left_ns + REACTION_S * SECOND)
+    is_settled = (
+        ring and ring.completed and node in (ring.members or ()) and ring.entries[-1].time_ns < left_ns - SECOND
+    )
+    is_kept = is_settled and (change is None or node in change.gone)
+    return is_kept or (not is_brief and stays_in_status_group(host, absence.node, left_ns, SETTLING_S))
 
 
 class _Sync(NamedTuple):

@@ -377,7 +377,7 @@ class HostLabels:
             return NO_LABEL
         return create_label("feed_idle", Tone.LINE, "│")
 
-    def label_lock(self) -> Label:
+    def label_lock(self, *, is_countdown_implied: bool) -> Label:
         """Return the label for the node's HA lock, such as "renewed 3 s ago", or `NO_LABEL` if the node is off."""
         if self._node.is_powered_off:
             return NO_LABEL
@@ -388,7 +388,7 @@ class HostLabels:
         if (
             self._node.ha_lock == "held"
             and self._state.is_from_logs
-            and are_renewals_in_doubt(self._node, self._threat)
+            and (is_countdown_implied or are_renewals_in_doubt(self._node, self._threat))
         ):
             return create_label("lock_logged", Tone.TEXT, "might not be renewed", "at risk")
         if self._node.ha_lock != "held" or self._node.ha_lock_renewed_ns < 0:

@@ -193,7 +193,7 @@ class _SceneBuilder:
             watchdog=watchdog,
             watchdog_share=watchdog_share,
             feed=host.label_feed(),
-            lock=host.label_lock(),
+            lock=host.label_lock(is_countdown_implied=self._is_countdown_implied(nodeid)),
             client=host.label_client(),
             fuse=host.label_fuse(),
             pmxcfs=host.label_pmxcfs(),
