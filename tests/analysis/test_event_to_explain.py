@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from tests.analysis.histories import DEMOS, read_state, run_demo, simulate
 from tests.sim.runs import find_events, seconds
-from totemviz.analysis.causal_chain import CausalChain, build_causal_chain, narrate_chain
+from totemviz.analysis.causal_chain import CausalChain, build_causal_chain, explain_event, narrate_chain
+from totemviz.analysis.counterfactuals import ActionEffect
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import StepRole
@@ -240,3 +242,62 @@ def test_a_fault_is_a_possible_cause_of_a_successful_write_only_if_that_was_dela
     chain, known = build_causal_chain(history.graph, finished.id), history.explain(finished.id, "the write returns")
     assert bool(chain.other_actions) == is_suspected
     assert (history.add_possible_causes(known, chain.other_actions) != known) == is_suspected
+
+
+@pytest.mark.parametrize(
+    ("fault", "later"),
+    [
+        (do.DropToken(at=START), do.WriteFile(at=seconds(9), node=1)),
+        (do.ReloadConf(at=START, node=1), do.WriteFile(at=seconds(9), node=1)),
+        (do.BreakWatchdog(at=START, node=2), do.SetLinkDelay(at=seconds(9), delay=MS)),
+    ],
+)
+def test_an_old_action_without_consequences_does_not_hide_an_earlier_fault(fault, later):
+    assert ask_why(simulate(21, fault, later, ha=HA), 21).first.time_ns == START
+
+
+def test_a_fencing_in_the_headline_is_explained_instead_of_the_removal_that_follows():
+    history = simulate(45, do.SkewClock(at=seconds(12), node=2, offset=seconds(300)), ha=HA)
+    assert isinstance(ask_why(history, 45).last.body, ev.NodeFenced)
+
+
+def test_the_result_of_a_harmless_command_has_no_possible_causes():
+    history = simulate(12, do.DropToken(at=START), do.ReloadConf(at=seconds(9), node=1))
+    known = history.explain(ask_why(history, 12).last.id, "corosync reloads")
+    assert history.add_possible_causes(known, ()) == known
+
+
+def test_a_token_timeout_is_not_blamed_on_a_single_lost_packet():
+    history = simulate(26, do.SetPacketLoss(at=START, percent=5))
+    timeouts = (event for event, body in find_events(history.timeline, ev.TimerExpired) if body.timer == "token loss")
+    losses = [line for one in timeouts for line in explain_event(history.timeline, one.id) if "(random packet" in line]
+    assert any("because knet has marked the link as down" in line for line in losses)
+
+
+def test_a_refused_command_has_a_reason():
+    history = simulate(8, do.SetExpectedVotes(at=START, node=1, votes=1))
+    assert list_lines(history, 8)[-1].endswith("INVALID_PARAM (more votes than that are present)")
+
+
+def test_only_a_repeated_failure_says_again():
+    timeline = simulate(40, do.CrashGuest(at=seconds(12), node=2, can_start="elsewhere"), ha=HA).timeline
+    lines = [explain_event(timeline, event.id)[-1] for event, _ in find_events(timeline, ev.GuestStartFailed)]
+    assert [line.endswith(" again") for line in lines] == [False, True]
+
+
+@pytest.mark.slow
+def test_a_start_without_quorum_mentions_the_reset_that_preceded_it():
+    lines = list_lines(simulate(145, do.CutLinks(at=seconds(12), nodes=(3,)), ha=HaSpec(nodes=(3,))), 145)
+    assert any(line.startswith("the watchdog resets C") for line in lines)
+
+
+def test_the_start_of_a_restarted_lrm_is_not_called_routine():
+    restart = do.RestartService(at=seconds(12), node=2, process="pve-ha-lrm", downtime=seconds(10))
+    assert ask_why(simulate(45, restart, ha=HA), 45).first.time_ns == seconds(12)
+
+
+def test_an_earlier_action_that_a_rerun_has_ruled_out_is_not_called_a_cause():
+    history = simulate(18, do.DropToken(at=START), do.CutLinks(at=seconds(8), nodes=(3,)))
+    (drop, _), _ = find_events(history.timeline, ev.Intervened)
+    chain, effects = replace(ask_why(history, 18), preconditions=(drop,)), {drop.id: ActionEffect(False, "no effect")}
+    assert next(narrate_chain(chain, Cursor(history.timeline), effects=effects))[1].endswith("(no effect)")

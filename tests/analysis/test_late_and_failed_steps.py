@@ -146,7 +146,7 @@ def test_a_failure_after_the_reboot_does_not_explain_an_expired_lock():
     *causes, election, _fence, expiry = explain(history, 198)
     assert "A's HA lock" in expiry
     assert "becomes the HA master" in election
-    assert causes[-1] == "(meanwhile, the watchdog resets A)"  # So every cause precedes the reset.
+    assert causes[-1].startswith("the watchdog resets A (this stops ")  # So every cause precedes the reset.
 
 
 @pytest.mark.slow

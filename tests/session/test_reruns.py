@@ -168,9 +168,12 @@ def test_a_start_without_quorum_is_not_matched_with_a_later_loss_of_quorum():
     faults = "power_loss node=1 at=11s", "expected_votes node=2 votes=1 at=35s", "kill node=2 process=pmxcfs at=60s"
     effects = find_effects(simulate(240, *faults, nodes=2, seed=9232), "quorum_changed", 2)
     expected = ActionEffect(True, "without this action, B has quorum at 199 s", is_decisive=True)
-    assert effects == {11: expected, 60: expected}
-    for kept in (faults[1:], faults[:2]):
-        assert simulate(199, *kept, nodes=2, seed=9232).cursor.state.nodes[2].quorate
+    assert effects == {60: expected}
+    for kept, is_lasting in ((faults[1:], False), (faults[:2], True)):
+        rerun = simulate(199, *kept, nodes=2, seed=9232)
+        assert rerun.cursor.state.nodes[2].quorate
+        rerun.advance(41 * SECOND)
+        assert rerun.cursor.state.nodes[2].quorate == is_lasting
 
 
 def test_an_action_after_the_first_occurrence_of_a_problem_is_not_said_to_cause_it():
@@ -191,3 +194,18 @@ def test_a_problem_that_the_rerun_had_earlier_is_only_said_not_to_occur_again():
 def test_a_repair_without_which_a_guest_stays_down_is_not_ruled_out():
     session = simulate(200, "power_loss node=1 at=10s", "power_loss node=2 at=12s", "restart node=2 at=30s")
     assert 30 not in find_effects(session, "guest_started", 2)
+
+
+async def test_the_deciding_action_stays_visible_on_a_small_screen():
+    async with drive(TotemvizApp(simulate(100, *TWO_FAILURES)), size=(80, 24)) as user:
+        await user.press("y")
+        await user.wait_until(lambda: "without this action" in user.text)
+        assert "you: cut the power to A" in user.text
+        assert "you: cut the power to B" in user.text
+
+
+async def test_the_explanation_of_a_guest_that_is_down_ends_with_what_it_waits_for():
+    session = simulate(100, "power_loss node=3 at=5s", "restart node=3 at=30s")
+    async with drive(TotemvizApp(session), size=(120, 40)) as user:
+        await user.press("y")
+        assert "At 100 s, VM 130 is still down. C must wait until its HA lock expires" in user.text

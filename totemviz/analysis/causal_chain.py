@@ -14,7 +14,7 @@ from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
 from totemviz.analysis.causal_rules.network import is_random_loss
 from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.causal_rules.writes import is_prompt_write
-from totemviz.analysis.counterfactuals import ActionEffect, find_ruled_out_actions
+from totemviz.analysis.counterfactuals import ActionEffect, Outage, Topic, find_ruled_out_actions
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import ROUTINE_ACTIONS
 from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted
@@ -23,9 +23,12 @@ from totemviz.narration.event_text import describe_event, is_milestone
 from totemviz.narration.formatting import (
     format_collapsed_steps,
     format_duration,
+    format_guest,
     format_node,
     format_nodes,
+    format_seconds,
 )
+from totemviz.narration.statements.guests import GuestsWaiting, report_guests_down
 from totemviz.pmxcfs.effects import ChangeCommitted, LockExpired
 from totemviz.state.cluster import ClusterState
 from totemviz.state.watchdog import FenceCause, explain_late_update
@@ -59,11 +62,15 @@ class ChainStep(msgspec.Struct, frozen=True):
         relation: A phrase that says how the event led to the next one, such as `because` or `it was lost`. It is "" for
             the last step.
         collapsed: The number of routine events, such as token hops, that were omitted before this step.
+        is_repeated: Whether the same failure has already happened since the start of the chain.
+        lost_copies: If the event is a lost token that led to a timeout, the losses of all copies of that token.
     """
 
     event: ev.Event
     relation: str
     collapsed: int
+    is_repeated: bool = False
+    lost_copies: tuple[ev.Event, ...] = ()
 
 
 class CausalChain(msgspec.Struct, frozen=True):
@@ -75,7 +82,7 @@ class CausalChain(msgspec.Struct, frozen=True):
             caused), `start` (the start of the cluster), `routine` (the cluster's normal work), `unknown` (the recording
             doesn't show it), or `far` (the step limit was reached).
         other_actions: The faults, repairs, and commands between the first and the last step that aren't steps
-            themselves, and the reset of a node whose HA lock expires. The event might depend on them too.
+            themselves, and the results of `CausalGraph.list_resets`. The event might depend on them too.
             This is empty if the event is a write that succeeded without a delay.
         preconditions: The other causes without which the steps would mislead, in time order. See
             `CausalGraph.list_preconditions`. They can precede the first step.
@@ -118,7 +125,10 @@ def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_C
             continue
         is_at_end = index == 0 or index >= len(chain) - UNCOLLAPSED_FINAL_STEPS
         if is_at_end or is_milestone(event) or (relation not in ("", "because", "sent")):
-            steps.append(ChainStep(event, relation, collapsed))
+            effect = forward[min(index + 1, len(forward) - 1)][0]
+            is_timeout = getattr(effect.body, "timer", "") == totem.TotemTimer.TOKEN_LOSS.value
+            copies = tuple(graph.list_lost_copies(event, effect)) if is_timeout else ()
+            steps.append(ChainStep(event, relation, collapsed, graph.is_repeated_failure(event, forward[0][0]), copies))
             collapsed = 0
         else:
             collapsed += 1
@@ -126,7 +136,7 @@ def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_C
     root_kind = "far" if len(chain) == max_steps and root.cause >= 0 else _classify_root_cause(root)
     between = () if is_prompt_write(steps[-1].event) else graph.list_interventions(root, steps[-1].event)
     actions = (one for one in between if getattr(one.body, "action", "") not in ROUTINE_ACTIONS)
-    resets = graph.list_resets(step.event for step in steps)  # These resets make it safe to recover the guests.
+    resets = graph.list_resets([step.event for step in steps])
     others = [*actions, *(reset for reset in resets if all(step.event.id != reset.id for step in steps))]
     preconditions = (one for step in steps for one in graph.list_preconditions(step.event))
     return CausalChain(tuple(steps), root_kind, _sort_events(others), _sort_events(preconditions))
@@ -202,11 +212,8 @@ def narrate_chain(
         event_id: effects[event_id].text for event_id in (*remarks, *find_ruled_out_actions(effects, chain.first.id))
     }
     needed = [cursor.timeline[event_id] for event_id in remarks]
-    yield from _narrate_causes_outside_chain(
-        (*chain.preconditions, *needed), range(chain.first.id), remarks, past.state
-    )
-    # Exclude resets, which would appear to cause the lock expiry that follows them.
-    cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids and isinstance(one.body, ev.Intervened)}
+    yield from _narrate_causes_outside_chain((*chain.preconditions, *needed), range(chain.first.id), roles, past.state)
+    cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids or isinstance(one.body, ev.NodeFenced)}
     cause_ids.update(one.id for one in chain.preconditions)
     others = _sort_events((*chain.other_actions, *chain.preconditions, *needed))
     for index, step in enumerate(chain.steps):
@@ -220,19 +227,18 @@ def narrate_chain(
                 before_ns = action.time_ns
                 yield action, _describe_other_cause(action, cursor, state, roles.get(action.id, "another cause"))
             elif action.id in remarks:  # The outcome depends on it, but the next step might not.
-                yield None, f"(meanwhile, {describe_event(action, state)}; {remarks[action.id]})"
+                before_ns = action.time_ns
+                yield action, f"(meanwhile, {describe_event(action, state)}; {remarks[action.id]})"
             elif not is_too_long:
                 yield None, _describe_other_action(action, state, unrelated_ids)
-        if is_too_long:
-            yield None, _summarize_actions(len(other_ids), len(other_ids.difference(unrelated_ids)))
+            elif action.id == min(other_ids):
+                yield None, _summarize_actions(len(other_ids), len(other_ids.difference(unrelated_ids)))
         yield from ((None, f"({note})") for note in _describe_survival(step.event, chain.preconditions, state))
         if step.collapsed:
             label = format_collapsed_steps(step.collapsed)
             yield None, f"⋮ {label}"
-        text = describe_event(step.event, state, cursor.timeline)
-        gap_ns = step.event.time_ns - before_ns
-        bound = "at least " if index and ev.might_be_older(chain.steps[index - 1].event.body) else ""
-        later = f"{bound}{format_duration(gap_ns)} later, " if gap_ns >= MIN_REPORTED_DELAY_NS else ""
+        text = describe_event(step.event, state, cursor.timeline) + _describe_repetitions(step)
+        later = _describe_delay(chain.steps[index - 1].event, step.event, step.event.time_ns - before_ns)
         before_ns = step.event.time_ns
         connector = _describe_implicit_cause(chain.steps[index - 1].event, step.event, state) if index else ""
         yield step.event, (f"→ {later}{connector}{text}" if index else text + _describe_root(step.event, effects))
@@ -243,6 +249,35 @@ def narrate_chain(
     yield from _narrate_causes_outside_chain(
         needed, range(chain.last.id + 1, len(cursor.timeline)), remarks, past.state
     )
+
+
+def describe_wait(topic: Topic | None, state: ClusterState) -> list[str]:
+    """If the topic is a simulated guest that is still down, return a note about what it is waiting for."""
+    if not isinstance(topic, Outage) or topic.is_over or not state.is_simulated:
+        return []
+    waits = (each for each in report_guests_down(state, topic.end_ns) if isinstance(each, GuestsWaiting))
+    outage = f"At {format_seconds(topic.end_ns)}, {format_guest(topic.guest)} is still down."
+    return [f"{outage} {wait.render_sentences(state)[0]}" for wait in waits if topic.guest in wait.guests]
+
+
+def _describe_delay(before: ev.Event, event: ev.Event, gap_ns: int) -> str:
+    """Return a phrase for the time since the previous line, unless it is short or the event's own text states it."""
+    stated_ns = event.body.blocked_ns if isinstance(event.body, ev.ProcessResumed) else 0
+    if gap_ns < MIN_REPORTED_DELAY_NS or abs(gap_ns - stated_ns) < MIN_REPORTED_DELAY_NS:
+        return ""
+    return f"{'at least ' if ev.might_be_older(before.body) else ''}{format_duration(gap_ns)} later, "
+
+
+def _describe_repetitions(step: ChainStep) -> str:
+    """Return the end of the line for a failure that has happened more than once, or an empty string."""
+    reasons = [getattr(drop.body, "reason", "") for drop in step.lost_copies]
+    if len(reasons) < 2 or ev.RANDOM_LOSS_REASON not in reasons:
+        return " again" if step.is_repeated else ""  # A lasting fault obviously affects every copy of a token.
+    text = f", and so {'is 1 other copy' if len(reasons) == 2 else f'are {len(reasons) - 1} other copies'} of it"
+    is_link_down = ev.KNET_LINK_DOWN_REASON in {*reasons} - {getattr(step.event.body, "reason", "")}
+    count = reasons.count(ev.KNET_LINK_DOWN_REASON)
+    share = "" if count == len(reasons) - 1 else f"{count} of them "
+    return f"{text}, {share}because knet has marked the link as down" if is_link_down else text
 
 
 def _narrate_causes_outside_chain(
@@ -278,6 +313,8 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, 
             role = "HA first had to give the node a minute to return"
         case ev.HaStateChanged():
             role = "HA had to wait for a master"
+        case ev.NodeFenced():
+            role = "this stops its services and any guests"
         case ev.NodeBooted():
             role = "its own LRM then needs the lock"
         case ev.ProcessResumed():
@@ -286,8 +323,8 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, 
 
 
 def _describe_other_action(action: ev.Event, state: ClusterState, unrelated_ids: Collection[int]) -> str:
-    """Describe an action or a reset that isn't known to be a cause."""
-    is_suspected = isinstance(action.body, ev.Intervened) and action.id not in unrelated_ids
+    """Describe an action that isn't known to be a cause."""
+    is_suspected = action.id not in unrelated_ids
     return f"(meanwhile, {describe_event(action, state)}{'; this might have contributed' if is_suspected else ''})"
 
 
@@ -377,6 +414,8 @@ def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> st
         if processes in (("pve-ha-crm",), ("pve-ha-lrm",), ("watchdog-mux",)):
             return f"{processes[0]} is still paused, so "
         return f"HA on {name} waits for {processes[-1]}{where} and can't renew its lock, so "
+    if state.is_simulated and isinstance(before.body, totem.StateEntered):
+        return f"HA on {name} has had to wait for a stable membership, so "
     node = state.nodes[nodeid] if state.is_simulated and isinstance(before.body, ev.LrmStateChanged) else None
     if node is not None and node.quorate and (cause := explain_late_update(node, state.time_ns)) in _OTHER_OBSTACLES:
         return f"{name} has quorum, but {_OTHER_OBSTACLES[cause]}, so "

@@ -7,13 +7,15 @@ this graph. Its rules are in the package `causal_rules`, and they look up earlie
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import cache
 from itertools import islice
 from typing import Any
 
+from totemviz.analysis.causal_index import TOKEN_KEY
 from totemviz.analysis.causal_rules.cause import BECAUSE, Cause
 from totemviz.analysis.causal_rules.ha import HaRules
+from totemviz.corosync.effects import QuorumChanged
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.event_text import is_milestone
 from totemviz.pmxcfs.effects import LockExpired
@@ -128,10 +130,30 @@ class CausalGraph(HaRules):
         event_ids = self._event_ids.get((ev.Intervened, ""), [])
         return [self.timeline[event_id] for event_id in event_ids if after.id < event_id < before.id]
 
-    def list_resets(self, events: Iterable[Event]) -> list[Event]:
-        """Return the resets of the nodes whose HA locks expire in any of these events."""
+    def list_resets(self, chain: list[Event]) -> list[Event]:
+        """Return the resets of the nodes whose HA locks expire, or that start without quorum, in a chain of events."""
         self._catch_up()
-        return [self.timeline[reset] for reset in map(self._find_reset_of_owner, events) if reset >= 0]
+        verdicts = (one for one in chain if isinstance(one.body, QuorumChanged) and not one.body.quorate)
+        restarts = (self._find_previous(ev.NodeFenced, one.node, one) for one in verdicts if self._is_simulated)
+        return [self.timeline[one] for one in (*map(self._find_reset_of_owner, chain), *restarts) if one > chain[0].id]
+
+    def list_lost_copies(self, loss: Event, before: Event) -> list[Event]:
+        """If `loss` is a simulated token drop, return the drops of all copies of that token that precede `before`."""
+        self._catch_up()
+        drop_ids = self._event_ids.get((ev.DatagramDropped, TOKEN_KEY), [])
+        if not self._is_simulated or loss.id not in drop_ids:
+            return []
+        drops = (self.timeline[one] for one in drop_ids if one < before.id)
+        sent = self.timeline[getattr(loss.body, "sent", -1)].body
+        return [drop for drop in drops if drop.node == loss.node and self.timeline[drop.body.sent].body == sent]
+
+    def is_repeated_failure(self, event: Event, since: Event) -> bool:
+        """Return whether an event is a reset or a failed start that has already happened on its node after `since`."""
+        self._catch_up()
+        if not isinstance(event.body, ev.NodeFenced | ev.GuestStartFailed) or event.inferred:
+            return False
+        previous = self._find_previous(type(event.body), getattr(event.body, "guest", event.node), event)
+        return previous > since.id and self.timeline[previous].node == event.node
 
     def list_preconditions(self, event: Event) -> list[Event]:
         """Return the secondary causes that the text about an event can't omit, in time order.

@@ -6,7 +6,7 @@ needed too. A simulation can answer that by running again. `session/reruns.py` d
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
@@ -16,7 +16,7 @@ from totemviz.analysis.history.step_builder import SLOW_WRITE_NS
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import format_duration, format_guest, format_seconds, join_with_and
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Component, FactKey, Status
+from totemviz.state.facts import OFFLINE_STATUSES, Component, FactKey, Status
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -140,7 +140,7 @@ class MissingQuorum:
     @property
     def check_times_ns(self) -> tuple[int, ...]:
         """The virtual times at which to call `compare`."""
-        return (self.time_ns,)
+        return self.time_ns, self.time_ns + LOOKAHEAD_NS
 
     def compare(self, rerun: History, action: ev.Event) -> ActionEffect | None:
         """Compare the quorum with that in a rerun without `action`, or return None for no conclusion."""
@@ -148,10 +148,19 @@ class MissingQuorum:
         verdicts = {nodes[nodeid].quorate if nodeid in nodes else None for nodeid in self.nodes}
         if rerun.end_ns < self.time_ns or verdicts not in ({True}, {False}):
             return None
+        if _list_quorum_changes(rerun, self.nodes, self.time_ns, rerun.end_ns):
+            return None  # The action might only have changed when the nodes lose quorum.
         subject = f"{rerun.data.format_nodes(self.nodes)} {'have' if self.nodes[1:] else 'has'}"
         if verdicts == {False}:
             return ActionEffect(False, f"{subject} no quorum even without this action")
         return ActionEffect(True, f"without this action, {subject} quorum at {format_seconds(self.time_ns)}", True)
+
+
+def _list_quorum_changes(history: History, nodeids: Iterable[int], after_ns: int, until_ns: int) -> set[Status]:
+    """Return the quorum statuses that some nodes have entered between two virtual times."""
+    keys = {FactKey(nodeid, Component.QUORUM) for nodeid in nodeids}
+    changes = (each for each in history.data.facts.changes if after_ns < each.time_ns <= until_ns)
+    return {each.fact.status for each in changes if each.key in keys}
 
 
 @dataclass(frozen=True)
@@ -247,9 +256,8 @@ def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int
         return None if step is None or start < 0 else WriteResult(history.timeline[start], event)
     if step is not None and step.kind == "quorum_lost" and step.detail:
         time_ns = min(now_ns, step.time_ns + MARGIN_NS)
-        keys = {FactKey(nodeid, Component.QUORUM) for nodeid in step.nodes}
-        later = (each for each in history.data.facts.changes if step.time_ns < each.time_ns <= time_ns)
-        is_lasting = not any(each.key in keys and each.fact.status is not Status.NO_QUORUM for each in later)
+        changes = _list_quorum_changes(history, step.nodes, step.time_ns, time_ns)
+        is_lasting = changes.isdisjoint({Status.QUORATE, *OFFLINE_STATUSES})
         return MissingQuorum(tuple(step.nodes), time_ns) if is_lasting else None
     if step is not None and step.is_problem:
         return Problem(history, step)

@@ -7,9 +7,10 @@ from collections.abc import Iterable
 from totemviz.analysis.causal_rules.watchdog import HA_DELAY_NS
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
+from totemviz.analysis.history.index import COROSYNC_PLACES
 from totemviz.corosync.effects import ConfigReloaded
 from totemviz.narration.headline import MERGE_DETECT, NarrationTopics, select_statements
-from totemviz.narration.statements import Statement, guests, nodes, quorum
+from totemviz.narration.statements import Statement, guests, nodes, quorum, ring, watchdog
 from totemviz.state.cluster import ClusterState
 from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import BLOCKED_STATUSES, DUPLICATE_STATUSES, GUEST_OUTAGES, Component, FactKey, Status
@@ -30,6 +31,14 @@ MAX_SEARCH_STEPS = 500
 
 _UNFED_STATUSES = Status.NOT_UPDATED, Status.UPDATE_OVERDUE, Status.COUNTING_DOWN, Status.RESET_DUE, Status.EXPIRED
 
+_LATENT_FAULTS: dict[type[Statement], Component] = {
+    nodes.LatentDiskProblem: Component.DISK,
+    ring.LinksDegraded: Component.NETWORK,
+    watchdog.ClocksSetBack: Component.WATCHDOG,
+    watchdog.WatchdogsBroken: Component.WATCHDOG,
+}
+"""The component of each statement about a lasting fault that outranks only writes and actions without consequences."""
+
 
 def find_event_to_explain(history: History, state: ClusterState, picked_id: int = -1) -> int:
     """Return the ID of the event whose causes the Timeline view should explain.
@@ -39,7 +48,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     of an intervention. A problem that remains takes precedence over a repair, a rejoin, or an intervention without a
     result. The restart of a guest takes precedence over a repair or a rejoin for as long as the headline reports it.
     After a short time, a pending reset takes precedence again, any lasting problem outranks a successful write, and
-    the problem in the headline outranks anything that has another cause.
+    the subject of the headline outranks a write, an aftereffect, and anything that has another cause.
     If nothing at all has happened, the result is the current event again.
 
     Args:
@@ -47,7 +56,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
         state: The state of the cluster at the cursor.
         picked_id: The ID of an event that the user selected, or -1.
     """
-    timeline, graph, current_id = history.timeline, history.graph, state.event_id
+    timeline, current_id = history.timeline, state.event_id
     if current_id != picked_id and (outage := _find_total_outage(history, state)):
         return outage.event_id
     if current_id in (-1, picked_id) or current_id in history.data.chain.by_event:
@@ -59,7 +68,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     if loss := _find_recent_loss(earlier, current.time_ns):
         return loss.event_id
     steps = [step.event_id for step in earlier if not (history.data.is_simulation and _is_side_effect(step))]
-    latest_id = max([graph.find_last_intervention(current), *steps])
+    latest_id = _find_latest(history, current, steps)
     if latest_id < 0:
         return current_id
     latest = timeline[latest_id]
@@ -86,29 +95,48 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     return _prefer_headline(history, state, earlier, max(problems, default=topic.id))
 
 
+def _find_latest(history: History, current: ev.Event, step_ids: list[int]) -> int:
+    """Return the ID of the latest step or intervention, or -1. An old write or futile action is a last resort."""
+    action_id = history.graph.find_last_intervention(current)
+    step = history.data.chain.by_event.get(action_id)
+    is_minor = action_id >= 0 and (step is None or history.timeline[action_id].body.has_no_effect)
+    is_outdated = is_minor and current.time_ns - history.timeline[action_id].time_ns > NEWS_NS
+    return max({*step_ids} - {action_id}, default=action_id) if is_outdated else max([action_id, *step_ids])
+
+
 def _find_total_outage(history: History, state: ClusterState) -> IncidentStep | None:
-    """Return the last fencing if every simulated node is offline, and only repairs have followed it.
+    """Return the last fencing if every simulated node is offline, and only repairs or ring events have followed it.
 
     Without a running node, there are no more events, so such a repair would remain the current event for minutes.
     """
     if not state.is_simulated or not all(node.is_powered_off for node in state.nodes.values()):
         return None
     steps = [step for step in history.steps if step.event_id <= state.event_id]
-    last = next((step for step in reversed(steps) if not step.is_recovery), None)
+    last = next((step for step in reversed(steps) if not (step.is_recovery or _is_ring_event(step))), None)
     return last if last is not None and last.kind == "fenced" and last is not steps[-1] else None
 
 
 def _prefer_headline(history: History, state: ClusterState, steps: list[IncidentStep], topic_id: int) -> int:
-    """Return the ID of the event behind the headline's problem, or `topic_id` if that has the same root cause."""
+    """Return the ID of the event behind the headline, or `topic_id` if that is a later stage of the same problem."""
+    timeline, trace_back = history.timeline, history.graph.trace_back
     statements = select_statements(state, topics=NarrationTopics(single_steps=False, writes=False))
-    is_reset = isinstance(history.timeline[topic_id].body, ev.NodeFenced)
-    # The guests matter more than their node, unless the headline begins with its fencing.
-    if statements and isinstance(statements[0], nodes.NodesOffline) and not is_reset:
+    step, is_write = history.data.chain.by_event.get(topic_id), isinstance(timeline[topic_id].body, ev.WriteFinished)
+    if step is not None and step.type.role is not StepRole.ACTION and not is_write:
+        statements = [each for each in statements if type(each) not in _LATENT_FAULTS]
+    statements = [each for each in statements if not isinstance(each, nodes.AllNodesDown | ring.TokenLost)]
+    if not statements:
+        return topic_id
+    is_offline = isinstance(statements[0], nodes.NodesOffline)
+    is_fencing = is_offline and getattr(statements[0], "cause", "") in ("reset", "reset_on_hung_disk")
+    if is_offline and not is_fencing:  # The guests matter more than their node.
         statements = [each for each in statements if isinstance(each, guests.GuestsDown)] or statements
-    subjects = _list_subjects(history, statements[0], history.timeline[state.event_id], steps) if statements else []
-    roots = {history.graph.trace_back(event_id)[-1][0].id: event_id for event_id in sorted(subjects)}
-    actions = [event_id for root, event_id in roots.items() if isinstance(history.timeline[root].body, ev.Intervened)]
-    return topic_id if history.graph.trace_back(topic_id)[-1][0].id in roots else max(actions, default=topic_id)
+    subjects = _list_subjects(history, statements[0], timeline[state.event_id], steps)
+    roots = {trace_back(event_id)[-1][0].id: event_id for event_id in sorted(subjects)}
+    actions = [event_id for root, event_id in roots.items() if isinstance(timeline[root].body, ev.Intervened)]
+    is_outcome = is_fencing or isinstance(statements[0], guests.GuestsRecovered)
+    is_aftereffect = is_write or (is_outcome and step is not None and _is_ring_event(step))
+    is_same_problem = trace_back(topic_id)[-1][0].id in roots and not is_aftereffect
+    return topic_id if is_same_problem else max(actions, default=topic_id)
 
 
 def _list_subjects(history: History, statement: Statement, current: ev.Event, steps: list[IncidentStep]) -> list[int]:
@@ -124,14 +152,23 @@ def _list_subjects(history: History, statement: Statement, current: ev.Event, st
             return _list_departures(history, current, steps)[-1:]
         case quorum.NodesWithoutQuorum():
             return list_beginnings(Component.QUORUM, statement.nodes)
+        case nodes.NodesOffline(cause="reset" | "reset_on_hung_disk"):
+            return [step.event_id for step in steps if step.kind == "fenced" and {*step.nodes} & {*statement.nodes}][
+                -1:
+            ]
         case nodes.NodesOffline():
             return list_beginnings(Component.COROSYNC, statement.nodes)
         case nodes.NodeBlocked() | nodes.PmxcfsHung() | nodes.PmxcfsUnavailable():
             return _list_obstacles(history, [statement.node], current)
         case guests.GuestsDown():
             return [_prefer_stop(history, each) for each in list_beginnings(Component.GUEST, statement.guests)]
+        case guests.GuestsRecovered():
+            return list_beginnings(Component.GUEST, statement.guests)
         case _:
-            return []
+            component = _LATENT_FAULTS.get(type(statement))
+            return (
+                list_beginnings(component, getattr(statement, "nodes", ()) or history.data.names) if component else []
+            )
 
 
 def _prefer_stop(history: History, event_id: int) -> int:
@@ -158,7 +195,7 @@ def _find_outcome(history: History, current: ev.Event, latest: ev.Event, earlier
     timeline, graph = history.timeline, history.graph
 
     def is_due_to_action(result: ev.Event) -> bool:
-        if not isinstance(result.body, ev.WriteFinished):
+        if not (is_writing and isinstance(result.body, ev.WriteFinished)):
             return _follows(history, result, latest.id)
         # The result of a write can also be due to an earlier action, such as a slow network.
         return any(isinstance(cause.body, ev.Intervened) for cause, _ in graph.trace_back(result.id, MAX_SEARCH_STEPS))
@@ -242,6 +279,11 @@ def _find_recent_loss(steps: list[IncidentStep], now_ns: int) -> IncidentStep | 
         if step.type.role is StepRole.ACTION and not step.is_recovery:
             break
     return None
+
+
+def _is_ring_event(step: IncidentStep) -> bool:
+    """Return whether a step is a reaction of corosync, such as a token timeout, a new membership, or a vote."""
+    return step.type.role is not StepRole.ACTION and step.type.place in (*COROSYNC_PLACES, "QDevice")
 
 
 def _is_side_effect(step: IncidentStep) -> bool:

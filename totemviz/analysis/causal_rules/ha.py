@@ -66,6 +66,14 @@ class HaRules(WatchdogRules):
         blocked = self._find_ongoing_block("pmxcfs", nodeid, event)
         return Cause(max(killed, silent, blocked), "the lock is no longer renewed")
 
+    def _why_process_started(self, event: Event, body: ev.ProcessStarted) -> Cause | None:
+        """Attribute the start of an HA daemon to the request to restart it, instead of its last write before that."""
+        if event.cause < 0 or not isinstance(self.timeline[event.cause].body, ev.WriteFinished):
+            return None
+        request = self._find_previous(ev.Intervened, ("restart_service", event.node), self.timeline[event.cause])
+        is_same = request >= 0 and self.timeline[request].body.arguments["process"] == body.process
+        return Cause(request) if is_same else None
+
     def _get_lock_owner(self, body: pmxcfs.LockExpired) -> int:
         """Return the ID of the node whose HA agent lock has expired, or 0 for any other lock."""
         node = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)

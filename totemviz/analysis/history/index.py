@@ -23,7 +23,7 @@ from totemviz.state.fact_log import SLOW_EVENTS, FactChange
 from totemviz.state.facts import Component, Fact, Status
 from totemviz.state.forecasts import Condition, forecast_fencing
 from totemviz.totem.effects import Log
-from totemviz.trace.events import UNNAMED_NODE, Event, NodeAdded
+from totemviz.trace.events import UNNAMED_NODE, Event, GuestStopped, NodeAdded, WriteFinished
 from totemviz.trace.incremental_index import IncrementalIndex
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND
@@ -39,7 +39,7 @@ MAX_SPELLED_NODES = 4
 _HA_AND_GUEST_ACTIONS = frozenset({"crash_guest", "repair_guest", "migrate_guest", "ha_manager", "break_watchdog"})
 """The interventions that affect only guests, HA, or the watchdog."""
 
-_COROSYNC_PLACES = ("token", "membership", "quorum", "network")
+COROSYNC_PLACES = ("token", "membership", "quorum", "network")
 """The places of the steps that concern only corosync."""
 
 _Handler: TypeAlias = Callable[[Event, Any], object]
@@ -257,7 +257,7 @@ class History(IncrementalIndex):
     def _is_independent_of_guests(self, step: IncidentStep | None, event_id: int) -> bool:
         """Return whether a step concerns only corosync, and no earlier fencing or shutdown links it to a guest."""
         ring_step = step.causes[0] if step is not None and step.kind == "lock_lost" and step.causes else step
-        if ring_step is None or ring_step.type.place not in _COROSYNC_PLACES:
+        if ring_step is None or ring_step.type.place not in COROSYNC_PLACES:
             return False
         return not any(one.kind in ("fenced", "shutdown") and one.event_id < event_id for one in self.steps)
 
@@ -267,13 +267,15 @@ class History(IncrementalIndex):
         """Return a result of `explain` with the steps of the actions that might also have led to its event.
 
         These are the actions among `others`, and the earlier actions of the same incident, except `unrelated_ids`.
-        If the event is a node recovery, the earlier actions are omitted, because they explain only the problem.
+        The earlier actions are omitted unless the event is a problem, or concerns a guest or a write.
         A write that was processed without a delay has no possible causes, because they would seem to have delayed it.
         """
         last = steps[-1]
         if last.event_id >= 0 and is_prompt_write(self.timeline[last.event_id]):
             return steps
-        incident = () if last.is_recovery and not last.guests else self.find_incident(last.time_ns)
+        body = self.timeline[last.event_id].body if last.event_id >= 0 else None
+        is_harm = last.is_problem or last.guests or isinstance(body, WriteFinished | GuestStopped)
+        incident = self.find_incident(last.time_ns) if is_harm else ()
         event_ids = (*(step.event_id for step in incident), *(event.id for event in others))
         return self.add_actions(steps, (event_id for event_id in event_ids if event_id not in unrelated_ids))
 

@@ -81,6 +81,7 @@ class TimedTextLine(NamedTuple):
         time_ns: The run's virtual time of that event.
         is_continuation: Whether this is the wrapped rest of the previous line, so that its time isn't repeated.
         has_time: Whether the time is the line's own. A log line without a timestamp uses the previous line's time.
+        is_needed: Whether the line is an action that the explained outcome depends on, so that it should stay visible.
     """
 
     text: str
@@ -88,6 +89,7 @@ class TimedTextLine(NamedTuple):
     time_ns: int = 0
     is_continuation: bool = False
     has_time: bool = True
+    is_needed: bool = False
 
 
 class EventExplanation(NamedTuple):

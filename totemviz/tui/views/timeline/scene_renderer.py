@@ -145,24 +145,37 @@ def _draw_text(surface: RunCanvas, steps: list[TimedTextLine], top: int, bottom:
     if not steps:
         draw_text_lines(surface, top + 1, list_log_lines(surface, max(0, count - 1)))
         return range(1)
-    # Without scrolling, the last visible step is the one at the cursor.
+    # Without scrolling, the last visible step is the one at the cursor. Final notes follow it if there is room.
     reached = [index for index, step in enumerate(steps) if 0 <= step.event_id <= scene.cursor_event_id]
-    start = max(0, max(reached, default=0) + 1 - count)
-    while start and start < max(reached, default=0) and (steps[start].event_id < 0 or steps[start].is_continuation):
+    last = max(reached, default=0)
+    is_at_end = count >= MIN_ROWS_TO_PIN_ROOT + len(steps) - last and all(
+        step.event_id < 0 for step in steps[last + 1 :]
+    )
+    start = max(0, (len(steps) if is_at_end else last + 1) - count)
+    while start and start < last and (steps[start].event_id < 0 or steps[start].is_continuation):
         start += 1  # Don't begin in the middle of a step.
     scroll_range = range(-start, max(0, len(steps) - count - start) + 1)
     first = start + min(max(scene.scroll, scroll_range[0]), scroll_range[-1])
-    draw_text_lines(surface, top, _select_text_lines(steps, first, count))
+    draw_text_lines(surface, top, _select_text_lines(steps, first, count, pins_actions=first == start))
     return scroll_range
 
 
-def _select_text_lines(lines: list[TimedTextLine], first: int, count: int) -> list[TimedTextLine]:
-    """Return at most `count` lines, from about the index `first`. If there is room, the root cause stays on top."""
+def _select_text_lines(
+    lines: list[TimedTextLine], first: int, count: int, *, pins_actions: bool
+) -> list[TimedTextLine]:
+    """Return at most `count` lines, from about the index `first`.
+
+    If there is room, the root cause stays on top. With `pins_actions`, so do the actions that the outcome depends on.
+    """
     root = [lines[0], *takewhile(attrgetter("is_continuation"), lines[1:])]
     pinned = [*root, TimedTextLine("⋮ more steps above")] if first and count >= MIN_ROWS_TO_PIN_ROOT else []
     if pinned:  # Don't hide steps while there are empty rows.
         first = min(first, max(0, len(lines) - count))
     window = lines[first : first + count]
+    for cut in range(first + len(pinned), first + len(window)) if pinned and pins_actions else ():
+        heading = [*root, *(line for line in lines[len(root) : cut] if line.is_needed), pinned[-1]]
+        if len(heading) <= cut - first and not lines[cut].is_continuation:
+            return heading + window[cut - first :]
     for heading in (pinned, []):
         if rest := [*dropwhile(attrgetter("is_continuation"), window[len(heading) :])]:
             return heading + rest

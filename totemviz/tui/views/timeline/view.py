@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from textual import events, work
 from textual.geometry import Offset
 from textual.reactive import var
 
-from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
+from totemviz.analysis.causal_chain import build_causal_chain, describe_wait, narrate_chain
 from totemviz.analysis.counterfactuals import ActionEffect, Topic, find_ruled_out_actions, find_topic
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
@@ -159,16 +159,17 @@ class TimelineView(CanvasWidget, Navigable):
         if known is not None and is_same_run and (self._explained_id, self._topic) == (event_id, topic):
             return known
         self.workers.cancel_node(self)
-        self._explanation = _build_explanation(session, event_id, {})
+        notes = describe_wait(topic, context.state)
+        self._explanation = _build_explanation(session, event_id, {}, notes)
         self._explained_id, self._topic, self._scrolled_rows = event_id, topic, 0
         self._viewport.reset()
         if isinstance(session, Simulation) and topic and (actions := list_actions_to_test(session, topic, event_id)):
             self._explanation = self._explanation._replace(rerun_progress=0)
-            self._rerun(session, JobRunner(rerun_without_each_job(session, topic, event_id, actions)))
+            self._rerun(session, JobRunner(rerun_without_each_job(session, topic, event_id, actions)), notes)
         return self._explanation
 
     @work
-    async def _rerun(self, session: Simulation, runner: JobRunner) -> None:
+    async def _rerun(self, session: Simulation, runner: JobRunner, notes: list[str]) -> None:
         """Run the reruns between frames, and add their results to the explanation unless the user has moved on."""
         history, is_done = session.history, False
         while not is_done:
@@ -178,7 +179,7 @@ class TimelineView(CanvasWidget, Navigable):
                 self._explanation = None
                 return
             if is_done:
-                self._explanation = _build_explanation(session, self._explained_id, runner.result or {})
+                self._explanation = _build_explanation(session, self._explained_id, runner.result or {}, notes)
                 self._viewport.reset()
                 self.request_redraw()
             elif runner.progress >= (self._explanation.rerun_progress or 0) + PROGRESS_STEP:
@@ -306,20 +307,26 @@ class TimelineView(CanvasWidget, Navigable):
             self.request_redraw()
 
 
-def _build_explanation(session: Session, event_id: int, effects: Mapping[int, ActionEffect]) -> EventExplanation:
-    """Return the cards and the text that explain an event, given the results of any reruns by action ID."""
+def _build_explanation(
+    session: Session, event_id: int, effects: Mapping[int, ActionEffect], notes: Iterable[str] = ()
+) -> EventExplanation:
+    """Return the cards and the text that explain an event, given any rerun results by action ID and final notes."""
     history, timeline = session.history, session.timeline
     chain = build_causal_chain(history.graph, event_id, MAX_EXPLANATION_STEPS)
     cause_ids = history.find_side_causes(step.event for step in chain.steps)
     unrelated_ids = history.find_unrelated_actions(event_id, cause_ids | {step.event.id for step in chain.steps})
     unrelated_ids |= find_ruled_out_actions(effects, chain.first.id)
+    needed = [action_id for action_id, effect in effects.items() if effect.matters]
     lines = [
-        TimedTextLine(text) if event is None else TimedTextLine(text, event.id, event.time_ns)
+        TimedTextLine(text)
+        if event is None
+        else TimedTextLine(text, event.id, event.time_ns, is_needed=event.id in needed)
         for event, text in narrate_chain(chain, session.cursor, cause_ids, unrelated_ids, effects)
     ]
+    lines += map(TimedTextLine, notes)
     steps = history.explain(event_id, describe_event(timeline[event_id], session.cursor.state, timeline))
     if steps[-1].type.role is StepRole.ACTION:  # An action needs no other cause.
         return EventExplanation(steps, lines)
-    steps = history.add_actions(steps, (action_id for action_id, effect in effects.items() if effect.matters))
+    steps = history.add_actions(steps, needed)
     shown = history.add_possible_causes(steps, chain.other_actions, unrelated_ids)
     return EventExplanation(shown, lines, len(shown) > len(steps))
