@@ -453,3 +453,95 @@ def test_advice_for_an_even_split_mentions_an_earlier_token_loss() -> None:
     inputs = run.open(Viewpoint((2,), 4, run.end_s, has_knet=False))
     assert inputs is not None
     assert "A token was lost before the split" in " ".join(render_text(inputs.build_report(), 400))
+
+
+def list_cards(timeline: Timeline, kind: str) -> list[list[int]]:
+    """Return the nodes of each card of one kind."""
+    history = History(timeline)
+    history.update()
+    return [[*step.nodes] for step in history.steps if step.kind == kind]
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_short_pause_of_the_capturing_node_is_a_gap(count: int) -> None:
+    assert "has a gap" in draw_cluster(read_without_knet(count, 2, "pause node=2 duration=2.5s at=5s"), 4)
+
+
+def test_silence_just_before_a_removal_is_not_its_cause() -> None:
+    assert list_cards(read_random_run(38019, 2, 4), "node_silent") == []
+
+
+def test_node_that_fails_behind_an_isolation_has_only_a_rejoin() -> None:
+    faults = "partition nodes=1 at=4s", "power_loss node=3 at=14s", "heal at=22s", "restart node=3 at=30s"
+    timeline = read_without_knet(3, 1, *faults)
+    assert list_cards(timeline, "node_silent") == []
+    assert list_cards(timeline, "rejoined") == [[1], [3]]
+
+
+def test_rejoin_during_a_gap_is_not_dated_by_the_return_of_the_capturing_node() -> None:
+    faults = "shutdown node=2 at=4s", "power_loss node=3 at=6s", "restart node=2 at=14s", "restart node=3 at=20s"
+    assert list_cards(read_without_knet(4, 3, *faults), "rejoined") == [[3]]
+
+
+def test_capturing_node_rejoins_after_a_quick_restart() -> None:
+    assert list_cards(read_without_knet(3, 2, "restart_service node=2 process=corosync at=4s"), "rejoined") == [[2]]
+
+
+def test_only_peer_is_not_blamed_for_a_pause_of_the_capturing_node() -> None:
+    timeline = read_without_knet(3, 3, "shutdown node=1 at=4s", "pause node=3 duration=12s at=6s", after_s=17)
+    assert "left and rejoined" not in draw_lanes(timeline)
+    assert list_cards(timeline, "rejoined") == [[3]]
+
+
+def test_pmxcfs_that_stops_with_corosync_has_no_card() -> None:
+    timeline = read_random_run(41069, 3, -235)
+    assert list_cards(timeline, "pmxcfs_left") == []
+
+
+def test_return_of_the_only_peer_after_a_gap_is_no_split() -> None:
+    assert len(list_cards(read_random_run(41279, 2, 192), "split")) == 1
+
+
+def test_node_that_formed_its_own_ring_has_not_stalled() -> None:
+    assert list_cards(read_random_run(41489, 2, 8), "node_stalled") == []
+
+
+def test_peers_that_have_just_started_are_not_overwritten() -> None:
+    assert "overwrites" not in draw_lanes(read_random_run(41399, 2, 5))
+
+
+@pytest.mark.parametrize(("gap_s", "is_blocked"), [(60, True), (84, False)])
+def test_pmxcfs_stays_blocked_only_if_it_is_silent_after_a_gap(gap_s: int, is_blocked: bool) -> None:
+    run = capture_run(ClusterOptions(nodes=3, fault=("pause node=2 duration=58s process=pmxcfs at=30s",), seed=1), 70)
+    run = run._replace(packets=[each for each in run.packets if not 0 < each.time_ns / SECOND - gap_s < 6])
+    inputs = run.open(Viewpoint((1,), 0, run.end_s))
+    assert inputs is not None
+    state = fold(inputs.timeline, (gap_s + 7) * SECOND)
+    assert (read_pmxcfs(state, state.nodes[2]).status is Status.BLOCKED) == is_blocked
+
+
+@pytest.mark.parametrize(
+    ("seed", "view"),
+    [
+        pytest.param(33307, Viewpoint((2,), 15, 70), id="pongs that are too far apart"),
+        pytest.param(33307, Viewpoint((2,), 27.1, 40, has_logs=True), id="token that knet discards"),
+        pytest.param(35714, Viewpoint((2, 3), 24.5, 31.5), id="leave at the start of the capture"),
+        pytest.param(35718, Viewpoint((2,), 15, 62.4, has_knet=False), id="restart that a lone node misses"),
+    ],
+)
+def test_later_packets_outdate_a_claim(seed: int, view: Viewpoint) -> None:
+    assert find_false_claims(capture_run(choose_captured_options(seed)), view) == []
+
+
+def test_equal_sides_rejoin_after_a_gap() -> None:
+    assert list_cards(read_random_run(41279, 2, 192), "rejoined") == [[1, 2], [1, 2]]
+
+
+def test_vote_might_have_been_lost_during_a_gap() -> None:
+    assert "by 22:14:52" in draw_lanes(read_random_run(41759, 2, 70))
+
+
+def test_node_with_unknown_quorum_is_not_called_an_exception() -> None:
+    history = History(read_random_run(41419, 3, 45))
+    history.update()
+    assert history.data.format_nodes([1, 2, 3, 5]) == "4 nodes"

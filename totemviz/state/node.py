@@ -617,6 +617,8 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
         """Record the end of a hold. Resending a lost token doesn't count."""
+        if event.inferred and self.last_token is not None and body.token_seq < self.last_token.token_seq:
+            self.token_deadline_ns = -1  # The newer token was captured, but knet must have discarded it.
         is_holding = self.hold_deadline_ns >= 0 and self.hold_ended_ns < self.last_token_ns
         if is_holding and body.reason != totem.RETRANSMIT_TIMEOUT and not event.inferred:
             self.hold_ended_ns = event.time_ns

@@ -93,12 +93,13 @@ def end_silence(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
     node.silence = None
 
 
-def apply_capture_gap(state: ClusterData, event: ev.Event) -> None:
+def apply_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> None:
     """Forget the memberships, silences, and failed links, which might have changed while nothing was captured."""
     state.gap_event, state.silence_event = event, None
     for node in state.nodes.values():
         node.silence = None
-        node.forget_waits()
+        if node.info.nodeid not in body.still_blocked:
+            node.forget_waits()
         if node.state != "DOWN":
             forget_membership(state, node, event.time_ns)
             forget_corosync(state, node)
@@ -194,6 +195,8 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
             nodeid in body.left or peer.state == "SILENT" or (event.node in peer.members and not _is_newer(peer, body))
         ):
             _infer_absence(state, event, body, peer)
+        elif peer.state_text == LEFT_CLEANLY and body.unannounced and not (body.members[1:] or state.is_from_logs):
+            forget_membership(state, peer, event.time_ns)  # A node that might be isolated wouldn't see it restart.
     # The token uses only the links between neighbors, so a membership doesn't prove that the other links work.
     ring = sorted(body.members)
     proven = [{*hop} for hop in pairwise(ring + ring[:1])]

@@ -217,7 +217,7 @@ def on_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> 
     memberships, unless logs take over from the capture.
     """
     if body.lasted_ns != ev.UNKNOWN:
-        outdated_facts.apply_capture_gap(state, event)
+        outdated_facts.apply_capture_gap(state, event, body)
     state.tokens.clear()
     for node in state.nodes.values():
         node.forget_token()

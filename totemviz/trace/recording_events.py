@@ -87,13 +87,15 @@ class NodeSilent(Observation, frozen=True, gc=False, tag="node_silent", omit_def
         return self.until_ns == UNKNOWN or time_ns < self.until_ns
 
 
-class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded"):
+class CaptureGap(Observation, frozen=True, gc=False, tag="not_recorded", omit_defaults=True):
     """A gap in a capture: `lasted_ns` of traffic is missing, because tcpdump or its node wasn't running.
 
-    `lasted_ns` is `UNKNOWN` at the end of a capture whose timeline continues with logs.
+    `lasted_ns` is `UNKNOWN` at the end of a capture whose timeline continues with logs. `still_blocked` has the IDs of
+    the nodes whose pmxcfs is blocked both before and after the gap.
     """
 
     lasted_ns: int
+    still_blocked: tuple[int, ...] = ()
 
 
 class MembershipImplied(Observation, frozen=True, gc=False, tag="membership_implied"):

@@ -180,7 +180,8 @@ class HistoryData:
             return f"{len(nodes)} nodes"
         if set(nodes) == set(self.names):
             return f"all {len(nodes)}"
-        choices = self._abbreviate(nodes) if set(nodes) < set(self.names) else ()
+        # In a capture, the same might be true of the other nodes, so they aren't named as exceptions.
+        choices = self._abbreviate(nodes) if self.is_simulation and set(nodes) < set(self.names) else ()
         return next((choice for choice in choices if len(choice) <= max_width), f"{len(nodes)} nodes")
 
     def format_range(self, nodes: Collection[int]) -> str:

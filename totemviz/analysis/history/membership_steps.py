@@ -41,6 +41,8 @@ class MembershipSteps:
         """The event of each node's current membership, if the members are the same as in the previous one."""
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each recorded node was first seen in a membership with others."""
+        self._captured_rings: dict[tuple[int, ...], totem.RingId] = {}
+        """The first ring that a capture has shown for each set of members."""
         self._logged_members: dict[int, tuple[int, ...]] = {}
         """The members of the latest membership in each node's log."""
         self._unstable_ns = -RECURRENCE_WINDOW_NS - 1
@@ -63,7 +65,11 @@ class MembershipSteps:
     def _add_new_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add the steps for the nodes that rejoin a membership or join it for the first time."""
         chain, change = self._chain, self._data.facts.membership_change
-        if rejoined := change.rejoined or self._find_unseen_rejoin(event, body):
+        if self._data.source is TimelineSource.CAPTURE:
+            rejoined = self._find_captured_rejoin(event, body)
+        else:
+            rejoined = change.rejoined or self._find_unseen_rejoin(event, body)
+        if rejoined:
             self._add_rejoin(event, body, rejoined)
             if not change.rejoined and self._data.source is TimelineSource.LOG:
                 chain.by_event[event.id].custom_type = _UNSEEN_REMOVAL
@@ -91,19 +97,37 @@ class MembershipSteps:
     def _find_unseen_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
         """Return the event's node if all of its peers come from another membership, which implies its removal.
 
-        In logs, this applies only to a node that has just stalled, because its log can't show the removal itself.
+        This applies only to a logged node that has just stalled, because its log can't show the removal itself.
         """
         peers = set(body.members) - {event.node}
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
         were_apart = bool(peers) and peers == set(body.joined) == set(body.left)
-        if self._follows_capture_gap(event):
-            were_apart |= peers == set(body.joined)  # A node that has restarted lists nobody as failed.
         source, resumed_ns = self._data.source, self._data.facts.state.nodes[event.node].corosync_resumed_ns
         window_ns = RECURRENCE_WINDOW_NS if len(peers) > 1 else _MERGE_NS
         # A node that returns only to a minority hasn't rejoined the cluster.
         has_stalled = resumed_ns >= max(0, event.time_ns - window_ns) and event.node not in self._data.facts.departed
-        is_unseen = has_stalled if source is TimelineSource.LOG else source is TimelineSource.CAPTURE and len(peers) > 1
-        return (event.node,) if is_unseen and were_apart and not is_shown else ()
+        return (event.node,) if source is TimelineSource.LOG and has_stalled and were_apart and not is_shown else ()
+
+    def _find_captured_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
+        """Return the nodes that rejoin. If the capture has missed their removal, they are the smaller side."""
+        rejoined, count = self._data.facts.membership_change.rejoined, len(self._data.facts.state.nodes)
+        if not body.joined or (self._rejoin is not None and self._rejoin[0] == body.ring_id):
+            return rejoined
+        joined, stayed = set(body.joined), set(body.members) - set(body.joined)
+        if stayed == {event.node}:
+            were_apart = joined == set(body.left)
+            if self._follows_capture_gap(event) and (len(joined) > 1 or (were_apart and count > 2)):
+                return (event.node,)  # Any other absent node might have returned during the gap.
+            if were_apart and len(joined) > 1:
+                return rejoined or (event.node,)
+        if rejoined or 2 * len(body.members) <= count:
+            return rejoined
+        smaller, larger = sorted((joined, stayed), key=len)
+        earlier = (members for members, ring_id in self._captured_rings.items() if ring_id != body.ring_id)
+        former = {node for members in earlier if larger.intersection(members) for node in members}
+        if len(smaller) == len(larger):
+            return body.members if smaller <= former and self._chain.get_latest("capture_gap") else ()
+        return tuple(sorted(smaller & former.difference(body.left)))
 
     def _follows_capture_gap(self, event: ev.Event) -> bool:
         """Return whether a gap in the capture ended shortly before an event, and no node has rejoined since."""
@@ -153,6 +177,7 @@ class MembershipSteps:
     def _note_captured_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         if not self._data.facts.state.nodes[event.node].is_ring_inherited:
             self._add_unchanged_membership(event, body)
+        self._captured_rings.setdefault(body.members, body.ring_id)
         for node in set(body.left) - set(body.members):
             self._member_since_ns.pop(node, None)
         for node in body.members if body.members[1:] else ():

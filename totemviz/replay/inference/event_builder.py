@@ -50,6 +50,7 @@ from totemviz.trace.events import (
     WORLD,
     Body,
     CaptureEnded,
+    CaptureGap,
     DatagramReceived,
     DatagramSent,
     NodeAdded,
@@ -460,6 +461,7 @@ class EventBuilder:
                 started = self.pending.epoch_ns + anomaly.body.until_ns, node, ProcessStarted("corosync", UNKNOWN)
                 insort(self._scanned_events, started, key=itemgetter(0))
         else:
+            event.body = CaptureGap(anomaly.body.lasted_ns, self.pmxcfs.list_blocked_after(anomaly.until_ns))
             for observer in self._observers.values():
                 observer.handle_gap()
 

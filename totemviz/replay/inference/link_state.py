@@ -174,14 +174,15 @@ class LinkObserver:
 
     def _expire_links(self, now_ns: int) -> None:
         for (host, link), state in self._links.items():
-            if not state.up or state.pong_ns + self._timeout_ns >= now_ns:
+            if not (state.up or state.pongs) or state.pong_ns + self._timeout_ns >= now_ns:
                 continue
             down_ns = _compute_link_down_ns(state.pong_ns, state.backoff_start_ns, self._timeout_ns)
             if down_ns < now_ns and self._are_two_pongs_missing(host, link):
                 state.pongs, state.backoff_start_ns, state.down_ns, state.latency_ns = 0, now_ns, now_ns, UNKNOWN
                 if self._active_links.get(host) == link:
                     del self._active_links[host]
-                self._report_change(now_ns, host, link, "down")
+                if state.up:  # Otherwise, only the count of its pongs starts over.
+                    self._report_change(now_ns, host, link, "down")
             elif state.pings and down_ns < now_ns and state.pings[-1][1] + self._timeout_ns < now_ns:
                 state.backoff_start_ns = now_ns  # The node was paused, and knet takes its links down when it resumes.
 

@@ -490,7 +490,7 @@ class NodeObserver:
         if join.is_leave:
             # The node's own capture might show no other sign that it left, and a stuck ring takes seconds to remove it.
             is_ring_stuck = event.time_ns < self._facts.token_delay_until_ns
-            if self._state != NO_STATE if self.is_captured else is_ring_stuck:
+            if (self._state != NO_STATE or self.has_ring) if self.is_captured else is_ring_stuck:
                 self._add_after(event, DaemonExited("stopped"), event)
             self._reset()
             self._appeared, self._has_left = False, True  # The node's next message will come from a new process.
@@ -641,7 +641,7 @@ class NodeObserver:
 
     def _has_missed_change(self) -> bool:
         """Return whether the capture missed the end of the node's gather state, so that departure times are unknown."""
-        if self._last_join is None:
+        if self._last_join is None or self._state == NO_STATE:
             return self._has_gap
         seq = self._last_join[0]
         is_later_ring = self._installed is not None and seq > self._installed.seq

@@ -176,9 +176,17 @@ class PmxcfsObserver:
                     yield from self._read_multicast(time_ns, data)
             elif data[3] == wire.COMMIT_TOKEN and data[0] != knet.VERSION and time_ns > self._scanned_until_ns:
                 self._read_commit_token(time_ns, data)
-            elif self._recent_leaves_ns and data[3] == wire.ORF_TOKEN and data[0] != knet.VERSION:
-                self._confirm_leaves(time_ns)
+            elif self._recent_leaves_ns and data[0] != knet.VERSION:
+                if data[3] == wire.ORF_TOKEN:
+                    self._confirm_leaves(time_ns)
+                elif data[3] == wire.JOIN and isinstance(join := wire.decode(data), wire.Join) and join.is_leave:
+                    self._recent_leaves_ns.pop(join.system_from, None)
         self._scanned_until_ns = max([self._scanned_until_ns, *messages.times_ns[-1:]])
+
+    def list_blocked_after(self, time_ns: int) -> tuple[int, ...]:
+        """Return the IDs of the nodes whose pmxcfs is blocked at a Unix time, and also misses its next status."""
+        due_ns = time_ns + MAX_STATUS_INTERVAL_NS
+        return tuple(block.node for block in self.blocks if block.since_ns < time_ns and due_ns < block.until_ns)
 
     def pop_group_changes(self) -> list[tuple[int, int, PmxcfsGroupChanged]]:
         """Return and forget the (Unix time, node, body) of each time that a pmxcfs left its group or returned to it."""

@@ -134,6 +134,8 @@ class TokenDelayDetector:
         self._highest_ring_seq = 0
         self._uncommitted_rings_ns: list[int] = []
         """When the token of a new ring first appeared although its commit token wasn't captured."""
+        self._overdue_resends_ns: list[int] = []
+        """When a node resent the token after a silence in which a running node would have resent it already."""
         self._heard: dict[Viewpoint, int] = {}
         self._asked: dict[Viewpoint, int] = {}
         self._silent_periods: defaultdict[Viewpoint, list[_SilentPeriod]] = defaultdict(list)
@@ -230,6 +232,9 @@ class TokenDelayDetector:
                 is_canceled = time_ns - self._hold_canceled_ns < TIMING_TOLERANCE_NS
                 if not (is_canceled and time_ns - last.released_ns > 2 * self._retransmit_ns):
                     self._resent_ns = time_ns
+                    begun_ns, ended_ns = self._gap_candidates[-1]
+                    if time_ns == ended_ns > begun_ns + 2 * self._retransmit_ns and not route.captured_at_target:
+                        self._overdue_resends_ns.append(time_ns)
                 if route.captured_at_target and not last.captured_at_target:
                     is_late = time_ns - last.released_ns > self._token_ns // LATE_TOKEN_DIVISOR
                     if is_late:  # The first copy was lost, so the target has had the token only since now.
@@ -319,6 +324,9 @@ class TokenDelayDetector:
         """
         if time_ns - self._declared_failed_ns.get((node, ring_seq), time_ns) <= max(SECOND, self._hold_ns):
             return
+        rings = [members for ring, members in self._committed_members.items() if ring.seq == ring_seq]
+        if rings and not any(node in members for members in rings):
+            return  # The node has formed another ring with the same number.
         # A new process has the same number if a reset has undone the last write of its ring ID file.
         might_be_new = any(ring_seq - ring.seq == 1 + RING_SEQ_STEP for _, ring in self._own_rings[node])
         if self._last_knet_seqs or not might_be_new:
@@ -391,16 +399,13 @@ class TokenDelayDetector:
                 continue
             ring_id = wire.decode_ring_id(first.ring)
             # Only pings prove a silence immediately, because a working ring can ignore join messages.
-            is_proven = self._last_knet_seqs or self._declared_failed_ns.get((node, ring_id.seq), 0) > quiet.asked_ns
+            is_proven = self._last_knet_seqs or self._declared_failed_ns.get((node, ring_id.seq), 0) > half_ns
             if not is_proven or facts.find_last_token_ns(ring_id) > half_ns:
                 continue
             members = facts.list_possible_members(ring_id, nodes)
             wait = _TokenWait(first._replace(time_ns=quiet.asked_ns), half_ns)
             silent, are_isolated = self._find_silent_nodes(wait, members)
             silent = {other: period for other, period in silent.items() if not is_known(other, period)}
-            has_gap = any(quiet.asked_ns < begun_ns < quiet.until_ns for begun_ns, _ in self._gaps)
-            if are_isolated and not (silent or has_gap):  # The node stays silent after another node's known isolation.
-                silent, are_isolated = {node: quiet}, False
             if node in members and silent and (blame := self._blame(silent, are_isolated, members, ring_id, facts)):
                 kind, silenced, period = blame
                 if kind == "cut off" and not are_isolated:  # The token got past, so only one link might be down.
@@ -425,6 +430,7 @@ class TokenDelayDetector:
         if node_count == 2 or any(is_captured for _, is_captured in self._heard):
             limit_ns = self._token_ns + MAX_PONG_DELAY_NS
             skips_ns += {end_ns for start_ns, end_ns in self._gap_candidates if end_ns - start_ns > limit_ns}
+            skips_ns += self._overdue_resends_ns
         self._gaps += [
             (begun_ns, ended_ns)
             for begun_ns, ended_ns in self._gap_candidates[1:]

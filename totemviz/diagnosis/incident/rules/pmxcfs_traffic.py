@@ -235,7 +235,9 @@ def _was_waiting(host: HostLog, time_ns: int) -> bool:
     rings = host.rings.find_within(time_ns, BOOT_S, 0)
     if not (host.is_starting(time_ns, BOOT_S) or any(ring.size == 1 for ring in rings)):
         return False
-    return bool(rings and rings[-1].quorate) and not any(ring.quorate for ring in rings[:-1])
+    if not rings:  # A capture shows the start of another node, but not its memberships.
+        return all(line.channel == CAPTURE_CHANNEL for line in host.entries)
+    return bool(rings[-1].quorate) and not any(ring.quorate for ring in rings[:-1])
 
 
 @register_rule("caught_up")

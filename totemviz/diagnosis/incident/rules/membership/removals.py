@@ -36,7 +36,7 @@ from totemviz.diagnosis.incident.time_windows import (
     get_partition_window_s,
 )
 from totemviz.logcatalog.matcher import catalog
-from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED
+from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, TOKEN_DELAYED
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, TypedNodeDeletionCommand
 from totemviz.replay.logs.membership_changes import RingChange
 from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
@@ -157,6 +157,9 @@ def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding
             for node in sorted(dead & late.keys()):
                 yield _make_vanished_finding(history, host, ring, frozenset([node]), (ring.time_ns - late[node]) / MS)
     for ring in (ring for ring in host.rings if len(ring.returned) == 1):
+        gap_ends_ns = (gap.time_ns + float(gap.values[0]) * MS for gap in history.iter_entries(CAPTURE_GAP))
+        if any(0 <= ring.time_ns - end_ns < get_membership_change_s(history) * SECOND for end_ns in gap_ends_ns):
+            continue  # The capturing node might have been paused itself.
         if not has_just_resumed(history, host, ring) and not host.select(*PAUSE_MESSAGES).has_any_within(
             ring.time_ns, get_membership_change_s(history), REACTION_S
         ):
