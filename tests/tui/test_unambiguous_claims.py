@@ -397,3 +397,16 @@ def test_a_lossy_link_that_fails_again_does_not_seem_to_have_stayed_down() -> No
 
 def test_the_loss_on_a_link_does_not_overlap_the_name_of_the_link() -> None:
     assert not re.search(r"packet loss\w", read_cluster(play(make_varied_run(39018), 127.1)))
+
+
+def test_the_links_of_a_frozen_node_return_because_corosync_resumes() -> None:
+    session = simulate(30, "pause node=1 process=host duration=20s at=5s", ha=False)
+    text = explain_last(session, "membership_installed")
+    assert ("corosync on A resumes" in text, "pmxcfs" in text) == (True, False)
+
+
+def test_an_outage_that_is_over_might_only_have_changed_the_timing() -> None:
+    session = play(make_random_run(39032), 113)
+    chain = build_causal_chain(index_world(session.world).graph, find_last_event(session.timeline, "node_fenced"))
+    effects = {session.world.applied[0].intervention.after_event + 1: ActionEffect(True, "it matters")}
+    assert "might only have changed the timing" in next(narrate_chain(chain, session.cursor, effects=effects))[1]

@@ -236,6 +236,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
         event.node,
         *((process, event.node) for process in body.processes),
         *([("stall", event.node)] if body.blocked_ns >= BRIEF_NS else []),
+        *([("corosync stall", event.node)] if body.blocked_ns >= BRIEF_NS and "corosync" in body.processes else []),
     ),
     corosync.QuorumChanged: lambda event, body, _: (
         (event.node,) if body.quorate else (event.node, ("lost", event.node))

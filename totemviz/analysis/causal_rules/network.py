@@ -86,9 +86,9 @@ class NetworkRules(CausalIndex):
     _why_cpg_delivered = _why_packet_delivered
 
     def _find_end_of_fault(self, event: Event, node: int, peer: int) -> int:
-        """Return the ID of the latest repair of the links between two nodes, or end of a stall on either, or -1."""
+        """Return the ID of the latest repair of the links between two nodes, or end of a corosync stall, or -1."""
         pairs = (node, peer), (peer, node)
-        resumes = (self._find_previous(ev.ProcessResumed, ("stall", each), event) for each in (node, peer))
+        resumes = (self._find_previous(ev.ProcessResumed, ("corosync stall", each), event) for each in (node, peer))
         return max(*resumes, *(self._find_last_repair(pair, event) for pair in pairs))
 
     def _why_host_link_changed(self, event: Event, body: ev.HostLinkChanged) -> Cause | None:

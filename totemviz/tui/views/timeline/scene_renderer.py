@@ -147,8 +147,8 @@ def _draw_text(surface: RunCanvas, steps: list[TimedTextLine], top: int, bottom:
         return range(1)
     # Without scrolling, the last visible step is the one at the cursor. Final notes follow it if there is room.
     reached = [index for index, step in enumerate(steps) if 0 <= step.event_id <= scene.cursor_event_id]
-    last = max(reached, default=0)
-    is_at_end = count >= MIN_ROWS_TO_PIN_ROOT + len(steps) - last and all(
+    last, needed = max(reached, default=0), sum(step.is_needed for step in steps[1:])
+    is_at_end = count >= MIN_ROWS_TO_PIN_ROOT + needed + len(steps) - last and all(
         step.event_id < 0 for step in steps[last + 1 :]
     )
     start = max(0, (len(steps) if is_at_end else last + 1) - count)
