@@ -84,7 +84,9 @@ def test_an_exit_with_an_outdated_conf_is_explained_instead_of_the_earlier_outag
 
 def test_nodes_that_lose_their_locks_for_different_reasons_have_their_own_cards():
     history = simulate(25, do.KillProcess(at=START, node=2), cluster=TWO_NODES, ha=HaSpec((1, 2)))
-    assert {"B services killed > B HA lock lost", "A no quorum > A HA lock lost"} <= set(list_arrows(history))
+    assert {"B services killed > B HA lock renewal fails", "A no quorum > A HA lock renewal fails"} <= set(
+        list_arrows(history)
+    )
 
 
 def test_a_blocked_corosync_does_not_keep_the_membership_forming():

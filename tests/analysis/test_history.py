@@ -40,13 +40,13 @@ STORIES = {
         token lost > token timeout
         token timeout > cluster splits
         cluster splits > A B C no quorum
-        A B C no quorum > A B C HA lock lost
-        A B C HA lock lost > A B C watchdog warns
+        A B C no quorum > A B C HA lock renewal fails
+        A B C HA lock renewal fails > A B C watchdog warns
         A B C watchdog warns > A B C watchdog expires
         A B C watchdog expires > A B C fenced""",
     3: """C services killed
         C services killed > token lost
-        C services killed > C HA lock lost
+        C services killed > C HA lock renewal fails
         token lost > token timeout
         token timeout > C removed
         C removed > write on A takes 5.58 s""",
@@ -58,12 +58,12 @@ STORIES = {
         packets lost > token timeout
         token timeout > C removed
         C removed > C no quorum
-        C no quorum > C HA lock lost
+        C no quorum > C HA lock renewal fails
         links from C delay ends
         links from C loss ends
         links from C loss ends > C rejoined
         C rejoined > C quorate
-        C rejoined > C HA lock regained""",
+        C quorate > C HA lock regained""",
     5: """C isolated
         C isolated > token lost
         token lost > token timeout
@@ -203,8 +203,8 @@ WRITES = do.WriteFile(at=seconds(6), node=3, count=3)
     [
         (25, [do.FailSwitch(at=seconds(8), duration=seconds(9))], {}, "switch works again > A B C rejoined"),
         (19, [do.PauseProcess(at=START, node=3, duration=seconds(9))], {}, "C corosync resumes > C rejoined"),
-        (12, [do.KillProcess(at=START, node=3, process="corosync")], HA, "C corosync killed > C HA lock lost"),
-        (12, [do.StopClusterServices(at=START, node=3)], HA, "C services stop requested > C HA lock lost"),
+        (12, [do.KillProcess(at=START, node=3, process="corosync")], HA, "C corosync killed > C HA lock renewal fails"),
+        (12, [do.StopClusterServices(at=START, node=3)], HA, "C services stop requested > C HA lock renewal fails"),
         (69, [do.ShutDownNode(at=START, node=3)], HA, "C shutdown requested > VM 130 in recovery"),
         (78, [do.ShutDownNode(at=START, node=3, reboot=True)], HA, "C reboot requested > C boots"),
         (12, [do.CutLinks(at=START, nodes=(3,)), WRITES], {}, "C no quorum > write on C fails"),

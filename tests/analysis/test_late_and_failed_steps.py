@@ -63,7 +63,7 @@ def test_the_migration_of_an_ha_managed_guest_is_traced_to_the_command():
 def test_a_write_that_fails_with_quorum_is_explained_by_the_competing_write():
     history = simulate(6, *(do.CreateGuest(at=START, node=node, vmid=200) for node in (1, 2)))
     (step,) = history.steps
-    assert history.describe(step)[1] == "fails: VMID in use"
+    assert history.describe(step)[1] == "fails: VMID 200 in use"
     action, *_, failure = explain(history, 6)
     winner = "B" if step.nodes == [1] else "A"
     assert action.endswith(f"create guest 200 on {winner}")
@@ -242,7 +242,7 @@ def test_a_lost_lock_is_dated_to_the_first_failed_renewal():
     history = simulate(24, do.KillProcess(at=seconds(9.9), node=2, process="pmxcfs"), ha=HA)
     (loss,) = (event for event in history.timeline if event.body == ev.HaLockChanged("lost"))
     assert history.data.chain.get_latest("lock_lost").time_ns == loss.time_ns
-    assert "B pmxcfs killed > B HA lock lost" in list_arrows(history)
+    assert "B pmxcfs killed > B HA lock renewal fails" in list_arrows(history)
 
 
 @pytest.mark.parametrize(

@@ -54,7 +54,9 @@ def test_shortest_timeout_cannot_be_read_as_the_shortest_wait(newer_conf_on_b: S
 def test_renewal_that_succeeds_on_a_retry_has_a_card() -> None:
     faults = "partition nodes=2,4 at=7s", "expected_votes node=4 votes=2 at=19s"
     arrows = list_arrows(index_world(simulate(25, *faults, nodes=4, seed=5929).world))
-    assert {"A B C D no quorum > A C D HA lock lost", "A B C D no quorum > B HA lock renewal delayed"} <= set(arrows)
+    assert {"A B C D no quorum > A C D HA lock renewal fails", "A B C D no quorum > B HA lock renewal delayed"} <= set(
+        arrows
+    )
 
 
 def test_renewal_that_fails_after_a_clock_jump_has_no_card() -> None:

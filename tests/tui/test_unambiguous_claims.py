@@ -13,6 +13,7 @@ from tests.oracle.runner import take_samples
 from tests.oracle.runs import Run, make_random_run, make_varied_run
 from tests.replay.exported_runs import choose_options, export_run
 from tests.session.test_reruns import find_effects
+from tests.tui.harness import drive
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.test_deciding_causes import list_known_causes, open_capture, read_history
 from tests.tui.timeline.situations import show
@@ -22,12 +23,15 @@ from totemviz.analysis.counterfactuals import ActionEffect
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.session.simulation import Simulation
 from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_facts import QDEVICE_KEY
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.trace import events as ev
+from totemviz.tui.app import TotemvizApp
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene_builder import build_scene
 from totemviz.tui.views.cluster.scene_renderer import draw_scene
+from totemviz.tui.views.details.scrolling_page import ScrollingPage
 from totemviz.tui.views.sequence.folding import Detail, fold_rows
 from totemviz.tui.views.sequence.rows import RowBuilder
 from totemviz.tui.views.timeline.card_layout import arrange_cards
@@ -410,3 +414,39 @@ def test_an_outage_that_is_over_might_only_have_changed_the_timing() -> None:
     chain = build_causal_chain(index_world(session.world).graph, find_last_event(session.timeline, "node_fenced"))
     effects = {session.world.applied[0].intervention.after_event + 1: ActionEffect(True, "it matters")}
     assert "might only have changed the timing" in next(narrate_chain(chain, session.cursor, effects=effects))[1]
+
+
+def test_a_node_that_is_shutting_down_does_not_seem_to_keep_quorum() -> None:
+    assert "A might lose quorum too." in read_headline(play(make_varied_run(43055), 36.1))
+
+
+def test_a_vote_that_could_not_have_kept_quorum_is_not_a_cause() -> None:
+    session = simulate(25, "partition nodes=4 at=5s", nodes=4, qdevice=True, ha=False)
+    assert "D QDevice lost" in {*list_cards(session)} - {*list_known_causes(session, "quorum_lost")}
+
+
+def test_a_lane_does_not_say_running_while_the_headline_reports_a_brief_block() -> None:
+    session = play(make_random_run(43046), 22)
+    assert "waits for the disk" in read_headline(session)
+    assert "now: running" not in read_timeline(session)
+
+
+def test_the_longest_of_several_brief_states_stands_for_their_column() -> None:
+    lane = index_world(play(make_varied_run(43015), 53).world).data.lanes[QDEVICE_KEY]
+    assert lane.states[lane.find_worst_index(50 * SECOND, 52 * SECOND)].labels[0] == "votes only for A C D"
+
+
+def test_a_write_that_loses_a_race_does_not_blame_an_existing_guest() -> None:
+    assert "write on A fails: another came first" in list_cards(play(make_varied_run(43058), 58))
+
+
+def test_a_regained_lock_follows_the_rejoin() -> None:
+    session = simulate(40, "stop_services node=1 at=8s", "restart node=1 at=22s")
+    assert "A rejoined" in list_known_causes(session, "lock_regained")
+
+
+async def test_the_scrollbar_is_at_the_selected_event_when_the_list_opens() -> None:
+    async with drive(TotemvizApp(simulate(6)), (120, 40)) as user:
+        await user.press("4")
+        (page,) = (page for page in user.app.screen.query(ScrollingPage) if page.virtual_size.height > 1000)
+        assert page.vertical_scrollbar.position == page.max_scroll_y

@@ -192,6 +192,10 @@ class FactLog:
         change = self._latest.get((owner, component))  # Creating a `FactKey` would take longer than the lookup.
         return UNKNOWN_FACT if change is None else change.fact
 
+    def is_interrupted(self, key: FactKey) -> bool:
+        """Return whether the recorded fact has been replaced by one that isn't recorded yet, as it might be routine."""
+        return key in self._pending
+
     def add(self, event: ev.Event) -> None:
         """Apply the next slow event, and record the facts that it changes."""
         # `type` is much faster than `isinstance` for the classes of msgspec.

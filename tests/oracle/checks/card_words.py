@@ -354,7 +354,7 @@ def list_name_conflicts(sample: Sample, words: re.Match[str]) -> list[Report]:
         Report(event.time_ns, (event.node,))
         for event in sample.list_events(ev.WriteFinished)
         if event.body.result == -Errno.EEXIST
-        if "VMID" not in words[0] or re.search(r"/\d+\.conf$", paths[event.body.write])
+        if not words["vmid"] or paths[event.body.write].endswith(f"/{words['vmid']}.conf")
     ]
 
 
@@ -516,14 +516,14 @@ REPORTS: dict[str, Reporter] = {
         ev.WriteFinished, lambda body, _: body.write > 0 > (body.result or 0) and body.result != -Errno.EEXIST
     ),
     "write on NODES aborted": reported(ev.WriteFinished, lambda body, _: body.write > 0 and body.result is None),
-    "write on NODES fails: (?:name|VMID) in use": list_name_conflicts,
+    r"write on NODES fails: (?:name in use|VMID (?P<vmid>\d+) in use|another came first)": list_name_conflicts,
     "NODES (?:replaces its|replace their) files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
     "write on NODES lost on every node": list_lost_writes,
     "NODES (?:HA lock regained|HA lock was regained)": reported(
         ev.LrmStateChanged, lambda body, _: (body.old, body.new) == ("lost_agent_lock", "active")
     ),
     "NODES HA lock regained too late": list_late_locks,
-    "NODES HA lock lost": list_lock_losses,
+    "NODES HA lock renewal fails": list_lock_losses,
     "NODES HA lock renewal delayed": list_lock_delays,
     "NODES marked for fencing": lambda sample, _: [
         Report(event.time_ns, (int(event.body.name.removeprefix("pve")),))
@@ -582,7 +582,7 @@ ACTIONS: dict[str, dict[str, Any]] = {
     "NODES reboot requested": {"action": "shutdown", "reboot": True},
     "NODES services stop requested": {"action": "stop_services"},
     r"NODES (?P<process>\S+) restart requested": {"action": "restart_service"},
-    r"NODES (?P<process>\S+) (?P<downtime_s>\d+) s stop requested": {"action": "restart_service"},
+    r"NODES (?P<process>\S+) asked to stop for (?P<downtime_s>\d+) s": {"action": "restart_service"},
     r"NODES (?P<process>\S+) paused": {"action": "pause"},
     "NODES frozen": {"action": "pause", "process": "host"},
     "NODES clock .+": {"action": "skew_clock"},

@@ -463,7 +463,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "The QDevice is offline": lambda sample: (
         not any(node.host.qdevice._server.powered for node in sample.actual.values())
     ),
-    "Its last vote still counts on @": each(
+    "Its last vote still counts on @, but will time out": each(
         lambda node: node.host.daemon.votequorum.us.flags & NodeFlag.QDEVICE_CAST_VOTE
     ),
     "@ still (?:has|have) enough votes": has_enough_votes,

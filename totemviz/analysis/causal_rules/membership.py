@@ -400,7 +400,9 @@ class MembershipRules(NetworkRules):
         if not body.quorate and (voted := self._find_vote(event, body)) >= 0 and not self.timeline[voted].body.votes:
             is_current = voted > self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
             is_current = is_current or not self._is_simulated or self._find_qnetd_power_off(event) >= 0
-            yield from [voted] if is_current and self._find_outage((event.node, ev.WORLD), event) < voted else []
+            device_votes = max(1, body.expected_votes - sum(self._votes.values()))
+            is_decisive = is_current and (not self._is_simulated or body.votes + device_votes >= body.quorum)
+            yield from [voted] if is_decisive and self._find_outage((event.node, ev.WORLD), event) < voted else []
         if not body.quorate and self._is_simulated:
             missing = self._votes.keys() - body.members
             decisive = {node for node in missing if body.votes + self._votes[node] >= body.quorum}

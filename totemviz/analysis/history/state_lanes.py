@@ -13,6 +13,10 @@ BEGINNING_NS = -(2**62)
 """The time of the first entry of every lane, which is before any event."""
 
 
+_MAX_CANDIDATES = 16
+"""The number of equally severe problems that are compared for one column, which keeps a redraw fast in a long run."""
+
+
 class LaneSeverity(IntEnum):
     """How bad the state of a component is. The members compare from the least to the most severe.
 
@@ -134,7 +138,7 @@ class Lane:
 
         This is the most severe problem that began in the period, if it is worse than the state at the end of the
         period, and otherwise that last state. The period includes the virtual time `start_ns` and excludes `end_ns`.
-        The result is -1 if the period ends before the first state.
+        Of equally severe problems, the longest wins. The result is -1 if the period ends before the first state.
         """
         first, last = bisect_left(self.times_ns, start_ns), bisect_left(self.times_ns, end_ns) - 1
         if first < last:
@@ -142,5 +146,6 @@ class Lane:
                 indexes = self._indexes[severity]
                 position = bisect_left(indexes, first)
                 if severity > self.states[last].severity and position < len(indexes) and indexes[position] <= last:
-                    return indexes[position]
+                    candidates = (index for index in indexes[position : position + _MAX_CANDIDATES] if index < last)
+                    return max(candidates, key=lambda index: self.times_ns[index + 1] - self.times_ns[index])
         return last

@@ -571,11 +571,8 @@ class StepBuilder:
         # The card has the time of the request, so it can't report a success that came much later.
         if (removal := self._config_removals.pop(body.write, None)) and body.result >= 0 and body.took_ns < SECOND:
             removal.detail = _COMPLETED_VERBS[removal.kind]
-        if body.result == -Errno.EEXIST:  # The cause is another write, which has no step.
-            graph = self._data.graph
-            path = graph.timeline[start].body.path if (start := graph.find_start_of_write(event)) >= 0 else ""
-            is_guest = GUEST_CONFIG_PATTERN.search(path)
-            self._chain.add_on_node("name_in_use", event, []).set_detail(event, "VMID" if is_guest else "")
+        if body.result == -Errno.EEXIST:
+            self._add_name_conflict(event)
         elif body.result < 0:  # A failure that surfaces when a block ends is due to the block.
             step = self._chain.add_on_node(
                 "write_failed", event, [cause.ends or cause for cause in self._chain.find_causes(event)]
@@ -590,6 +587,15 @@ class StepBuilder:
             # A second slow write on the same node leaves the duration of the first write on the card.
             if step.event_id == event.id or step.nodes[1:] or step.repeats_ns:
                 step.set_detail(event, format_duration(body.took_ns))
+
+    def _add_name_conflict(self, end: ev.Event) -> None:
+        """Add the step for a write that has failed because of another write, which has no step."""
+        graph = self._data.graph
+        start, rival = graph.find_start_of_write(end), graph.timeline[graph.find_causes(end)[0].event_id]
+        guest = GUEST_CONFIG_PATTERN.search(graph.timeline[start].body.path) if start >= 0 else None
+        is_local = isinstance(rival.body, pmxcfs.ChangeApplied) and rival.body.nodeid == end.node
+        detail = "another came first" if is_local and rival.id > start else f"VMID {guest[2]} in use" if guest else ""
+        self._chain.add_on_node("name_in_use", end, []).set_detail(end, detail)
 
     def _find_delay_causes(self, event: ev.Event, started_ns: int) -> list[IncidentStep]:
         """Return the causes of a slow write, excluding repairs made during the write, which only ended the wait."""

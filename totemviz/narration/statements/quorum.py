@@ -122,7 +122,7 @@ class QuorumLossPredicted(Statement, frozen=True):
         now_ns: The current virtual time.
         has_qdevice: Whether the cluster has a QDevice. If so, the deadline isn't shown. The deadline includes the
             longest wait for the QDevice's vote, so it can be half a minute too late.
-        endangered: The IDs of the other quorate nodes that have enough votes only with a stalled corosync.
+        endangered: The IDs of the other quorate nodes that lack votes, or have enough only with a stalled corosync.
     """
 
     forecasts: tuple[Forecast, ...]
@@ -315,7 +315,7 @@ def predict_quorum_loss(state: ClusterState, now_ns: int, threatened: Collection
             nodeid
             for nodeid, node in state.nodes.items()
             if node.quorate and node.corosync_alive and nodeid not in reported
-            if can_keep_quorum(state, nodeid) and not can_keep_quorum(state, nodeid, stalled)
+            if not can_keep_quorum(state, nodeid, stalled)
         )
         yield QuorumLossPredicted(forecasts, staying_quorate, resets, now_ns, state.qdevice is not None, endangered)
 

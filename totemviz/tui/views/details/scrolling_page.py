@@ -45,6 +45,7 @@ class ScrollingPage(CanvasWidget, ScrollView, Navigable, can_focus=False):
         top = self._top = max(0, min(self._top, row_count - visible_rows))
         self.virtual_size = Size(0, row_count + self.size.height - visible_rows)
         self.scroll_y = self.scroll_target_y = top
+        self.vertical_scrollbar.position = top  # Textual doesn't move a scrollbar that isn't shown yet.
         self._top = top  # Textual limits `scroll_y` by the previous size until it has finished the layout.
         return range(top, min(row_count, top + visible_rows))
 

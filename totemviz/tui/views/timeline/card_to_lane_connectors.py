@@ -17,7 +17,7 @@ class Connector(NamedTuple):
     Attributes:
         card_x: The canvas column at which the line leaves the bottom of the card.
         time_x: The canvas column of the step's time, down which the line continues.
-        badge_y: The canvas row in which the step's number is drawn, where the line ends, or 0 if there is none.
+        badge_y: The canvas row in which the step's number is drawn, where the line ends.
         tone: The color of the line.
     """
 

@@ -114,6 +114,8 @@ class LanePainter:
                 self._draw_line(y, row, span)
             elif before is not None and before.state.is_problem and self._is_unrecorded(span):
                 self._labels.append(_Label(span, y, _UNKNOWN_LABELS, Tone.DIM))
+            elif self._is_unrecorded(span) and span is not row.spans[-1]:  # The next state would seem to be a change.
+                self._labels.append(_Label(span, y, state.labels or ("unknown",), Tone.FAINT))
             else:
                 self._labels.append(_Label(span, y, state.labels, Tone.FAINT))
             if state.labels and span.since_ns != BEGINNING_NS:
@@ -228,6 +230,9 @@ class LanePainter:
     def _label_after_end(self, label: _Label) -> bool:
         """Draw the label of a lane's last state in the columns after the end of the run, and return whether it fits."""
         surface, span = self._surface, label.span
+        keys = (key for key, y in self.positions.items() if y == label.y)
+        if span.state.is_line and any(map(surface.data.facts.is_interrupted, keys)):
+            return False  # The headline might already report that interruption.
         room = surface.find_room(label.y, max(span.start, span.end + 1), surface.axis.width)
         text = choose_label(self._list_latest_labels(label), len(room))
         if not text and span.start < span.end and not self._is_unrecorded(span):  # An arrow is enough here.

@@ -317,7 +317,8 @@ class LaneRows:
             if step.kind == "restart_service" and step.process in HA_DAEMONS:
                 label = f"a restart of {step.process} was requested"
             if label and step.time_ns < self._edges_ns[-1] and (affected := sorted(remaining & {*step.nodes})):
-                state = LaneState(LaneSeverity.INACTIVE, (f"{label} at {format_seconds(step.time_ns)}",))
+                severity = LaneSeverity.HEALTHY if step.guests else LaneSeverity.INACTIVE  # A guest's node still works.
+                state = LaneState(severity, (f"{label} at {format_seconds(step.time_ns)}",))
                 rows.append(self._create_summary_row(affected, state, step.time_ns))
                 remaining -= set(affected)
         return rows

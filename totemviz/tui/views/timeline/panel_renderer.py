@@ -394,9 +394,9 @@ class PanelRenderer:
             if not 0 <= column < surface.axis.width or card.step.kind == "no_timeout":
                 continue
             y, time_x = self._find_row(card.step, column), surface.left + column
-            if card in cards:
+            if card in cards and y is not None:  # Otherwise, the line would end on an unrelated lane.
                 card_x = min(max(time_x, card.x), card.x + card.width - 1)
-                connectors.append(Connector(card_x, time_x, y or 0, card.tone))
+                connectors.append(Connector(card_x, time_x, y, card.tone))
             if y is not None:  # Badges of simultaneous steps keep a distance, so that 1 and 2 don't read as 12.
                 for x in range(time_x, min(time_x + MAX_BADGE_SHIFT, surface.canvas.width - len(card.badge)) + 1):
                     if all(surface.is_clear(x + offset, y) for offset in range(len(card.badge))):
