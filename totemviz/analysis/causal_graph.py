@@ -26,6 +26,8 @@ from totemviz.units import SECOND
 
 MAX_CHAIN_STEPS = 100_000
 
+_JOIN_TIMER = totem.TotemTimer.JOIN.value
+
 MAX_ROUTINE_LAPS = 16
 """Every event descends from a token visit, so a path through more laps without a milestone proves nothing."""
 
@@ -80,7 +82,9 @@ class CausalGraph(HaRules):
             if _is_idle(event):
                 return
             visits = 0 if is_milestone(event) else visits + (type(event.body) is totem.TokenReceived)
-            best = None
+            # A gather can have hundreds of join timers, and no rule applies to them.
+            is_join_timer = type(event.body) is ev.TimerExpired and event.body.timer == _JOIN_TIMER
+            best = Cause(event.cause) if is_join_timer and 0 <= event.cause < event.id else None
 
     def trace_back(self, event_id: int, max_steps: int = MAX_CHAIN_STEPS) -> list[tuple[Event, str]]:
         """Follow the best explanation of each event, from the given event back to its root cause.

@@ -394,7 +394,9 @@ class NodeSnapshot(msgspec.Struct):
     @property
     def startup_end_ns(self) -> int:
         """When the normal startup of corosync ends. A large cluster can need one token timeout to form."""
-        return self.corosync_started_ns + min(max(self.min_startup_ns, self.token_ms * MS + SECOND), MAX_STARTUP_NS)
+        needed_ns = self.token_ms * MS + SECOND
+        startup_ns = self.min_startup_ns if needed_ns <= self.min_startup_ns else min(needed_ns, MAX_STARTUP_NS)
+        return self.corosync_started_ns + startup_ns
 
     def is_starting(self, now_ns: int) -> bool:
         """Return whether corosync is running, and is still in its normal startup at the virtual time `now_ns`."""

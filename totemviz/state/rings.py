@@ -196,7 +196,7 @@ def find_removed_stalled_nodes(state: ClusterState, now_ns: int) -> set[int]:
     nodeids = {
         nodeid
         for nodeid, node in state.nodes.items()
-        if find_process_stall(node, "corosync", now_ns) and was_removed(state, nodeid, now_ns)
+        if node.waits and find_process_stall(node, "corosync", now_ns) and was_removed(state, nodeid, now_ns)
     }
     if not nodeids:
         return nodeids

@@ -264,7 +264,7 @@ class NetworkRules(CausalIndex):
         for event in map(self.timeline.__getitem__, reversed(range(send.id))):
             if event.node != send.node:
                 continue
-            if event.body == send.body:
+            if type(event.body) is ev.DatagramSent and event.body == send.body:
                 copies.add(event.id)
             elif type(event.body) is totem.TokenPassed or (
                 type(event.body) is totem.StateEntered and event.body.state == "GATHER"

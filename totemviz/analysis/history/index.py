@@ -99,7 +99,8 @@ class History(IncrementalIndex):
             if not event.inferred:  # A capture shows only when a node was first seen.
                 self.data.added_ns[body.info.nodeid] = event.time_ns
         self.data.facts.add(event)
-        self._add_new_changes()
+        if self._change_count < len(self.data.facts.changes):
+            self._add_new_changes()
 
     def _advance(self, now_ns: int) -> None:
         self.data.facts.advance(now_ns)
