@@ -77,7 +77,7 @@ def test_loss_of_all_nodes_matters_more_than_the_last_guest() -> None:
 
 
 def test_late_fence_delay_is_attributed_to_the_new_master() -> None:
-    assert "The new HA master restarted the 60 s wait for A." in read(
+    assert "The new HA master started its own 60 s wait for A." in read(
         simulate(160, do.CutPower(at=seconds(10), node=1)), 160
     )
 

@@ -30,7 +30,7 @@ def read_small_cluster(session: Simulation, width: int, height: int) -> str:
 def test_the_minute_of_a_new_master_fits_in_the_headline() -> None:
     session = simulate(140, *LAST_NODE, seed=5827)
     lines = fit_sentences(narrate(RenderContext(session, session.cursor_time_ns)), 116, 2)
-    assert "restarted the 60 s wait for" in lines[1][0]
+    assert "started its own 60 s wait for" in lines[1][0]
 
 
 @pytest.mark.parametrize(

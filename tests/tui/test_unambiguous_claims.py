@@ -23,7 +23,7 @@ from totemviz.analysis.counterfactuals import ActionEffect
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.session.simulation import Simulation
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_facts import QDEVICE_KEY
+from totemviz.state.cluster_facts import MEMBERSHIP_KEY, QDEVICE_KEY
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
@@ -126,7 +126,7 @@ def test_a_partition_that_a_resumed_node_has_yet_to_notice_is_a_cause_of_its_fen
 
 
 def test_the_membership_lane_counts_votes_if_they_are_unequal() -> None:
-    assert "2 of 4 votes, without A" in read_timeline(play(make_varied_run(31155), 52))
+    assert " 2 votes, without A" in read_timeline(play(make_varied_run(31155), 52))
 
 
 def test_a_failed_switch_is_not_reported_as_an_outage_if_another_link_works() -> None:
@@ -409,13 +409,6 @@ def test_the_links_of_a_frozen_node_return_because_corosync_resumes() -> None:
     assert ("corosync on A resumes" in text, "pmxcfs" in text) == (True, False)
 
 
-def test_an_outage_that_is_over_might_only_have_changed_the_timing() -> None:
-    session = play(make_random_run(39032), 113)
-    chain = build_causal_chain(index_world(session.world).graph, find_last_event(session.timeline, "node_fenced"))
-    effects = {session.world.applied[0].intervention.after_event + 1: ActionEffect(True, "it matters")}
-    assert "might only have changed the timing" in next(narrate_chain(chain, session.cursor, effects=effects))[1]
-
-
 def test_a_node_that_is_shutting_down_does_not_seem_to_keep_quorum() -> None:
     assert "A might lose quorum too." in read_headline(play(make_varied_run(43055), 36.1))
 
@@ -450,3 +443,27 @@ async def test_the_scrollbar_is_at_the_selected_event_when_the_list_opens() -> N
         await user.press("4")
         (page,) = (page for page in user.app.screen.query(ScrollingPage) if page.virtual_size.height > 1000)
         assert page.vertical_scrollbar.position == page.max_scroll_y
+
+
+def test_a_pause_during_a_countdown_is_not_the_cause_of_the_warning() -> None:
+    history = index_world(play(make_random_run(45072), 60).world)
+    assert {step.root.kind for step in history.steps if step.kind == "watchdog_warned"} == {"partition"}
+
+
+def test_a_frozen_node_has_neither_a_vote_nor_a_membership_of_its_own() -> None:
+    facts = index_world(play(make_random_run(45046), 80).world).data.facts
+    assert [facts.get_fact(*key).status for key in (QDEVICE_KEY, MEMBERSHIP_KEY)] == ["votes_for_none", "unknown"]
+
+
+def test_pmxcfs_that_cannot_finish_its_exit_is_not_shown_as_running() -> None:
+    session = simulate(30, "pause node=1 duration=60s at=5s", "stop_services node=1 at=20s", ha=False)
+    assert "stopping" in read_timeline(session)
+
+
+def test_an_action_that_only_shifts_the_rounds_of_ha_is_not_decisive() -> None:
+    power_loss, pause = [*find_effects(play(make_random_run(45056), 125), "node_fenced", 2).values()][:2]
+    assert ("only tipped the balance" in power_loss.text, power_loss.is_decisive, pause.is_decisive) == (
+        True,
+        False,
+        True,
+    )

@@ -31,7 +31,7 @@ from totemviz.narration.formatting import (
 from totemviz.narration.statements.guests import GuestsWaiting, report_guests_down
 from totemviz.pmxcfs.effects import ChangeCommitted, LockExpired
 from totemviz.state.cluster import ClusterState
-from totemviz.state.watchdog import FenceCause, explain_late_update, read_watchdog
+from totemviz.state.watchdog import FenceCause, explain_late_update
 from totemviz.totem import effects as totem
 from totemviz.totem.effects import RETRANSMIT_TIMEOUT
 from totemviz.trace import events as ev
@@ -44,8 +44,6 @@ MIN_REPORTED_DELAY_NS = 100 * MS
 """Shortest delay between two steps that the text mentions."""
 MAX_LISTED_ACTIONS = 3
 """The maximum number of other actions that are listed between two steps. With more, only their count is shown."""
-
-_OUTAGES = frozenset({"power_loss", "kill", "shutdown", "stop_services", "pause", "partition", "fail_switch"})
 
 _OTHER_OBSTACLES: dict[FenceCause | None, str] = {
     FenceCause.DISCONNECTED: "its pmxcfs hasn't rejoined the CPG group",
@@ -214,9 +212,6 @@ def narrate_chain(
         event_id: effects[event_id].text for event_id in (*remarks, *find_ruled_out_actions(effects, chain.first.id))
     }
     needed = [cursor.timeline[event_id] for event_id in remarks]
-    for action in (one for one in needed if one.id < chain.first.id and one.id not in cause_ids):
-        if _has_recovered_from(action, cursor.fork(cursor.timeline, chain.first.id - 1).state):
-            roles[action.id] = f"this was over, so it might only have changed the timing; {roles[action.id]}"
     yield from _narrate_causes_outside_chain((*chain.preconditions, *needed), range(chain.first.id), roles, past.state)
     cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids or isinstance(one.body, ev.NodeFenced)}
     cause_ids.update(one.id for one in chain.preconditions)
@@ -228,7 +223,7 @@ def narrate_chain(
         other_ids = {action.id for action in actions if action.id not in cause_ids and action.id not in remarks}
         is_too_long = len(other_ids) > MAX_LISTED_ACTIONS
         for action in actions:
-            if action.id in cause_ids:
+            if action.id in cause_ids or (action.id in remarks and effects[action.id].is_decisive):
                 before_ns = action.time_ns
                 yield action, _describe_other_cause(action, cursor, state, roles.get(action.id, "another cause"))
             elif action.id in remarks:  # The outcome depends on it, but the next step might not.
@@ -254,18 +249,6 @@ def narrate_chain(
     yield from _narrate_causes_outside_chain(
         needed, range(chain.last.id + 1, len(cursor.timeline)), remarks, past.state
     )
-
-
-def _has_recovered_from(action: ev.Event, state: ClusterState) -> bool:
-    """Return whether an action took nodes out of the membership, and all nodes are members and in sync again."""
-    is_whole = all(
-        len(node.members) == len(state.nodes) and node.dcdb_mode == "SYNCED" for node in state.nodes.values()
-    )
-    has_rejoined = all(
-        node.state == "OPERATIONAL" and node.state_since_ns > action.time_ns for node in state.nodes.values()
-    )
-    is_safe = not any(read_watchdog(node, state.time_ns).is_counting_down for node in state.nodes.values())
-    return getattr(action.body, "action", "") in _OUTAGES and is_whole and has_rejoined and is_safe
 
 
 def describe_wait(topic: Topic | None, state: ClusterState) -> list[str]:

@@ -6,7 +6,7 @@ needed too. A simulation can answer that by running again. `session/reruns.py` d
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
@@ -80,6 +80,8 @@ class Problem:
         spared = [subject for subject in subjects if shifts_ns[subject] is None]
         if not step.type.is_outcome and _list_fenced(rerun, step.time_ns) - _list_fenced(self.history, rerun.end_ns):
             return None  # Something worse happens instead, so the action must not seem harmful.
+        if step.kind == "fenced" and (escape := _describe_narrow_escape(rerun, spared, step.time_ns)):
+            return escape
         same = (other for other in rerun.steps if other.kind == step.kind)
         has_occurred = any(_list_times_ns(other, subject) for other in same for subject in spared)
         verb = "recur" if has_occurred else "occur"
@@ -105,6 +107,20 @@ class Problem:
 
     def _name(self, subject: int | str) -> str:
         return format_guest(subject) if isinstance(subject, str) else self.history.data.format_nodes([subject])
+
+
+def _describe_narrow_escape(rerun: History, nodes: Collection[int | str], fenced_ns: int) -> ActionEffect | None:
+    """Return an action's effect if the watchdogs of some nodes almost expire even without it, or else None.
+
+    Any action can shift the rounds of HA by a few seconds, which is then enough to decide the outcome.
+    """
+    warnings = (step for step in rerun.steps if step.kind == "watchdog_warned")
+    close = (step for step in warnings if 0 <= fenced_ns - step.last_ns <= 3 * MARGIN_NS)
+    warned = {node for step in close for node in step.nodes if node in nodes}
+    if not warned or warned != {*nodes} or rerun.end_ns < fenced_ns + 2 * MARGIN_NS:
+        return None
+    names = rerun.data.format_nodes(warned)
+    return ActionEffect(True, f"this only tipped the balance, because {names} would barely escape fencing without it")
 
 
 def _list_fenced(history: History, until_ns: int) -> set[int]:
@@ -171,6 +187,7 @@ class Outage:
     start_ns: int
     end_ns: int
     is_over: bool
+    is_due_to_fencing: bool = False
 
     @property
     def check_times_ns(self) -> tuple[int, ...]:
@@ -191,6 +208,8 @@ class Outage:
             other = other if guest.last_downtime_ns >= SECOND else "a moment"
             return ActionEffect(True, f"without this action, {name} would be down for only {other}")
         if guest.down_since_ns < 0:
+            if self.is_due_to_fencing and (escape := _describe_narrow_escape(rerun, guest.runs_on, self.start_ns)):
+                return escape
             text = f"without this action, {name} is still running at {format_seconds(self.end_ns)}"
             return ActionEffect(True, text, is_decisive=True) if guest.runs_on and own_ns > MARGIN_NS / 2 else None
         if guest.down_since_ns > self.start_ns + MARGIN_NS:
@@ -270,7 +289,9 @@ def find_topic(history: History, event_id: int, state: ClusterState, now_ns: int
     start_ns = guest.down_since_ns if is_ongoing else guest.recovered_ns - guest.last_downtime_ns
     end_ns = now_ns if is_ongoing else guest.recovered_ns
     is_affected = start_ns <= event.time_ns <= end_ns and start_ns < end_ns
-    return Outage(guest.name, start_ns, end_ns, not is_ongoing) if is_affected else None
+    resets = (one for one in history.steps if one.kind == "fenced")
+    is_fenced = any(start_ns in _list_times_ns(reset, guest.previous_node) for reset in resets)
+    return Outage(guest.name, start_ns, end_ns, not is_ongoing, is_fenced) if is_affected else None
 
 
 def find_ruled_out_actions(effects: Mapping[int, ActionEffect], root_id: int) -> set[int]:

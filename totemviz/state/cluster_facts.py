@@ -76,7 +76,7 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
         return Fact(Status.COMPLETE, memberships=memberships, is_size_known=is_size_known)
     if not settled and _is_starting(state, rings, missing, now_ns):
         return _describe_startup(state)
-    if not rings:
+    if not rings or (state.is_simulated and len(settled) == len(groups) and not active):
         is_down = state.is_simulated and all(node.state == "DOWN" for node in nodes.values())
         return Fact(Status.NO_MEMBERS) if is_down else UNKNOWN_FACT
     lacks_quorum = all(nodes[group.witness].quorate is False for group in rings)
@@ -86,9 +86,9 @@ def _read_membership(state: ClusterState, now_ns: int) -> Fact:
 
 
 def _note_unequal_votes(state: ClusterState, fact: Fact) -> Fact:
-    """Add vote counts to `fact` if a simulation has no QDevice, and a node doesn't have exactly one vote."""
+    """Add the votes to `fact` if a simulation has no QDevice, and a node doesn't have exactly one vote."""
     if state.is_simulated and state.qdevice is None and any(node.info.votes != 1 for node in state.nodes.values()):
-        return replace(fact, votes=(count_votes(state, fact.memberships[0]), count_votes(state, state.nodes)))
+        return replace(fact, votes=count_votes(state, fact.memberships[0]))
     return fact
 
 
@@ -196,7 +196,9 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     expecting_answer = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)
     if waiting := tuple(node.info.nodeid for node in expecting_answer if node.qdevice_vote == "asked"):
         return Fact(Status.AWAITING_VOTE, waiting)
-    supported = tuple(node.info.nodeid for node in voters if node.qdevice_votes)
+    # A frozen node doesn't notice that the QNetd host has dropped it.
+    informed = (node for node in voters if node.info.nodeid in connected or not node.is_frozen)
+    supported = tuple(node.info.nodeid for node in informed if node.qdevice_votes)
     # A node that was frozen while it started hasn't asked for the vote yet.
     members = (node for node in state.nodes.values() if node.members and node.corosync_alive)
     has_member_without_vote = any(not (node.qdevice_vote or node.is_starting(now_ns)) for node in members)

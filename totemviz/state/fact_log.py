@@ -115,7 +115,7 @@ _READERS_BY_COMPONENT: dict[Component, tuple[_Reader, ...]] = {
 _MEMBERSHIP_CHANGES = (Status.FORMING, Status.SYNCHRONIZING)
 _REFINABLE = (Status.UNKNOWN, Status.UNUSED, Status.RUNNING, Status.ARMED, Status.NOT_UPDATED)
 """The statuses that a later log line can replace retroactively."""
-_ROUTINE_IF_BRIEF = BLOCKED_STATUSES | {Status.RESYNCING, Status.KNET_LINK_DOWN, Status.AWAITING_VOTE}
+_ROUTINE_IF_BRIEF = BLOCKED_STATUSES | {Status.RESYNCING, Status.STOPPING, Status.KNET_LINK_DOWN, Status.AWAITING_VOTE}
 _POSSIBLY_ROUTINE = _ROUTINE_IF_BRIEF.union(
     _MEMBERSHIP_CHANGES, (Status.UNKNOWN, Status.NO_QUORUM, Status.QUORUM_PENDING, Status.INCOMPLETE, Status.SPLIT)
 )

@@ -82,6 +82,7 @@ class Status(StrEnum):
     # Daemons
     RUNNING = auto()
     NOT_RUNNING = auto()
+    STOPPING = auto()
     STOPPED = auto()
     KILLED = auto()
     CRASHED = auto()
@@ -186,7 +187,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
         is_inferred: Whether a recording only implies the fact.
         is_size_known: Whether the first membership is known to have no other members.
         are_others_forming: Whether nodes outside the memberships of a split are forming another one.
-        votes: (votes in the first membership, total votes), or () if the number of nodes is shown instead.
+        votes: The votes in the first membership, or 0 if the number of nodes is shown instead.
     """
 
     status: Status
@@ -199,7 +200,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
     is_inferred: bool = False
     is_size_known: bool = True
     are_others_forming: bool = False
-    votes: tuple[int, ...] = ()
+    votes: int = 0
 
 
 UNKNOWN_FACT = Fact(Status.UNKNOWN)
@@ -327,6 +328,8 @@ def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
         return Fact(Status.LEFT_GROUP)
     if (wait := node.waits.get("pmxcfs")) is not None:
         return _describe_wait(state, "pmxcfs", wait)
+    if node.is_pmxcfs_stopping:
+        return Fact(Status.STOPPING)
     if node.is_pmxcfs_disconnected or (state.is_simulated and node.dcdb_mode in UNJOINED_MODES):
         return Fact(Status.DISCONNECTED if node.has_joined_group else Status.CONNECTING)
     if state.is_simulated and node.dcdb_mode in ("START_SYNC", "UPDATE"):  # A log can omit the end of a resync.

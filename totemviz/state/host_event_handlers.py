@@ -237,6 +237,9 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     _record_network_outage(state, event, body)
     _record_guest_creation(state, body)
     _record_guest_fault(state, event, body)
+    if body.action == "stop_services" or (body.action, body.arguments.get("process")) == ("restart_service", "pmxcfs"):
+        node = state.get_or_add_node(event)
+        node.is_pmxcfs_stopping = node.pmxcfs_alive
     if body.action == "power_loss":
         node = state.get_or_add_node(event)
         _mark_powered_off(state, node)

@@ -144,6 +144,7 @@ class NodeSnapshot(msgspec.Struct):
     Pauses count as one if the links had no time to come up between them.
     """
     pmxcfs_alive: bool = False
+    is_pmxcfs_stopping: bool = False
     is_pmxcfs_heard: bool = False
     """Whether pmxcfs has sent messages again after an outage, and the node has stayed in sight since then."""
     pmxcfs_exit: str = ""
@@ -451,6 +452,7 @@ class NodeSnapshot(msgspec.Struct):
         self.killed_ha_daemons = tuple(name for name in self.killed_ha_daemons if name != body.process)
         if body.process == "pmxcfs":
             self.pmxcfs_alive, self.pmxcfs_exit, self.dcdb_mode, self.has_joined_group = True, "", "", False
+            self.is_pmxcfs_stopping = False
         elif body.process == "corosync":
             self.corosync_alive, self.corosync_started_ns, self.is_booting = True, event.time_ns, False
             self.silence = self.silence if self.get_silence(event.time_ns) == "cut off" else None

@@ -40,7 +40,7 @@ _PLACEHOLDERS = {
     "<has>": "(?:has|have)",
 }
 
-_FENCE_DELAY = "restarted the 60 s wait for <nodes>"
+_FENCE_DELAY = "started its own 60 s wait for <nodes>"
 _MISSING_MINUTE = (
     r"waits until <nodes> <has> been missing for 60 s(?: \((?:(?P<low>\d+) to )?<seconds> counted so far\))?"
 )

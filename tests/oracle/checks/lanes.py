@@ -64,6 +64,8 @@ def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
         working |= {Status.RESYNCING, Status.CONNECTING, Status.DISCONNECTED}
     elif process == "pmxcfs" and node.is_outside_group:
         working = {Status.CONNECTING, Status.DISCONNECTED}
+    if process == "pmxcfs" and node.host.pmxcfs._stopping:
+        working |= {Status.STOPPING}
     if not node.is_blocked(process):
         return working
     thread = node.host.processes.threads[process]
@@ -265,7 +267,7 @@ def check_membership_lane(sample: Sample) -> Iterator[str]:
             yield f"the membership lane says {fact.status}, but corosync is still synchronizing its services"
     elif (fact.status, {*fact.memberships}) != (status if rings else Status.NO_MEMBERS, rings):
         yield f"the membership lane says {fact.status} {fact.memberships}, but the memberships are {rings}"
-    elif fact.votes and fact.votes != (count_votes(sample, fact.memberships[0]), count_votes(sample, sample.actual)):
+    elif fact.votes and fact.votes != count_votes(sample, fact.memberships[0]):
         yield f"the membership lane counts {fact.votes} votes for {fact.memberships[0]}"
     elif fact.are_others_forming:
         yield "the membership lane says that other nodes are forming a membership, but all nodes are operational"

@@ -27,7 +27,7 @@ def test_master_in_maintenance_mode_shows_both_roles() -> None:
 def test_master_that_returns_is_not_new() -> None:
     session = simulate(160, do.CutPower(at=at(10), node=1), ha=True)
     state = session.cursor.state
-    assert "The new HA master restarted" in read_narration(session)
+    assert "The new HA master started" in read_narration(session)
     (master,) = (node for node in state.nodes.values() if node.crm_state == "master")
     master.first_master_ns, state.nodes[1].first_master_ns = 0, -1  # As if it had been the master before.
     assert "again, which restarted its 60 s wait for A" in read_narration(session)

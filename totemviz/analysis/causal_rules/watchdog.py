@@ -132,10 +132,16 @@ class WatchdogRules(MembershipRules, WriteRules):
         trigger = self.timeline[event.cause].body if event.cause >= 0 else None
         silent_ns = (body.silent_s + 1) * SECOND
         if isinstance(trigger, ev.ProcessBlocked):
-            earlier = self._is_simulated and self._find_earlier_obstacle(event.cause, event.time_ns - silent_ns)
-            return earlier or Cause(event.cause, "so its HA lock is not renewed")
-        if not self._is_simulated or not isinstance(trigger, _HA_ROUTINE):
-            return None
+            # A block that begins during the countdown hasn't started it.
+            is_late = self.timeline[event.cause].time_ns > event.time_ns - silent_ns + LRM_OVERDUE_NS
+            start = self._find_start_of_countdown(event, silent_ns) if self._is_simulated and is_late else None
+            block = Cause(event.cause, "so its HA lock is not renewed")
+            return start if start and start.event_id < event.cause else block
+        is_unexplained = self._is_simulated and isinstance(trigger, _HA_ROUTINE)
+        return self._find_start_of_countdown(event, silent_ns) if is_unexplained else None
+
+    def _find_start_of_countdown(self, event: Event, silent_ns: int) -> Cause | None:
+        """Find what stopped the updates of a simulated watchdog, which has had none for `silent_ns`."""
         if (lost := self._find_latest(ev.LrmStateChanged, [event.node], event, silent_ns)) >= 0:
             return self._find_earlier_obstacle(lost, event.time_ns - silent_ns) or Cause(
                 lost, "so the LRM stops updating the watchdog"

@@ -68,7 +68,7 @@ def _format_fields(
         minority = members if size < len(fact.nodes) else ""
         return fields | {"everyone": count or "members unknown", "count": count, "minority": minority}
     if fact.votes:  # The number of nodes would suggest the wrong majority.
-        return fields | {"votes": " of ".join(map(str, fact.votes)), "members": members}
+        return fields | {"votes": format_count(fact.votes, "vote"), "members": members}
     everyone = {1: "1 node", 2: "both nodes"}.get(size, f"all {size} nodes")
     return fields | {"size": size, "total": size + len(fact.nodes), "everyone": everyone, "members": members}
 
