@@ -157,6 +157,7 @@ def collect_facts(state: ClusterState, now_ns: int) -> Facts:
         watchdog = read_watchdog(node, now_ns).state
         is_running = node.state not in ("DOWN", "", "SILENT")
         unused = "stopped" if state.is_simulated and node.is_powered_off else None  # No daemon runs without power.
+        is_taken_over = node.ha_lock == "taken over"  # This doesn't say whether the node has noticed the loss.
         known = {
             "is off": node.is_powered_off or (None if node.state in ("", "SILENT", "DOWN") else False),
             "corosync runs": is_running if is_running or node.state == "DOWN" else None,
@@ -169,7 +170,8 @@ def collect_facts(state: ClusterState, now_ns: int) -> Facts:
             "pmxcfs is outside its group": _is_outside_group(state, node),
             "LRM": node.lrm_state or unused,
             "CRM": node.crm_state or unused,
-            "HA lock": node.ha_lock.replace("expired", "lost") or None,
+            "HA lock": None if is_taken_over else node.ha_lock.replace("expired", "lost") or None,
+            "lacks its HA lock": node.ha_lock != "held" if state.is_simulated else is_taken_over or None,
             "watchdog": None if watchdog is WatchdogState.UNKNOWN else watchdog.replace("counting", "armed"),
             "token timeout": None if state.are_timeouts_assumed else node.token_ms,
         }

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable, Iterator
-from itertools import permutations
+from itertools import permutations, product
 from math import inf
 from typing import NamedTuple
 
@@ -91,6 +91,7 @@ _LANES = {
 """The conditions for a node's lane, if the simulation's own lane needn't have the same status."""
 _NODE_STATEMENTS: dict[type, str] = {
     ring.MembershipsRepeating: "installs",
+    nodes.NodesShuttingDown: "shuts down",
     quorum.NodesWithoutQuorum: NO_QUORUM,
     quorum.QdeviceLossLogged: "loses the QDevice, has no QNetd host",  # After a boot, it had no vote to lose.
     watchdog.LockLossLogged: NOT_UPDATED,
@@ -186,6 +187,8 @@ def _list_lane_claims(change: FactChange, ids: dict[int, int]) -> Iterator[Claim
     elif component is Component.MEMBERSHIP:
         for members in fact.memberships if fact.is_size_known else ():
             yield from (Claim(ids[node], _name_members(members, ids)) for node in members)
+    elif fact.status is Status.QDEVICE_ERRORS:
+        yield from (Claim(ids[node], _NODE_STATEMENTS[quorum.QdeviceLossLogged], inf) for node in fact.nodes)
     elif component is Component.GUEST or fact.status in (Status.UNKNOWN, Status.UNUSED):
         return  # `read_back_causes` checks the guests.
     elif fact.status is Status.OFFLINE:
@@ -259,7 +262,8 @@ def _list_obstacle_claims(statement: guests.GuestsWaiting, named: list[int], ids
 def _list_host_claims(statement: Statement, named: list[int], ids: dict[int, int]) -> list[Claim]:
     match statement:
         case nodes.KnetLinkDown(node=node, host=host):
-            return [Claim((ids[node], ids[host]), "link is down: True")]
+            pairs = product((node, *statement.other_nodes), (host, *statement.other_hosts))
+            return [Claim((ids[source], ids[target]), "link is down: True") for source, target in pairs]
         case nodes.NicsFailed():
             return [Claim(node, CUT) for node in named]
         case nodes.NodeBlocked(node=node) | nodes.PmxcfsUnavailable(node=node, has_failed=True):

@@ -17,7 +17,7 @@ from totemviz.narration.headline import select_statements
 from totemviz.narration.statements import quorum, ring, watchdog
 from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.state.cluster import ClusterState
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.rings import find_linked_peers
 from totemviz.trace.events import might_be_older
 from totemviz.units import SECOND
@@ -605,8 +605,8 @@ def test_expiry_without_a_countdown_shows_its_likely_cause() -> None:
 @pytest.mark.parametrize(
     ("faults", "kinds"),
     [
-        (("kill node=2 process=pmxcfs at=20s", "restart node=2 at=25s"), ["pmxcfs_left"]),
-        (("restart_service node=2 process=pmxcfs at=20s",), ["finding:pmxcfs_stopped"]),
+        (("kill node=2 process=pmxcfs at=20s", "restart node=2 at=25s"), ["pmxcfs_left", "pmxcfs_rejoined"]),
+        (("restart_service node=2 process=pmxcfs at=20s",), ["finding:pmxcfs_restarted"]),
         (("pause node=1 duration=12s at=20s",), []),
     ],
 )
@@ -624,3 +624,99 @@ def test_quick_restart_of_one_of_two_nodes_is_not_a_split() -> None:
     assert [(step.kind, [*step.nodes]) for step in history.steps if step.kind in ("split", "removed")] == [
         ("removed", [2])
     ]
+
+
+def replay_faults(count: int, after_s: int, *faults: str, logs: tuple[int, ...] = (), qdevice: bool = False) -> History:
+    run = export(count, after_s, *faults, has_qdevice=qdevice)
+    assert not find_false_claims(run, logs or run.nodes)
+    history = History(run.open_logs(logs or run.nodes).timeline)
+    history.update()
+    return history
+
+
+def test_silent_node_has_no_running_pmxcfs_and_loses_its_lock() -> None:
+    history = replay_faults(3, 140, "restart_service node=3 process=pmxcfs at=15s", "power_loss node=3 at=30s")
+    assert history.data.facts.get_fact(3, Component.PMXCFS).status is Status.UNKNOWN
+    assert fold(history.timeline).nodes[3].ha_lock == "taken over"
+    assert history.steps[0].type.verb == "restarts"
+
+
+def test_stall_just_after_a_restart_is_a_separate_fault() -> None:
+    faults = "restart_service node=2 process=corosync at=20s", "pause node=2 duration=25s at=22s"
+    history = replay_faults(3, 35, *faults)
+    cluster, steps = draw_cluster(history.timeline, 35), {step.kind: step for step in history.steps}
+    assert "≈ stalled" in cluster
+    assert "split" not in cluster
+    assert steps["token_timeout"].causes == [steps["node_stalled"]]
+    assert "rejoined" in steps
+
+
+def test_split_within_a_partition_has_a_card() -> None:
+    history = replay_faults(4, 10, "partition nodes=1,4 at=15s", "partition nodes=4 at=35s")
+    assert [{*step.nodes} for step in history.steps if step.kind == "partition_split"] == [{1, 4}]
+
+
+def test_shutdown_is_shown_until_corosync_stops_and_the_return_has_a_card() -> None:
+    timeline = replay_faults(3, 30, "shutdown node=2 at=20s").timeline
+    assert "pve2 has begun to shut down" in draw_cluster(timeline, 22)
+    assert not fold(timeline).nodes[2].is_shutting_down
+    history = replay_faults(3, 10, "restart_service node=2 process=corosync at=20s", logs=(2,))
+    assert "service_started" in [step.kind for step in history.steps]
+
+
+def test_return_of_pmxcfs_to_its_group_has_a_card() -> None:
+    history = replay_faults(3, 5, "kill node=2 process=pmxcfs at=20s", "restart node=2 at=55s", logs=(3,))
+    assert [step.kind for step in history.steps] == ["pmxcfs_left", "pmxcfs_rejoined"]
+
+
+def test_qdevice_lane_shows_errors_only_while_they_are_logged() -> None:
+    history = read_history(
+        *QUORATE_PAIR,
+        *(f"01:{second} pve1 corosync-qdevice[2]: Connect timeout" for second in (10, 18, 26)),
+        f"03:00 {COROSYNC} [QUORUM] Members[2]: 1 2",
+    )
+    start, end = (change for change in history.data.facts.changes if change.key.component is Component.QDEVICE)
+    assert (start.fact.nodes, end.fact.status, (end.time_ns - start.time_ns) // SECOND) == ((1,), Status.UNKNOWN, 26)
+
+
+@pytest.mark.parametrize(
+    ("seed", "kind"), [(40003, "node_isolated"), (40073, "node_silent")], ids=["packet loss", "flapping"]
+)
+def test_unsteady_links_are_neither_an_isolation_nor_a_silence(seed: int, kind: str) -> None:
+    run = export_run(choose_options(seed), 25)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    assert kind not in [step.kind for step in history.steps]
+
+
+def test_qdevice_is_not_said_to_be_lost_after_the_outage_has_ended() -> None:
+    history = replay_faults(2, 30, "fail_switch duration=12s at=25.8s", qdevice=True)
+    assert "missed a QDevice reply" in [step.type.verb for step in history.steps]
+
+
+def test_headline_names_all_nodes_that_have_lost_a_peer() -> None:
+    texts = "link: host: 2 link: 0 is down", "host: host: 2 has no active links"
+    lines = (f"00:10 {writer} [KNET  ] {text}" for writer in (COROSYNC, PEER) for text in texts)
+    assert "on pve1 and pve3 has no active link" in draw_cluster(replay(*PEER_ISOLATED[:2], *lines), 11)
+
+
+def test_token_wait_lasts_until_the_same_membership_forms_again() -> None:
+    timeline = replay(
+        PEER_ISOLATED[0],
+        f"00:10.316 {COROSYNC} [TOTEM ] Token has not been received in 2625 ms",
+        f"00:14.492 {COROSYNC} [TOTEM ] A new membership (1.1d) was formed. Members",
+    )
+    assert fold(timeline, 13 * SECOND).nodes[1].state == "GATHER"
+
+
+def test_wait_that_might_include_the_consensus_timeout_reveals_no_token_timeout() -> None:
+    lines = (f"00:10 {writer} [TOTEM ] Token has not been received in 6825 ms" for writer in (COROSYNC, PEER))
+    assert fold(replay(*lines)).are_timeouts_assumed
+
+
+def test_rejoin_does_not_share_the_time_of_an_earlier_quorum_loss() -> None:
+    assert not find_false_claims(export_run(choose_options(40403), 1), [6])
+
+
+def test_guest_that_an_idle_lrm_starts_did_not_go_down_with_that_node() -> None:
+    assert not find_guest_outages(export_run(choose_options(44187), 170).open_logs([2]).diagnosis.history)

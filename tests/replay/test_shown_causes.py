@@ -404,8 +404,19 @@ def test_token_warning_and_unchanged_membership_are_shown(tmp_path: Path) -> Non
     )
     history = History(inputs.timeline)
     history.update()
-    assert history.data.token_waits.get_peak(0, seconds(100)) == 2_737_000_000
+    assert history.data.token_waits.get_peak(0, seconds(100)) == 4_737_000_000
     assert "membership forms again" in list_cards(inputs)
+    assert "4.7 s" in draw_lanes(inputs.timeline)
+
+
+def test_token_warning_alone_gives_only_a_lower_bound(tmp_path: Path) -> None:
+    inputs = open_log(
+        tmp_path,
+        "10:00:00+00:00 pve1 corosync[8]:   [QUORUM] Members[3]: 1 2 3",
+        "10:01:00+00:00 pve1 corosync[8]:   [TOTEM ] Token has not been received in 2737 ms",
+        "10:01:10+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.d) was formed. Members",
+        "10:01:10+00:00 pve1 corosync[8]:   [QUORUM] Members[3]: 1 2 3",
+    )
     assert "at least 2.7 s" in draw_lanes(inputs.timeline)
 
 

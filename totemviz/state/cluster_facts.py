@@ -23,6 +23,9 @@ HIGH_LATENCY_NS = 5 * MS
 RECONNECT_NS = 3 * SECOND
 """The usual maximum time between the first and the last of a node's knet links coming up after a repair."""
 
+QDEVICE_RETRY_NS = 10 * SECOND
+"""corosync-qdevice logs each failed attempt to reconnect, and by default, an attempt takes less time than this."""
+
 MEMBERSHIP_KEY = FactKey(ev.WORLD, Component.MEMBERSHIP)
 QDEVICE_KEY = FactKey(ev.WORLD, Component.QDEVICE)
 
@@ -186,8 +189,12 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
         return Fact(Status.QNETD_OFFLINE)
     if not (nodes := [node for node in state.nodes.values() if node.qdevice_vote]):
         return UNKNOWN_FACT
+    if state.is_from_logs:  # A log shows only the failures.
+        recent = (node for node in nodes if now_ns - node.qdevice_voted_ns <= QDEVICE_RETRY_NS)
+        failing = tuple(node.info.nodeid for node in recent if node.qdevice_vote == "silent")
+        return Fact(Status.QDEVICE_ERRORS, failing) if failing else UNKNOWN_FACT
     voters = [node for node in nodes if node.qdevice_votes or not node.is_starting(now_ns)]
-    if not voters or state.is_from_logs:  # A log shows too few of the votes.
+    if not voters:
         return UNKNOWN_FACT
     if not state.is_simulated:
         return _read_captured_qdevice(state, voters)

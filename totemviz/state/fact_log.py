@@ -16,7 +16,13 @@ from totemviz.corosync import effects as corosync
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_facts import MEMBERSHIP_KEY, RECONNECT_NS, read_membership_facts, read_network_facts
+from totemviz.state.cluster_facts import (
+    MEMBERSHIP_KEY,
+    QDEVICE_RETRY_NS,
+    RECONNECT_NS,
+    read_membership_facts,
+    read_network_facts,
+)
 from totemviz.state.facts import (
     BLOCKED_STATUSES,
     UNKNOWN_FACT,
@@ -239,7 +245,8 @@ class FactLog:
             for nodeid in [nodeid for nodeid, due_ns in self._wake_ups_ns.items() if due_ns == time_ns]:
                 node = self.state.nodes[nodeid]
                 self._read_node(node, time_ns, None)
-                if self._ends_troubled_startup(node, time_ns) or "corosync" in node.waits or node.silence is not None:
+                can_expire = node.silence is not None or (self.state.is_from_logs and node.qdevice_vote == "silent")
+                if self._ends_troubled_startup(node, time_ns) or "corosync" in node.waits or can_expire:
                     self._request_cluster_facts(time_ns)
             for key in [key for key, (due_ns, _) in self._pending.items() if due_ns == time_ns]:
                 self._record(self._pending.pop(key)[1])
@@ -317,7 +324,10 @@ class FactLog:
     def _add_what_a_recording_omits(self, event: ev.Event) -> None:
         body = event.body
         if isinstance(body, ev.NodeSilent):  # An excerpt can omit that a node rejoined before it failed again.
-            self._memberships.departed.difference_update(body.nodes)
+            alone = {
+                key for key, node in self.state.nodes.items() if node.members == (key,) and self.state.is_from_logs
+            }
+            self._memberships.departed -= {*body.nodes} - (alone if body.silence_kind == ev.STALLED else set())
         elif isinstance(body, ev.ProcessResumed) and "corosync" in body.processes:  # It is logged only when it is over.
             self._record_past(event, Component.COROSYNC, Fact(Status.STALLED), body.blocked_ns)
         elif isinstance(body, ev.WatchdogWarned):  # The countdown began with the first update that was missed.
@@ -479,6 +489,7 @@ def _find_wake_up_ns(node: NodeSnapshot, now_ns: int) -> int:
         node.stalled_until_ns,
         node.loaded_until_ns,
         node.clock_catches_up_ns,
+        node.qdevice_voted_ns + QDEVICE_RETRY_NS + 1 if node.qdevice_vote == "silent" else 0,
         0 if node.suspicion is None else node.suspicion.until_ns,
         node.startup_end_ns if node.is_starting(now_ns) else 0,
         0 if node.silence is None else node.silence.until_ns,

@@ -140,6 +140,7 @@ class Status(StrEnum):
     VOTES_FOR_SOME = auto()
     VOTES_FOR_NONE = auto()
     VOTE_MISSING = auto()
+    QDEVICE_ERRORS = auto()
     QNETD_OFFLINE = auto()
     # Guests
     RUNS_ON_NODE = auto()

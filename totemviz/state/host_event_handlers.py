@@ -22,7 +22,7 @@ from totemviz.state.cluster_data import (
 )
 from totemviz.state.guest import MIGRATING_STATES, STATES_THAT_KEEP_STOPPED, STOPPED_STATES, GuestSnapshot
 from totemviz.state.multicasts import MulticastTracker
-from totemviz.state.node import HA_DAEMONS, JOINED_MODES, MAX_STARTUP_NS, NodeSnapshot
+from totemviz.state.node import HA_DAEMONS, JOINED_MODES, MAX_STARTUP_NS, REMOVED, NodeSnapshot
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -584,7 +584,7 @@ def _record_node_state(state: ClusterData, event: ev.Event, body: ev.HaStateChan
 def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
     """Record a finding from a log: the reason that a guest can't run, a planned stop, or a failed service."""
     if body.finding == PLANNED_STOP_FINDING and event.node in state.nodes:
-        outdated_facts.apply_planned_stop(state, event)
+        outdated_facts.apply_planned_stop(state, event, body)
     if body.finding == QDEVICE_LOST_FINDING and event.node in state.nodes:
         on_qdevice_voted(state, event, ev.QdeviceVoted("silent", 0))
     if body.finding in RUNNING_COROSYNC_FINDINGS and event.node in state.nodes:
@@ -677,6 +677,8 @@ def on_lock_expired(state: ClusterData, event: ev.Event, body: pmxcfs.LockExpire
             node.ha_lock_renewed_ns = -1
             if state.is_from_logs and node.state == "SILENT":  # An armed watchdog would have expired long ago.
                 node.watchdog = None
+            if state.is_from_logs and not node.ha_lock and node.state_text == REMOVED:
+                node.ha_lock = "taken over"
             node.ha_lock = "expired" if node.ha_lock in ("held", "lost") else node.ha_lock
 
 

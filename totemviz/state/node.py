@@ -109,7 +109,7 @@ class NodeSnapshot(msgspec.Struct):
         overdue_reset_ns: The deadline of the latest update that was overdue because of a fault on the node, or -1.
         expiry_reason: Why the watchdog has expired: `timeout`, `clock` (a jump), `crash` (of a daemon), or "".
         ha_lock: The state of the node's HA lock: `held`, `lost` (a renewal failed), `expired`, or `released` (also if
-            it was never acquired). Empty if unknown.
+            it was never acquired). It is `taken over` if only the master's log shows its end, and empty if unknown.
         clock_ahead_ns: How far the node's wall clock is ahead. Negative if the clock is behind.
         loaded_by: The kind of workload that keeps the disk busy until `loaded_until_ns`.
         only_wal_header_written: Whether the latest disk write was the header of SQLite's write-ahead log.

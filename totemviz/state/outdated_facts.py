@@ -27,7 +27,7 @@ def forget_membership(state: ClusterData, node: NodeSnapshot, time_ns: int, reas
     """Make a node's Totem state, membership, quorum, and pmxcfs mode unknown. `reason` becomes its `state_text`."""
     node.state, node.state_text, node.state_since_ns = "", reason, time_ns
     node.ring_id, node.members, node.quorate, node.dcdb_mode = None, (), None, ""
-    node.is_pmxcfs_heard = False
+    node.is_pmxcfs_heard, node.shutdown_since_ns = False, -1
     node.forget_token()
     state.multicasts.remove_node(node.info.nodeid)
 
@@ -38,6 +38,7 @@ def forget_corosync(state: ClusterData, node: NodeSnapshot) -> None:
     The mode of pmxcfs becomes unknown too, because it depends on corosync.
     """
     node.reported_quorate, node.dcdb_mode, node.corosync_finding = None, "", ""
+    node.shutdown_since_ns = -1  # The logs might not show the rest of a shutdown.
     _forget_lost_qdevice(state, node)
     for peer in state.nodes:
         _forget_links(state, node.info.nodeid, peer)
@@ -84,6 +85,14 @@ def forget_host(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
     node.forget_waits()
 
 
+def apply_logged_silence(state: ClusterData, node: NodeSnapshot, time_ns: int, kind: ev.SilenceKind) -> None:
+    """Forget that pmxcfs is running on a silent node, because the whole host might have failed."""
+    if kind != "cut off":
+        node.pmxcfs_alive = node.is_pmxcfs_heard = False
+    if kind == ev.STALLED:
+        forget_witnessed(state, node, time_ns)
+
+
 def end_silence(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
     """Forget that a node doesn't respond, because a log shows that it is back. Its membership stays unknown."""
     if node.state == "SILENT":
@@ -125,6 +134,7 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
         forget_witnessed(state, node, event.time_ns)
         forget_membership(state, node, event.time_ns)
     node.quorate, node.doubtful_silence = None, node.silence
+    node.pmxcfs_alive = node.is_pmxcfs_heard = False
     if any(other.members and not other.is_inferred for other in state.nodes.values()):
         return
     # No log would show the return of a node that is silent or fenced.
@@ -134,10 +144,12 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
         end_silence(state, peer, event.time_ns)
 
 
-def apply_planned_stop(state: ClusterData, event: ev.Event) -> None:
+def apply_planned_stop(state: ClusterData, event: ev.Event, body: ev.ProblemReported) -> None:
     """Forget the network faults and the lack of quorum of a node that is being stopped, because its log might end."""
     node = state.get_or_add_node(event)
     node.failed_nics, node.is_stop_logged = {}, True
+    if body.also_about == "host" and state.is_from_logs and node.members and not node.is_inferred:
+        node.shutdown_since_ns = event.time_ns  # The log of corosync will show when the node leaves.
     if node.quorate is False and node.state == "OPERATIONAL":
         forget_membership(state, node, event.time_ns)
         forget_corosync(state, node)
@@ -182,6 +194,8 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
     _note_interrupted_sync(node, body, is_logged=is_logged)
     for nodeid in state.nodes.keys() & {*body.joined}:
         state.nodes[nodeid].is_stop_logged = False
+        if state.nodes[nodeid].ha_lock == "taken over":  # The node can acquire the lock again.
+            state.nodes[nodeid].ha_lock = ""
     old_members = {nodeid: peer.members for nodeid, peer in state.nodes.items()}
     # One log line stands for this event and for the change of state that follows it.
     if state.is_from_logs or not event.inferred:

@@ -206,8 +206,8 @@ def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> 
         if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms) and not node.is_powered_off:
             node.state, node.state_text, node.state_since_ns = "SILENT", body.silence_kind, event.time_ns
             node.token_deadline_ns = -1
-            if state.is_from_logs and body.silence_kind == ev.STALLED:
-                outdated_facts.forget_witnessed(state, node, event.time_ns)
+            if state.is_from_logs:
+                outdated_facts.apply_logged_silence(state, node, event.time_ns, body.silence_kind)
 
 
 def on_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> None:

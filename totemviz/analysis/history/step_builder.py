@@ -245,6 +245,8 @@ class StepBuilder:
         chain, daemon, new = self._chain, change.key.component, change.fact.status
         if new is Status.FAILED:
             self._chain.add_on_node("pmxcfs_failed", event)
+        elif event.body == ev.PmxcfsGroupChanged(is_member=True) and self._data.source is TimelineSource.LOG:
+            chain.add_on_node("pmxcfs_rejoined", event, [])
         elif new is Status.LEFT_GROUP:
             # pmxcfs leaves its group if it receives a pending write after a loss of quorum.
             losses = chain.find_recent(["quorum_lost"], event.time_ns - SECOND, [event.node])
@@ -417,6 +419,8 @@ class StepBuilder:
                 self._chain.add_on_node("service_started", event, [request]).process = body.process
         if body.process == Component.COROSYNC and self._data.is_simulation:
             self._supported_by_qdevice.discard(event.node)  # A node that is still starting has no vote to lose.
+        if self._data.source is TimelineSource.LOG:
+            self._add_start_after_stop(event, body.process)
         # A capture doesn't show an exit. If the node is back before it is removed, the new process is the only sign.
         since_ns = self._memberships.forget_process(event.node) if body.process == Component.COROSYNC else None
         if since_ns is not None and not self._chain.find_recent(EXIT_KINDS, since_ns, [event.node]):
@@ -428,6 +432,14 @@ class StepBuilder:
             latest = self._chain.find_recent(kinds, self._data.facts.state.nodes[event.node].booted_ns, [event.node])
             if latest and latest[0].kind in absences:  # Nothing else shows that the old process has ended.
                 self._chain.add_on_node("corosync_restarted", event, [])
+
+    def _add_start_after_stop(self, event: ev.Event, process: str) -> None:
+        """Add the start of a daemon whose clean stop has a card, unless a boot or a rejoin shows its return."""
+        kind = "finding:pmxcfs_stopped" if process == Component.PMXCFS else f"finding:{PLANNED_STOP_FINDING}"
+        latest = self._chain.find_recent((kind, "booted", "left", "removed", "service_started"), 0, [event.node])
+        if latest and latest[0].kind == kind:
+            self._chain.close("service_started")
+            self._chain.add_on_node("service_started", event, []).process = process
 
     def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
         step = self._chain.add_on_node("fenced", event)

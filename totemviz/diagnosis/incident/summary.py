@@ -166,10 +166,11 @@ def can_share_sentence(source: str, findings: Sequence[Finding]) -> bool:
 def can_share_time(first: Finding, other: Finding) -> bool:
     """Return whether two findings are close enough to be reported with one time.
 
-    Quorum losses must be closer, and so must the findings of a capture, whose times are precise.
+    A quorum loss must be closer to another loss or a rejoin. So must the findings of a capture, which are precise.
     """
     is_captured = first.first_entry is not None and first.first_entry.channel == CAPTURE_CHANNEL
-    limit_s = 1 if is_captured else SAME_MOMENT_S if first.kind == other.kind == "quorum_lost" else REACTION_S
+    is_about_quorum = first.kind == "quorum_lost" and other.kind in ("quorum_lost", "node_joined")
+    limit_s = 1 if is_captured else SAME_MOMENT_S if is_about_quorum else REACTION_S
     return abs(other.began_ns - first.began_ns) <= limit_s * SECOND
 
 

@@ -12,7 +12,7 @@ from bisect import bisect_left, insort
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
-from itertools import pairwise
+from itertools import groupby, pairwise
 from math import inf, nextafter
 from operator import attrgetter
 from pathlib import Path
@@ -185,7 +185,9 @@ class EpisodeBuilder:
             is_earlier = finding.type.is_fault or finding.kind in ("write_lost", "qdevice_unreachable")
             return not (is_timeout or is_silence or is_foreign or is_earlier)
         if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has already left the ring.
-            return effect.time_ns - draft.time_ns < self.change_ns and not self.is_late_stall(draft, effect)
+            has_resumed = draft.node == effect.node and 0 <= effect.time_ns - draft.body.until_ns < SECOND
+            is_recent = has_resumed or effect.time_ns - draft.time_ns < self.change_ns
+            return is_recent and not self.is_late_stall(draft, effect)
         if is_silence and isinstance(draft.body, ev.NicChanged):  # corosync detects a failure of its NIC quickly.
             return effect.time_ns - draft.time_ns < get_window_s("failure_detection", self.history) * SECOND
         return not (is_silence and is_over_before(draft, effect.time_ns))
@@ -262,7 +264,8 @@ class EpisodeBuilder:
         lost = {link.host for link in links if isinstance(link, ev.HostLinkChanged) and link.change == "down"}
         kept = set(body.left) - lost if links else self._find_prompt_returns(membership)
         has_lost_all = body.members[1:] and lost >= {*body.members} - {*body.joined, membership.node} | {*body.left}
-        return set(nodes) if (kept if membership.node in nodes else has_lost_all) else kept
+        unsteady = {node for node in nodes if _has_unsteady_links(node, recent)}
+        return set(nodes) if (kept if membership.node in nodes else has_lost_all) else kept | unsteady
 
     def _select_changes(self, since_ns: int, until_ns: int) -> list[DraftEvent]:
         """Return the memberships in a period, except those in which a node starts, which its peers don't notice."""
@@ -497,6 +500,12 @@ class EpisodeBuilder:
                 # The card has the time of its cause's line, although its own line can be later.
                 card.inferred |= any(line.time_ns - finding.time_ns >= SECOND for line in finding.evidence)
             self.add_episode(finding, [origin, card])
+
+
+def _has_unsteady_links(node: int, links: Iterable[DraftEvent]) -> bool:
+    """Return whether the links of a node fail, recover, and fail again, which a single outage doesn't explain."""
+    changes = (getattr(link.body, "change", "") for link in links if node in (link.node, getattr(link.body, "host", 0)))
+    return sum(change == "down" for change, _ in groupby(changes)) > 1
 
 
 def _put_in_order(effect: DraftEvent, later: Sequence[DraftEvent]) -> None:

@@ -18,12 +18,14 @@ from totemviz.diagnosis.incident.rules.membership.departures import (
     find_unclean_leavers,
     has_only_unannounced_stops,
 )
+from totemviz.diagnosis.incident.rules.pmxcfs import find_next_pmxcfs_start
 from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_corosync_uptime_ms
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
     HA_LOCK_S,
     HA_ROUND_S,
     INCIDENT_S,
+    QDEVICE_VOTE_S,
     REACTION_S,
     SAME_MOMENT_S,
     get_failure_detection_s,
@@ -72,6 +74,9 @@ _RENEWALS_STOPPED = ev.ProblemReported(
 )
 _CLOCK_JUMPED = ev.ProblemReported(
     "clock_jumped", "{node} clock", "probably jumps", "host", description="the clock on {node} probably jumps forward"
+)
+_PMXCFS_RESTARTED = ev.ProblemReported(
+    "pmxcfs_restarted", "{node} pmxcfs", "restarts", "pmxcfs", True, description="pmxcfs on {node} is being restarted"
 )
 _HA_DAEMON_DIED = ev.ProblemReported(
     "ha_daemon_died", "{node} HA daemon", "exits", "watchdog", description="an HA daemon on {node} exited unexpectedly"
@@ -206,8 +211,8 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
     is_host = finding.case in HOST_SHUTDOWN_CASES and "command" not in finding.values
     text = "{node} is shutting down cleanly" if is_host else "corosync on {node} is being stopped cleanly"
     # The report dates a long shutdown by its end.
-    summary = "begins shutdown" if finding.earlier_ms or finding.case == "begun" else "shuts down"
-    words = {"subject": "{node}", "summary": summary} if is_host else {}
+    summary = "begins shutdown" if finding.earlier_ms or stops[-1].process == "pve-ha-lrm" else "shuts down"
+    words = {"subject": "{node}", "summary": summary, "also_about": "host"} if is_host else {}
     card.body = replace(card.body, description=text, **words)  # The finding's own text would reveal how the stop ended.
     episodes.add_episode(finding, [card])
     for entry in stops:
@@ -386,6 +391,8 @@ def _add_pause(episodes: EpisodeBuilder, finding: Finding) -> None:
         return
     began_ns = episodes.events.locate(finding.first_entry)[0] - round(finding.earlier_ms * MS)
     onset = episodes.find_onset(nodes[0], began_ns - SAME_MOMENT_S * SECOND, began_ns + SAME_MOMENT_S * SECOND)
+    if onset is not None and not isinstance(onset.body, ev.NodeSilent):
+        onset = None  # The process survived the pause, so a stop or an exit is a separate event.
     episodes.add_episode(finding, [onset or episodes.add_silence(finding, nodes, ev.STALLED)])
 
 
@@ -467,6 +474,11 @@ def _add_silences(
     """Add one silence for the nodes that failed first, and one for each node whose link failed `later`."""
     if is_isolated:
         return [episodes.add_silence(finding, nodes, "cut off")]
+    for host in episodes.select_hosts(nodes):  # A node that regains its links and then notices the loss isn't silent.
+        window_s = episodes.change_ns / SECOND
+        has_noticed = any(ring.gone for ring in host.rings.find_within(finding.time_ns, 0, window_s))
+        if has_noticed and host.select(*catalog.LINK_UP).has_any_within(finding.time_ns, REACTION_S, 0):
+            nodes = tuple(node for node in nodes if node != episodes.events.node_ids[host.name])
     first = tuple(node for node in nodes if node not in later)
     silences = [episodes.add_silence(finding, first, "gone")] if first else []
     return silences + [episodes.add_silence(finding, (node,), "gone", later[node]) for node in nodes if node in later]
@@ -488,6 +500,11 @@ def _add_qdevice_outage(episodes: EpisodeBuilder, finding: Finding) -> None:
         first = finding.first_entry
         if first and first.template in catalog.NO_QNETD and not phrases.QNETD_CONNECTION_LOST.search(first.text):
             card.body = replace(card.body, might_be_older=True)  # A failure to connect doesn't date the loss.
+        elif first and first.template in catalog.NO_QNETD and not finding.evidence[1:]:
+            # A missed reply is logged so late that the outage can be over. No failed attempt to reconnect follows.
+            period_ns = first.time_ns - QDEVICE_VOTE_S * SECOND, first.time_ns + SAME_MOMENT_S * SECOND
+            if episodes.history.find_full_ring(*period_ns):
+                card.body = replace(card.body, summary="missed a QDevice reply", might_be_older=True)
         for line in (line for line in finding.evidence if line.template in catalog.NO_QNETD):
             time_ns, position = episodes.events.locate(line)
             if time_ns > card.time_ns:
@@ -537,8 +554,10 @@ def _add_brief_pmxcfs_stops(episodes: EpisodeBuilder, host: HostLog) -> None:
     shown = [finding.first_entry for finding in episodes.by_finding if finding.kind == "pmxcfs_stopped"]
     for stop in host.select(*catalog.PMXCFS_STOPS):
         if host.rings and stop not in shown and not host.is_stopping(stop.time_ns):
+            start = find_next_pmxcfs_start(host, stop)
+            is_restart = start is not None and start.time_ns - stop.time_ns <= REACTION_S * SECOND
             for card in episodes.create_cards(Finding((host.name,), [stop], kind="pmxcfs_stopped")):
-                card.body = replace(card.body, is_harmless=True)
+                card.body = _PMXCFS_RESTARTED if is_restart else replace(card.body, is_harmless=True)
 
 
 def _add_lost_write(episodes: EpisodeBuilder, finding: Finding) -> None:

@@ -235,6 +235,8 @@ class NodesShuttingDown(Statement, frozen=True):
 def report_shutdowns(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement for each shutdown that is overdue at the virtual time `now_ns`, and one for all others."""
     lasted_ns = {key: now_ns - node.shutdown_since_ns for key, node in state.nodes.items() if node.is_shutting_down}
+    if state.is_from_logs:  # An excerpt can omit the end of a shutdown.
+        lasted_ns = dict.fromkeys(lasted_ns, 0)
     yield from (NodesShuttingDown((nodeid,), ns) for nodeid, ns in lasted_ns.items() if ns >= _LONG_SHUTDOWN_NS)
     if nodeids := tuple(nodeid for nodeid, ns in lasted_ns.items() if ns < _LONG_SHUTDOWN_NS):
         yield NodesShuttingDown(nodeids, dependent_nodes=list_dependent_nodes(state, nodeids))
@@ -362,7 +364,8 @@ class KnetLinkDown(Statement, frozen=True):
         link: The number of the link in corosync.conf.
         fallback_link: The number of the link that carries the traffic instead, or -1 if there is none.
         is_widespread: Whether the same link is also down between other members.
-        other_hosts: In a simulation, the IDs of the other members to which `node` has no active link.
+        other_hosts: The IDs of the other members to which `node` has no active link. It is empty for a capture.
+        other_nodes: In logs, the IDs of the other members that have no active link to `host`.
     """
 
     node: int
@@ -371,6 +374,7 @@ class KnetLinkDown(Statement, frozen=True):
     fallback_link: int
     is_widespread: bool = False
     other_hosts: tuple[int, ...] = ()
+    other_nodes: tuple[int, ...] = ()
 
 
 class NicsFailed(Statement, frozen=True):
@@ -442,5 +446,8 @@ def report_link_down(state: ClusterState) -> Iterator[Statement]:
         ]
         is_widespread = any(pair != {nodeid, host} for pair in pairs)
         cut = {key[:2] for key in failures} - fallbacks.keys() - {(nodeid, host)}
-        others = tuple(peer for source, peer in sorted(cut) if source == nodeid and state.is_simulated)
-        yield KnetLinkDown(nodeid, host, link, fallbacks.get((nodeid, host), -1), is_widespread, others)
+        if not state.is_simulated:
+            cut = {pair for pair in cut if state.is_from_logs and pair in state.links and state.links[pair].cut}
+        others = tuple(peer for source, peer in sorted(cut) if source == nodeid)
+        witnesses = tuple(source for source, peer in sorted(cut) if peer == host and state.is_from_logs and not others)
+        yield KnetLinkDown(nodeid, host, link, fallbacks.get((nodeid, host), -1), is_widespread, others, witnesses)

@@ -9,7 +9,7 @@ from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import is_corosync_blocked
 from totemviz.state.cluster import ClusterState
-from totemviz.state.cluster_facts import read_qdevice
+from totemviz.state.cluster_facts import QDEVICE_RETRY_NS, read_qdevice
 from totemviz.state.fact_log import BRIEF_NS
 from totemviz.state.facts import Status
 from totemviz.state.forecasts import Forecast, forecast_fencing_after, forecast_quorum_loss
@@ -33,9 +33,6 @@ from totemviz.state.votes import (
 from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.totem.effects import RingId
 from totemviz.units import SECOND
-
-QDEVICE_RETRY_NS = 10 * SECOND
-"""corosync-qdevice logs each failed attempt to reconnect, and by default, an attempt takes less time than this."""
 
 SHOW_LOST_WRITE_NS = 60 * SECOND
 """How long a lost write is reported."""

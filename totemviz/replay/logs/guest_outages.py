@@ -268,6 +268,13 @@ class _GuestOutageTracker:
         host = self._history.find_host(start.node)
         locks = host.select(*catalog.HA_LOCK_TAKEN) if host is not None else ()
         times_ns = [lock.time_ns for lock in locks if lock.process == start.process and lock.time_ns <= start.time_ns]
+        ring = host.rings.find_last_before(start.time_ns) if host is not None else None
+        if (
+            ring
+            and ring.joined
+            and max(times_ns, default=0) - ring.time_ns > LOCK_LIFETIME_S * SECOND + LRM_INTERVAL_NS
+        ):
+            return False  # Its old lock had already expired, so the LRM had been idle because it had no guests.
         return not times_ns or start.time_ns - max(times_ns) < LRM_INTERVAL_NS
 
     def _would_show_move(self, node: str) -> bool:

@@ -22,6 +22,9 @@ PAUSE_THRESHOLD_FRACTION = 0.8
 
 _TOKEN_STEP_MS, _WARNING_JITTER_MS, _MIN_TOKEN_MS = 25, 1.5, 1000
 
+_AMBIGUOUS_TOKENS_MS = range(7800, 26_000, 65)
+"""These are 2.6 times a usual timeout, whose warning has the same value if the wait includes a consensus timeout."""
+
 _LINK_FAILURES = (*catalog.LINK_DOWN, *catalog.NO_ACTIVE_LINKS)
 _LINK_DETECTION_S, _HA_DETECTION_S = 5, 90
 """The time by which the other end of a link, or the HA master, can report the same failure later."""
@@ -271,4 +274,4 @@ def _find_logged_timeouts_ms(history: LogHistory, min_warnings: int = 1) -> dict
         if token_ms >= _MIN_TOKEN_MS and abs(token_ms * TOKEN_WARNING_FRACTION - waited_ms) <= _WARNING_JITTER_MS:
             estimates[token_ms] += 1
     best_ms = min(estimates, key=lambda token_ms: (-estimates[token_ms], token_ms), default=0)
-    return {"token": best_ms} if estimates[best_ms] >= min_warnings else {}
+    return {"token": best_ms} if estimates[best_ms] >= min_warnings and best_ms not in _AMBIGUOUS_TOKENS_MS else {}

@@ -108,7 +108,7 @@ def _lasts(failure: DraftEvent, time_ns: int) -> bool:
 def _iter_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterator[_Wait]:
     """Yield each wait that the logs report.
 
-    A wait lasts until the membership that reports a failed node, if there is one. A second warning about the same wait
+    A wait lasts until the membership that follows its timeout, if there is one. A second warning about the same wait
     comes after the timeout, so such a wait lasts until any new membership. Otherwise, a wait ends with its line.
     """
     rings: dict[int, DraftEvent] = {}
@@ -130,10 +130,17 @@ def _iter_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterat
             own = [each for each in _select(memberships, draft.time_ns, limit_ns) if each.node == draft.node]
             nearby = _select(warnings, since_ns, limit_ns)
             repeats = [each for each in nearby if _warns_about(each, draft.node, since_ns)]
-            removals = [each for each in own if getattr(each.body, "unannounced", ())]
+            is_last = not any(each.node == draft.node and each.time_ns > draft.time_ns for each in nearby)
+            removals = [each for each in own if _follows_timeout(each.body, is_last_wait=is_last)]
             ends = [*own, repeats[-1]] if repeats[1:] else removals
             until_ns = max(draft.time_ns, ends[0].time_ns if ends else 0)
             yield _Wait(ring, draft, since_ns, since_ns + timeouts_ms["token"] * MS, until_ns)
+
+
+def _follows_timeout(body: ev.Body, *, is_last_wait: bool) -> bool:
+    """Return whether a membership reports a failed node, or has no other reason than the last wait before it."""
+    assert isinstance(body, MembershipInstalled)
+    return bool(body.unannounced) or (is_last_wait and not (body.joined or body.left))
 
 
 def _warns_about(warning: DraftEvent, node: int, since_ns: int) -> bool:

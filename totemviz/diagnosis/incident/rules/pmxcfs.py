@@ -259,8 +259,7 @@ def detect_stopped_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Findin
     for stop in host.select(*catalog.PMXCFS_STOPS):
         if stop.time_ns == NO_TIME or host.is_stopping(stop.time_ns):
             continue
-        later = (line for line in host.entries.iter_since(stop.time_ns) if line.process == PMXCFS)
-        start = next((line for line in later if _is_from_next_pmxcfs(line, stop)), None)
+        start = find_next_pmxcfs_start(host, stop)
         boot = host.select(*BOOT_TEMPLATES).find_first_since(stop.time_ns)
         end_ns = min((line.time_ns for line in (start, boot) if line is not None), default=inf)
         failure = failures.find_first_since(stop.time_ns)
@@ -268,6 +267,12 @@ def detect_stopped_pmxcfs(history: LogHistory, host: HostLog) -> Iterator[Findin
             continue
         if end_ns - stop.time_ns > SETTLING_S * SECOND:
             yield make_finding([host.name], [stop, start] if start is not None else [stop], until=start)
+
+
+def find_next_pmxcfs_start(host: HostLog, stop: LogEntry) -> LogEntry | None:
+    """Return the first line of the pmxcfs process that started after a stop, or None."""
+    later = (line for line in host.entries.iter_since(stop.time_ns) if line.process == PMXCFS)
+    return next((line for line in later if _is_from_next_pmxcfs(line, stop)), None)
 
 
 def _is_from_next_pmxcfs(line: LogEntry, stop: LogEntry) -> bool:

@@ -66,6 +66,7 @@ _LOCK_LABELS = {
     "released": create_label("lock_free", Tone.FAINT, "not held"),
     "lost": create_label("lock_lost", Tone.PROBLEM, "lost"),
     "expired": create_label("lock_expired", Tone.PROBLEM, "expired"),
+    "taken over": create_label("lock_expired", Tone.PROBLEM, "taken over", "expired"),
 }
 
 _FEED_LABELS = {
