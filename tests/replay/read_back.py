@@ -171,7 +171,7 @@ def collect_facts(state: ClusterState, now_ns: int) -> Facts:
             "LRM": node.lrm_state or unused,
             "CRM": node.crm_state or unused,
             "HA lock": None if is_taken_over else node.ha_lock.replace("expired", "lost") or None,
-            "lacks its HA lock": node.ha_lock != "held" if state.is_simulated else is_taken_over or None,
+            "has no HA lock": node.ha_lock != "held" if state.is_simulated else is_taken_over or None,
             "watchdog": None if watchdog is WatchdogState.UNKNOWN else watchdog.replace("counting", "armed"),
             "token timeout": None if state.are_timeouts_assumed else node.token_ms,
         }

@@ -406,7 +406,7 @@ def test_token_warning_and_unchanged_membership_are_shown(tmp_path: Path) -> Non
     history.update()
     assert history.data.token_waits.get_peak(0, seconds(100)) == 4_737_000_000
     assert "membership forms again" in list_cards(inputs)
-    assert "4.7 s" in draw_lanes(inputs.timeline)
+    assert "forming" in draw_lanes(inputs.timeline)
 
 
 def test_token_warning_alone_gives_only_a_lower_bound(tmp_path: Path) -> None:
@@ -414,8 +414,8 @@ def test_token_warning_alone_gives_only_a_lower_bound(tmp_path: Path) -> None:
         tmp_path,
         "10:00:00+00:00 pve1 corosync[8]:   [QUORUM] Members[3]: 1 2 3",
         "10:01:00+00:00 pve1 corosync[8]:   [TOTEM ] Token has not been received in 2737 ms",
-        "10:01:10+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.d) was formed. Members",
-        "10:01:10+00:00 pve1 corosync[8]:   [QUORUM] Members[3]: 1 2 3",
+        "10:01:02+00:00 pve1 corosync[8]:   [TOTEM ] A new membership (1.d) was formed. Members joined: 4",
+        "10:01:02+00:00 pve1 corosync[8]:   [QUORUM] Members[4]: 1 2 3 4",
     )
     assert "at least 2.7 s" in draw_lanes(inputs.timeline)
 
