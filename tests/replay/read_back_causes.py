@@ -96,7 +96,7 @@ CARD_CLAIMS: dict[str, Claim] = {
     "removed": ("is removed, leaves, loses peers", 0, 0),  # Only the card `left` says how it happened.
     "left": ("leaves", 0, 0),
     "partition_split": ("loses peers, is removed", DETECTION_S, 0),
-    "pmxcfs_rejoined": ("pmxcfs running, pmxcfs resyncing", 0, 0),
+    "pmxcfs_rejoined": ("pmxcfs is outside its group: False", 0, 0),
     "finding:pmxcfs_restarted": ("pmxcfs stopped", 0, 0),
     "rejoined": ("joins", 0, 0),
     "quorum_lost": (NO_QUORUM, 0, 0),

@@ -346,7 +346,7 @@ def _is_true_of_group(run: ExportedRun, clause: str, since_s: float, until_s: fl
     """Return whether nodes left or rejoined the pmxcfs group, or None if the clause is about something else."""
     if back := re.fullmatch(r"(pmxcfs on \D+(\d+) left .*), and it rejoined the group at (.*)", clause):
         (time_s,) = _parse_times_s(run, back[3])
-        periods = (each for name in OUTSIDE_GROUP.split(", ") for each in run.periods.get((int(back[2]), name), ()))
+        periods = run.periods.get((int(back[2]), "pmxcfs is outside its group: True"), ())
         has_returned = any(abs(end_s - time_s) <= TOLERANCE_S for _, end_s in periods)
         return has_returned and _is_true(run, back[1], since_s + TOLERANCE_S, until_s - TOLERANCE_S)
     if absent := re.fullmatch(rf"pmxcfs on \w+ stopped listing ({_NODE_LIST}) among its members", clause):
