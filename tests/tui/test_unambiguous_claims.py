@@ -467,3 +467,11 @@ def test_an_action_that_only_shifts_the_rounds_of_ha_is_not_decisive() -> None:
         False,
         True,
     )
+
+
+def test_the_reset_of_a_frozen_node_has_a_reason() -> None:
+    assert "resets C (watchdog-mux couldn't run" in explain_last(play(make_random_run(45042), 151), "guest_started")
+
+
+def test_the_wait_before_a_failover_has_a_reason() -> None:
+    assert "after waiting for the node to return" in explain_last(play(make_varied_run(45058), 104), "guest_started")

@@ -313,6 +313,8 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, 
             role = "HA first had to give the node a minute to return"
         case ev.HaStateChanged():
             role = "HA had to wait for a master"
+        case ev.NodeFenced() if state.is_simulated and isinstance(cursor.timeline[event.cause].body, ev.ProcessBlocked):
+            role = "watchdog-mux couldn't run for 10 s or more"
         case ev.NodeFenced():
             role = "this stops its services and any guests"
         case ev.NodeBooted():
@@ -397,11 +399,23 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
         return f"another node has a newer corosync.conf than {format_node(state, event.node)}, so "
     if isinstance(event.body, QuorumChanged) and not event.body.quorate:
         return _describe_missing_votes(before.body, event.node, event.body, state)
+    return _describe_implicit_wait(before, event, state)
+
+
+def _describe_implicit_wait(before: ev.Event, event: ev.Event, state: ClusterState) -> str:
+    """Describe what a write or an HA daemon has waited for between two steps, or return an empty string."""
     is_ha_step = isinstance(event.body, ev.HaStateChanged | ev.GuestStarted | LockExpired)
     if is_ha_step and before.time_ns + HA_DELAY_NS < min(event.time_ns, state.nodes[event.node].clock_catches_up_ns):
         return f"after the clock on {format_node(state, event.node)} was set back, "
-    is_late_election = getattr(event.body, "new", "") == "master" and before.time_ns + HA_DELAY_NS < event.time_ns
-    return "the old master's lock is free, so " if is_late_election and state.is_simulated else ""
+    is_late = state.is_simulated and before.time_ns + HA_DELAY_NS < event.time_ns
+    match before.body, event.body:
+        case _, ev.HaStateChanged(new="master") if is_late:
+            return "the master's lock is available, so "
+        case _, ev.HaStateChanged(subject="node", old="fence") if is_late:
+            return "after waiting for the node to return, "
+        case ev.LinkChanged(), ev.WriteFinished(result=int(result)) if result >= 0 and not is_prompt_write(event):
+            return "having waited for the token, "
+    return ""
 
 
 def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> str:
