@@ -403,8 +403,8 @@ SENTENCES: dict[str, Callable[..., object]] = {
     f"corosync on @ {CAUSE}, so the token can't get past @": lambda sample, named, cause, _: stops_token(
         sample, named, cause
     ),
-    "@ was removed from the membership and (is still waiting for its disk|its corosync is still paused)": lambda _, named, cause: (
-        is_blocked_by(named[0], "corosync", cause)
+    "@ was removed from the membership and (is still waiting for its disk|its corosync is still paused)": (
+        lambda _, named, cause: is_blocked_by(named[0], "corosync", cause)
     ),
     "@ was removed from the membership and is still frozen": each(lambda node: node.is_frozen),
     "@ stopped waiting and started to form a new membership": each(lambda node: node.is_in(GATHER)),

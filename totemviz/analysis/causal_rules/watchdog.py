@@ -53,6 +53,15 @@ class WatchdogRules(MembershipRules, WriteRules):
             return self._find_return_of_lock(event) if body.old == "lost_agent_lock" and body.new == "active" else None
         return self._find_loss_of_lock(event)
 
+    def _also_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Iterator[int]:
+        """Find the return of quorum that a regained lock needed, even if pmxcfs was the last to be ready."""
+        if self._is_simulated and (body.old, body.new) == ("lost_agent_lock", "active"):
+            lost = self._find_previous(corosync.QuorumChanged, ("lost", event.node), event)
+            verdicts = self._event_ids.get((corosync.QuorumChanged, event.node), ())
+            gain = next((verdict for verdict in verdicts if lost < verdict < event.id), -1)
+            if gain > self._find_previous(ev.LrmStateChanged, event.node, event):
+                yield from (self._find_previous(totem.MembershipInstalled, event.node, self.timeline[gain]), gain)
+
     def _find_loss_of_lock(self, event: Event) -> Cause | None:
         """Attribute a lost HA lock to a daemon that has exited and hasn't recovered yet, or to a ring fault."""
         for daemon, exited in (("pmxcfs", pmxcfs.PmxcfsExited), ("corosync", corosync.DaemonExited)):

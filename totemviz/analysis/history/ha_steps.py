@@ -7,7 +7,6 @@ import re
 from totemviz.analysis.causal_index import AVAILABILITY_STATES
 from totemviz.analysis.causal_rules.cause import BECAUSE
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
-from totemviz.analysis.history.incident_steps import collect_origins
 from totemviz.analysis.history.recoveries import (
     find_recovery_causes,
     find_recurring_fault,
@@ -75,10 +74,6 @@ class HaSteps:
     def _add_regained_lock(self, event: ev.Event) -> None:
         """Add the step for an LRM that has its lock again. That doesn't save a node whose watchdog has expired."""
         causes = find_recovery_causes(self._chain, event)
-        if self._data.is_simulation and causes:  # The lock needs quorum, even if pmxcfs was the last to be ready.
-            since_ns = min(cause.time_ns for cause in causes)
-            returns = self._chain.find_recent(("rejoined", "quorum_regained"), since_ns, [event.node])
-            causes = [*returns, *(cause for cause in causes if cause not in collect_origins(returns))]
         watchdog = self._data.facts.get_fact(event.node, Component.WATCHDOG)
         if watchdog.status is Status.EXPIRED or (watchdog.status is Status.RESET_DUE and not self._data.is_simulation):
             expiries = [one for one in self._chain.steps if one.kind == "watchdog_expired" and event.node in one.nodes]
