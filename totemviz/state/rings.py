@@ -86,7 +86,7 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
         if node.state in FORMING_STATES:  # A proposal also names nodes that don't hear it, or that reject it.
             members -= {peer for peer in members if _excludes(state.nodes[peer], nodeid)}
         if node.state == "GATHER" and state.is_simulated:
-            members |= _find_committed_peers(state, members)
+            members |= _find_committed_peers(state, members) | (_find_lagging_peers(state, members) - {*node.failed})
         if nodeid in stalled and state.is_simulated:  # It can't notice that its members have gone down.
             members -= {peer for peer in members if state.nodes[peer].state == "DOWN"}
         if not (nodeid in stalled and members - unassigned):
@@ -113,6 +113,13 @@ def _find_committed_peers(state: ClusterState, nodeids: set[int]) -> set[int]:
     committed = {nodeid: node.ring_id for nodeid, node in state.nodes.items() if node.state == "COMMIT"}
     ring_ids = {committed[nodeid] for nodeid in nodeids & committed.keys()}
     return {nodeid for nodeid, ring_id in committed.items() if ring_id in ring_ids}
+
+
+def _find_lagging_peers(state: ClusterState, nodeids: set[int]) -> set[int]:
+    """Return the nodes that are still operational in a membership in which one of `nodeids` has entered gather."""
+    gathering = (state.nodes[nodeid] for nodeid in nodeids if state.nodes[nodeid].state == "GATHER")
+    pairs = ((node, state.nodes[peer]) for node in gathering for peer in node.members if peer not in node.failed)
+    return {peer.info.nodeid for node, peer in pairs if peer.state == "OPERATIONAL" and peer.ring_id == node.ring_id}
 
 
 def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:

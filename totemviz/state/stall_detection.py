@@ -89,9 +89,13 @@ def is_token_link_down(state: ClusterData, position: TokenPosition | None) -> bo
 
 
 def are_all_links_down(state: ClusterData, nodeid: int, peer: int) -> bool:
-    """Return whether knet on a node has marked all of its links to a peer as down."""
-    reports = (event.body for key, event in state.host_links.items() if key[:2] == (nodeid, peer))
-    return {getattr(report, "change", "") for report in reports} == {"down"}
+    """Return whether knet on a node has marked all of its links to a peer as down.
+
+    A link that has never failed has no report, but knet names it as the best link when another one fails.
+    """
+    reports = {key[2]: event.body for key, event in state.host_links.items() if key[:2] == (nodeid, peer)}
+    is_down = {getattr(report, "change", "") for report in reports.values()} == {"down"}
+    return is_down and state.best_links.get((nodeid, peer)) in (None, *reports)
 
 
 def is_lap_slow_but_in_time(state: ClusterData, node: NodeSnapshot, now_ns: int) -> bool:

@@ -225,9 +225,7 @@ def is_link_down_both_ways(state: ClusterState, nodeid: int, peer: int) -> bool:
 
     A one-way cut leads to this too, because it stops the pings of one node and the answers to those of the other.
     """
-    reports = {key: event.body for key, event in state.host_links.items() if {*key[:2]} == {nodeid, peer}}
-    is_down = all(getattr(report, "change", "") == "down" for report in reports.values())
-    return is_down and {key[0] for key in reports} == {nodeid, peer}
+    return are_all_links_down(state, nodeid, peer) and are_all_links_down(state, peer, nodeid)
 
 
 def find_unreachable_peers(state: ClusterState, nodeid: int) -> set[int]:
