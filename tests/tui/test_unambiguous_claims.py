@@ -13,6 +13,8 @@ from tests.oracle.runner import take_samples
 from tests.oracle.runs import Run, make_random_run, make_varied_run
 from tests.replay.exported_runs import choose_options, export_run
 from tests.session.test_reruns import find_effects
+from tests.tui.cluster.situations import seek
+from tests.tui.cluster.test_combined_states import get_scene
 from tests.tui.harness import drive
 from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.test_deciding_causes import list_known_causes, open_capture, read_history
@@ -25,6 +27,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.state.cluster import ClusterState
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY, QDEVICE_KEY
 from totemviz.state.forecasts import forecast_fencing
+from totemviz.totem.effects import StateEntered
 from totemviz.trace import events as ev
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.drawing.canvas import Canvas
@@ -347,9 +350,16 @@ def test_a_write_that_ends_with_its_host_has_a_card() -> None:
     assert "write on B aborted" in list_cards(simulate(10, *faults, ha=False))
 
 
+def test_a_node_that_has_yet_to_enter_gather_stays_with_its_members() -> None:
+    session = play(make_varied_run(43040), 95.8)  # B is about to rejoin.
+    for _ in range(4):
+        scene = get_scene(seek(session, StateEntered))
+        assert scene.find_ring(1) is scene.find_ring(3) is scene.find_ring(4)
+
+
 def test_the_order_log_marks_an_operation_that_was_rejected() -> None:
     writes = (f"write_in_place node={node} path=nodes/pve{node}/qemu-server/200.conf at={4 + node}s" for node in (1, 2))
-    assert "✕ rejected" in read_cluster(simulate(7, *writes, ha=False))
+    assert "failed create" in read_cluster(simulate(7, *writes, ha=False))
 
 
 def test_a_node_that_joins_a_minority_does_not_lose_peers() -> None:
@@ -378,6 +388,7 @@ def test_the_timeline_admits_that_it_might_omit_a_cause_only_if_there_are_severa
 def test_the_wait_for_a_lock_is_named_while_pmxcfs_is_still_starting() -> None:
     session = play(make_varied_run(39001), 142.6)
     assert "A must wait until its HA lock expires." in read_headline(session)
+    assert "old lock" in read_cluster(session)
     session.advance(90 * SECOND)
     assert not session.cursor.state.guests["vm:110"].runs_on
 

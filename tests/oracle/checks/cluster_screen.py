@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import pairwise
 
 from textual.geometry import Region
 
@@ -76,6 +77,19 @@ def find_misplaced_link_labels(sample: Sample, canvas: Canvas, cards: dict[int, 
                 yield f"“{text}” is drawn below the nodes {below}"
 
 
+def find_false_cable_faults(sample: Sample, canvas: Canvas, cards: dict[int, Region]) -> Iterator[str]:
+    """Yield a sentence for each cable that is dashed between two neighbors, although all of their links work."""
+    rows = {spot.region.y for spot in canvas.hotspots if spot.term == "link"}
+    for left, right in pairwise(cards):
+        pairs = (left, right), (right, left)
+        if any(sample.actual[pair[0]].ring is None or sample.world.network.links[pair].cut for pair in pairs):
+            continue
+        heartbeats = (each for end, peer in pairs for each in sample.world.knet._heartbeats[end][peer].values())
+        start, end = (int(cards[nodeid].center[0]) for nodeid in (left, right))
+        if any("┄" in canvas.get_text(y)[start:end] for y in rows) and all(each.is_up for each in heartbeats):
+            yield f"the working cable between the nodes {left} and {right} is drawn as failed"
+
+
 @sometimes(0.25)
 def check_drawn_cluster(sample: Sample) -> Iterator[str]:
     is_roomy = sample.rng.random() < 0.75
@@ -97,3 +111,4 @@ def check_drawn_cluster(sample: Sample) -> Iterator[str]:
         yield from (f"node {nodeid} isn't drawn at {size}" for nodeid in sample.actual if nodeid not in dict(regions))
     if is_roomy and len(cards) == len(sample.actual):
         yield from find_misplaced_link_labels(sample, canvas, cards)
+        yield from find_false_cable_faults(sample, canvas, cards)

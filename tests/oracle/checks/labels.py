@@ -362,7 +362,9 @@ def is_cut_off(shown: Shown) -> bool:
         shown.sample.is_knet_link_down(shown.node.nodeid, each) for each in shown.value
     ):
         return False
-    return all(incoming[peer].cut and outgoing[peer].cut != is_one_way for peer in shown.value)
+    return shown.node.is_powered and all(
+        incoming[peer].cut and outgoing[peer].cut != is_one_way for peer in shown.value
+    )
 
 
 def blames_right_links(field: str) -> Callable[[Shown], bool]:
@@ -386,6 +388,22 @@ def list_heartbeats(shown: Shown, link: int, ends: frozenset[int] | None = None)
     heartbeats = shown.sample.world.knet._heartbeats
     pairs = [(node.nodeid, peer) for node in shown.running for peer in node.ring.members if peer != node.nodeid]
     return [heartbeats[nodeid][peer][link].is_up for nodeid, peer in pairs if ends is None or {nodeid, peer} <= ends]
+
+
+def shows_failed_paths(shown: Shown) -> bool:
+    """Return whether a link is down on each path that is marked, and on all paths that the label's words cover."""
+    paths = {frozenset((node.nodeid, peer)) for node in shown.running for peer in {*node.ring.members} - {node.nodeid}}
+    down = {path for path in paths if not all(list_heartbeats(shown, shown.value, path))}
+    named = {nodeid for nodeid, node in shown.sample.scene.nodes.items() if node.short_name in shown.text.split()}
+    is_complete = all(path in down for path in paths if named <= path)
+    return bool(down) and shown.label.failed_paths <= down and is_complete != ("partly" in shown.text)
+
+
+def awaits_old_lock(shown: Shown) -> bool:
+    """Return whether a node's LRM is running without its lock, which still exists."""
+    node, replicas = shown.node, filter(None, (peer.host.pmxcfs for peer in shown.sample.actual.values()))
+    exists = any(pmxcfs.memdb.lookup(f"priv/lock/ha_agent_{node.host.info.name}_lock") for pmxcfs in replicas)
+    return exists and node.host.processes.is_alive("pve-ha-lrm") and not node.holds_ha_lock
 
 
 def is_link_in_use(shown: Shown) -> bool:
@@ -434,6 +452,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
         shown.value[0] == shown.node.host.info.votes and (shown.node.is_ha_master or not shown.value[1])
     ),
     "ha_master": lambda shown: shown.node.is_ha_master,
+    "crm_stopped": lambda shown: not shown.node.host.processes.is_alive("pve-ha-crm"),
     "guests": lists_guests,
     "guests_frozen": lambda shown: (
         lists_guests(shown) and shown.sample.now_ns <= shown.node.host.processes._frozen_until_ns
@@ -468,6 +487,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "lock_renewed lock_overdue": shows_lock_age,
     "lock_free lock_lost": lambda shown: not shown.node.holds_ha_lock,
     "lock_not_renewed": lambda shown: not shown.node.holds_ha_lock and not shown.node.has_lost_ha_lock,
+    "lock_awaited": awaits_old_lock,
     "lock_expired": has_lock_expired,
     # Writes
     "client_waits": lambda shown: (shown.label.value or 1) <= shown.node.write_count,
@@ -579,7 +599,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "link_lossy": blames_right_links("loss_percent"),
     "link_duplicates": blames_right_links("duplicate_percent"),
     "link_slow": blames_right_links("delay_ns"),
-    "knet_down": lambda shown: not all(list_heartbeats(shown, *shown.value)),
+    "knet_down": shows_failed_paths,
     "knet_link": lambda shown: all(list_heartbeats(shown, shown.value)),
     "knet_active": lambda shown: all(list_heartbeats(shown, shown.value)) and is_link_in_use(shown),
     "qdevice": lambda shown: shown.nodes[0].host.qdevice._server.powered and shown.numbers == [1],

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from itertools import pairwise
 from typing import Any
 
 import pytest
 
-from tests.tui.cluster.situations import QDEVICE, at, seek, simulate, start_write
+from tests.interop.qdevice_recorder import build_conf
+from tests.tui.cluster.situations import QDEVICE, at, reach_multicast, seek, simulate, start_write, with_second_link
 from tests.tui.cluster.test_consistency import read_narration
 from tests.tui.cluster.test_wording import get_context
 from totemviz.corosync.effects import QuorumChanged
@@ -19,6 +21,8 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec, generate_proxmox_conf
 from totemviz.state.cluster import ClusterState
+from totemviz.state.stall_detection import are_all_links_down
+from totemviz.state.votes import is_link_down_both_ways
 from totemviz.state.watchdog import read_watchdog
 from totemviz.state.write_checklist import Mark
 from totemviz.totem.effects import MessagesMulticast, TokenPassed
@@ -551,3 +555,83 @@ def test_an_unnamed_old_write_is_not_shown_as_applied_beside_a_backlog() -> None
     text = draw(session, 110, 26)
     assert "changes not applied" in text
     assert "delivered applied" not in text
+
+
+def simulate_two_links(time_s: float, *actions: Any, nodes: int = 3) -> Session:
+    return simulate(time_s, *actions, nodes=nodes, conf=with_second_link(generate_proxmox_conf(nodes)))
+
+
+def list_failed_stretches(session: Session, label: str) -> list[bool]:
+    """Return whether each stretch of the cable that has a label is marked as failed."""
+    (row,) = (row for row in draw(session).splitlines() if label in row)
+    return ["┄" in stretch or "✕" in stretch for stretch in re.split("[├┼┤╰┴╯]", row)[1:-1]]
+
+
+def test_only_the_cables_between_nodes_without_a_link_are_marked() -> None:
+    split = simulate_two_links(5.8, do.CutLinks(at=at(3), nodes=(1, 2)), nodes=4)
+    assert list_failed_stretches(split, "link 0") == list_failed_stretches(split, "link 1") == [False, True, False]
+    port = simulate_two_links(8, do.FailSwitch(at=at(3), node=1, duration=at(30)))
+    assert list_failed_stretches(port, "link 0 is down at A") == [True, False]
+    resumed = simulate(8.2, do.PauseProcess(at=at(3), node=3, duration=at(5)))
+    assert list_failed_stretches(resumed, "links to C down") == [False, True]
+
+
+def test_cable_stays_intact_on_both_sides_of_a_failed_port() -> None:
+    session = simulate_two_links(8, do.FailSwitch(at=at(3), node=2, duration=at(30)))
+    assert re.search("─ ✕ link 0 is down at B ─+✕─", draw(session))
+
+
+def test_link_that_has_never_failed_counts_as_active() -> None:
+    state = simulate_two_links(8, do.FailSwitch(at=at(3), duration=at(30))).cursor.state
+    assert not are_all_links_down(state, 1, 2)
+    assert not is_link_down_both_ways(state, 1, 2)
+
+
+def test_message_travels_on_the_link_that_is_in_use() -> None:
+    session = simulate_two_links(9, do.FailSwitch(at=at(3), duration=at(30)), do.WriteFile(at=at(9), node=1))
+    assert re.search(r"link 0 is down[^▸\n]*\n.*┗━.*▸", draw(reach_multicast(session)))
+
+
+def test_large_cluster_names_no_link_without_its_state() -> None:
+    assert "link" not in draw(simulate_two_links(3, nodes=4), 80, 20)
+
+
+def test_ring_does_not_cover_the_label_of_a_cut() -> None:
+    assert " network cut " in draw(simulate(12, do.CutLinks(at=at(3), nodes=(1,)), nodes=2), 200, 46)
+
+
+def test_offline_node_has_no_link_label() -> None:
+    assert not get_scene(simulate(4, *cut_power(3), do.CutLinks(at=at(3), nodes=(2,)))).nodes[3].link
+
+
+def test_line_to_the_qdevice_stays_intact_for_the_nodes_behind_a_disconnected_node() -> None:
+    session = simulate(9.1, do.CutPower(at=at(9), node=2), nodes=4, conf=build_conf(4, "ffsplit"))
+    assert re.search("╭─+╭─+  QDevice", draw(session))
+
+
+def test_stopped_crm_is_shown() -> None:
+    restart = do.RestartService(at=at(10), node=3, process="pve-ha-crm", downtime=at(40))
+    assert "pve-ha-crm isn't running" in draw(simulate(35, restart, ha=True))
+
+
+def test_time_since_a_pause_does_not_read_as_its_length() -> None:
+    assert draw(simulate(5, FREEZE_C)).count("paused 2.0 s ago") == 2
+
+
+def test_earlier_absence_is_in_the_past_tense() -> None:
+    actions = *cut_power(3), do.WriteFile(at=at(12), node=1), do.StartNode(at=at(13), node=3)
+    assert re.search("on C +was", draw(simulate(25, *actions), 200, 50))
+
+
+def test_sequence_number_in_the_page_cache_does_not_read_as_a_count() -> None:
+    assert not re.search(r"○ \d+ only", draw(seek(start_write(), ev.WriteFinished), 200, 50))
+
+
+def test_message_that_was_delivered_without_pmxcfs_is_marked_as_ignored() -> None:
+    actions = do.RestartService(at=at(3), node=2, downtime=at(4)), do.WriteFile(at=at(6), node=1)
+    assert re.search("B ignored +✓ copied", draw(simulate(15, *actions), 200, 50))
+
+
+def test_lowered_expected_votes_are_attributed_to_corosync() -> None:
+    session = simulate(13, *cut_power(2, 3), do.SetExpectedVotes(at=at(12), node=1, votes=1))
+    assert "1 of 3 votes (corosync expects 1)" in draw(session, 200, 50)

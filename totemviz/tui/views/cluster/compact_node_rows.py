@@ -182,7 +182,8 @@ class _RowPainter:
     def draw(self, height: int) -> int:
         """Draw all rings into `height` rows, and return the first free row."""
         scene, y = self._scene, 0
-        if notices := fit_labels([*filter(None, (scene.qdevice, *scene.redundant_links))], self._right, 3):
+        links = (link for link in scene.redundant_links if link.kind != "knet_link")  # A bare name needs its cable.
+        if notices := fit_labels([*filter(None, (scene.qdevice, *links))], self._right, 3):
             x = _NAME_X
             for label, text in notices:
                 x = self._canvas.put(x, y, text, label.tone) + 3

@@ -96,7 +96,8 @@ class CorosyncLabels:
         if stall:
             duration = format_countdown(self._now_ns - stall.since_ns)
             word = "paused" if self._state.is_simulated and not stall.is_for_disk else "blocked"
-            wordings = [f"{word} for {duration}", f"{word} {duration}", word]
+            long = f"paused {duration} ago" if word == "paused" else f"blocked for {duration}"
+            wordings = [long, f"{word} {duration}", word]
             blocked = create_label("corosync_blocked", Tone.PROBLEM, *wordings, solid=not stall.is_for_disk)
             packets = format_count(node.queued_packets, "packet")
             wordings = [f"{packets} unread in the socket", f"{packets} unread", f"{node.queued_packets} unread"]
@@ -357,6 +358,6 @@ def _label_votes(state: ClusterState, node: NodeSnapshot) -> Label:
     dots = f"{'●' * node.votes}{'○' * (expected - node.votes)} " if expected <= MAX_VOTE_DOTS else ""
     wordings = [f"{dots}{word}: {node.votes} of {expected} votes", f"{dots}{word}", word]
     if 0 < node.expected_votes < expected:  # Both totals are needed only to show that a minority has quorum.
-        both = [f"{wordings[0]}, {node.expected_votes} expected"] if node.quorate else []
+        both = [f"{wordings[0]} ({who}expects {node.expected_votes})" for who in ("corosync ", "") if node.quorate]
         wordings[0:1] = [*both, f"{word}: {node.votes} of {node.expected_votes} expected"]
     return create_label("votes", tone, *wordings, value=(node.quorate, node.votes))

@@ -11,7 +11,13 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Status, read_corosync, read_guest_fact, read_pmxcfs, read_watchdog_fact
 from totemviz.state.forecasts import Forecast
 from totemviz.state.guest import GuestSnapshot
-from totemviz.state.guest_recovery import classify_guest, find_unreachable_guests, list_node_guests
+from totemviz.state.guest_recovery import (
+    RecoveryObstacle,
+    classify_guest,
+    find_guest_wait,
+    find_unreachable_guests,
+    list_node_guests,
+)
 from totemviz.state.host_status import (
     Durability,
     PmxcfsProblem,
@@ -102,10 +108,16 @@ _PMXCFS_LABELS = {
 _DURABILITY_LABELS = {
     Durability.IN_MEMORY: create_label("not_durable", Tone.DIM, "○ not written yet", "○ not written", "○"),
     Durability.IN_PAGE_CACHE: create_label(
-        "not_durable", Tone.DIM, "○ {seq} only in page cache", "○ in page cache", "○ in cache", "○ RAM"
+        "not_durable",
+        Tone.DIM,
+        "○ message {seq} is only in page cache",
+        "○ {seq} is in page cache",
+        "○ in page cache",
+        "○ in cache",
+        "○ RAM",
     ),
     Durability.ON_DISK: create_label(
-        "durable", Tone.SUCCESS, "✓ message {seq} is durable", "✓ {seq} durable", "✓ durable", "✓"
+        "durable", Tone.SUCCESS, "✓ message {seq} is durable", "✓ {seq} is durable", "✓ durable", "✓"
     ),
     Durability.WRITE_FAILED: create_label("not_durable", Tone.PROBLEM, "✕ not written", "✕"),
 }
@@ -386,6 +398,9 @@ class HostLabels:
             return create_label("lock_not_renewed", Tone.PROBLEM, "renewal failed", "not renewed", "failed")
         if self._node.ha_lock == "released" and "pve-ha-lrm" in list_fatal_kills(self._node):
             return create_label("lock_free", Tone.PROBLEM, "not renewed")  # The lock remains until it expires.
+        if self._node.ha_lock == "released" and self._awaits_old_lock():
+            wordings = ["waits for the old lock to expire", "old lock must expire", "awaits old lock", "awaits expiry"]
+            return create_label("lock_awaited", Tone.TEXT, *wordings, "waiting")
         if (
             self._node.ha_lock == "held"
             and self._state.is_from_logs
@@ -401,6 +416,11 @@ class HostLabels:
             return create_label("lock_overdue", Tone.PROBLEM, *wordings, value=age_ns)
         wordings = [f"renewed {age} ago", f"{age} old"] if age_ns >= SECOND else ["just renewed", "renewed"]
         return create_label("lock_renewed", Tone.FAINT, *wordings, value=age_ns)
+
+    def _awaits_old_lock(self) -> bool:
+        guests = (guest for guest in self._state.guests.values() if guest.home == self._nodeid)
+        waits = (find_guest_wait(self._state, guest, self._now_ns) for guest in guests)
+        return any(wait and wait.obstacle is RecoveryObstacle.OWN_LOCK for wait in waits)
 
     def label_client(self) -> LayerLabels:
         """Return the labels for the client that writes to /etc/pve on the node: its status and what it writes."""
@@ -475,6 +495,7 @@ class HostLabels:
         if stall := self._pmxcfs_stall:
             word = "blocked" if stall.is_for_disk else "paused"
             wordings = [*self._add_duration(stall.since_ns, word), word]
+            wordings[:0] = [f"{text} ago" for text in wordings[:-1] if not stall.is_for_disk]
             blocked = create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=not stall.is_for_disk)
             blocker = stall.find_blocker("pmxcfs")
             wordings = [f"waits for {blocker}"] if blocker else ["waits for the disk", "waits for disk"]

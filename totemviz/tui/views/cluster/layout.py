@@ -123,7 +123,9 @@ def _list_panels(scene: ClusterScene, width: int) -> Iterator[_Candidate]:
 
 def _list_all_rows(scene: ClusterScene, card_width: int) -> Iterator[_Candidate]:
     yield from _list_card_rows(scene, card_width)
-    yield from (_Candidate(LayoutRow.RETURN, 0), _Candidate(LayoutRow.STEMS, 4))
+    # Without stems, the labels of the nodes' links would cover that of the first redundant link.
+    needs_stems = scene.redundant_links and scene.faulty_links
+    yield from (_Candidate(LayoutRow.RETURN, 0), _Candidate(LayoutRow.STEMS, 3 if needs_stems else 4))
     if scene.marked_packets is None:
         yield from (_Candidate(LayoutRow.NETWORK, 1), _Candidate(LayoutRow.RING_GAP, 10))
     else:

@@ -5,8 +5,7 @@ The network lies inside the ring's loop, so a message never appears to travel wi
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import pairwise
+from itertools import pairwise, product
 
 from rich.cells import cell_len
 from textual.geometry import Region
@@ -28,15 +27,20 @@ def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
     rows = layout.plan.rows
     if LayoutRow.NETWORK not in rows:
         return
+    warnings: dict[Region, str] = {}
     for ring in scene.rings if scene.layers else ():
         is_only_evidence = len(scene.rings) == 1 and scene.state.is_from_logs and bool(scene.redundant_links)
         if is_only_evidence or (ring.status is not RingStatus.NONE and _are_cables_of_interest(scene, ring)):
-            _draw_cables(canvas, scene, ring, layout)
+            warnings |= _draw_cables(canvas, scene, ring, layout)
     for left, right in scene.splits:
         _draw_split(canvas, scene, layout, left, right)
+    taken = [*warnings, *_place_link_labels(scene, layout).values()]
     for ring in scene.rings if scene.layers else ():
         if ring.packet and (Layer.MESSAGES in scene.layers or ring.packet.label.tone is Tone.MEMBERSHIP):
-            _draw_packet(canvas, scene, ring.packet, layout)
+            for y, packet in _route_packet(scene, ring.packet, layout):
+                _draw_packet(canvas, packet, layout, y, [region for region in taken if region.y == y])
+    for region, text in warnings.items():
+        canvas.put(region.x, region.y, text, Tone.PROBLEM, bold=True)
 
 
 def draw_link_labels(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
@@ -74,58 +78,70 @@ def _draw_bus(canvas: Canvas, stems: list[int], y: int, color: Paint, joints: st
         canvas.put(x, y, joints[0] if x == stems[0] else joints[2] if x == stems[-1] else joints[1], color)
 
 
-def _draw_cables(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> None:
+def _place_redundant_links(scene: ClusterScene, layout: CardLayout) -> dict[int, Label]:
+    """Return the labels of the redundant links that get a cable of their own, by screen row."""
+    rows, links = layout.plan.rows, scene.redundant_links
+    if links[1:] and LayoutRow.SECOND_LINK in rows:
+        second = next((link for link in links[1:] if link.tone is not Tone.FAINT), links[1])
+        return {rows[LayoutRow.NETWORK]: links[0], rows[LayoutRow.SECOND_LINK]: second}
+    return {rows[LayoutRow.NETWORK]: links[0]} if len(links) == 1 else {}
+
+
+def _draw_cables(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> dict[Region, str]:
+    """Draw the cables of a ring, and return the labels of its failed links, which no packet may cover."""
     rows, stems = layout.plan.rows, [layout.find_middle(nodeid) for nodeid in ring.nodeids]
     is_split = any(nodeid in split for nodeid in ring.nodeids for split in scene.splits)
     if len(stems) == 1 and not is_split:
-        return
+        return {}
     if LayoutRow.STEMS in rows:
         for x in stems:
             canvas.put(x, rows[LayoutRow.STEMS], "│", Tone.LINE)
     if len(stems) == 1:
         canvas.put(stems[0], rows[LayoutRow.NETWORK], "╵", Tone.LINE)
-        return
+        return {}
     has_link_labels = any(node.link for node in scene.nodes.values())  # They take the place of the caption.
-    buses = [(rows[LayoutRow.NETWORK], NO_LABEL if has_link_labels else ring.network)]
-    if len(scene.redundant_links) == 1:
-        buses = [(rows[LayoutRow.NETWORK], scene.redundant_links[0])]
-    elif scene.redundant_links and LayoutRow.SECOND_LINK in rows:
-        first, *others = scene.redundant_links
-        second = next((link for link in others if link.tone is not Tone.FAINT), others[0])
-        buses = [(rows[LayoutRow.NETWORK], first), (rows[LayoutRow.SECOND_LINK], second)]
+    caption = NO_LABEL if has_link_labels else ring.network
+    buses = _place_redundant_links(scene, layout) or {rows[LayoutRow.NETWORK]: caption}
     link_label_rows = {region.y for region in _place_link_labels(scene, layout).values()}
-    for y, label in buses:
-        is_down = label.tone is Tone.PROBLEM
-        color = Blend(Tone.PAGE, label.tone, 0.7) if is_down or label.tone is Tone.MEMBERSHIP else Tone.LINE
-        joints = "╰┴╯" if y == buses[-1][0] else "├┼┤"
-        nodeids = _find_labeled_stretch(ring, label)
-        start, end = layout.find_middle(nodeids[0]), layout.find_middle(nodeids[-1])
-        _draw_bus(canvas, stems, y, Tone.LINE, joints + "─")
-        for x in range(start, end + 1):
-            canvas.put(x, y, "┄" if is_down and x not in stems else canvas.get_cell(x, y)[0], color)
+    warnings = {}
+    for y, label in buses.items():
+        color = Blend(Tone.PAGE, label.tone, 0.7)
+        joints = "╰┴╯─" if y == max(buses) else "├┼┤─"
+        _draw_bus(canvas, stems, y, color if label.tone is Tone.MEMBERSHIP else Tone.LINE, joints)
+        _mark_failed_paths(canvas, ring, layout, label, y)
         if label and y not in link_label_rows:
-            _draw_bus_label(canvas, scene, nodeids, layout, label, y)
+            warnings.update(_draw_bus_label(canvas, scene, ring, layout, label, y))
+    return warnings
 
 
-def _find_labeled_stretch(ring: RingScene, label: Label) -> Sequence[int]:
-    """Return the nodes along the cable that a label is about. A link can be down between only some of the nodes."""
-    ends = label.value[1] if label.kind == "knet_down" and isinstance(label.value, tuple) else ()
-    indexes = [index for index, nodeid in enumerate(ring.nodeids) if nodeid in ends]
-    return ring.nodeids[indexes[0] : indexes[-1] + 1] if indexes[1:] else ring.nodeids
+def _mark_failed_paths(canvas: Canvas, ring: RingScene, layout: CardLayout, label: Label, y: int) -> None:
+    """Mark the cable between neighbors without a link. If traffic still passes by a node, mark only its joint."""
+    failed = [pair for pair in pairwise(ring.nodeids) if frozenset(pair) in label.failed_paths]
+    if failed[1:] and (common := frozenset.intersection(*label.failed_paths)):
+        canvas.put(layout.find_middle(min(common)), y, "✕", label.tone, bold=True)
+        return
+    for start, end in (map(layout.find_middle, pair) for pair in failed):
+        canvas.put(start + 1, y, "┄" * (end - start - 1), Blend(Tone.PAGE, label.tone, 0.7))
 
 
 def _draw_bus_label(
-    canvas: Canvas, scene: ClusterScene, nodeids: Sequence[int], layout: CardLayout, label: Label, y: int
-) -> None:
-    """Write a label on the first stretch of cable between `nodeids` that isn't cut."""
-    for left, right in pairwise(nodeids):
-        if (left, right) not in scene.splits:
-            start, end = layout.find_middle(left), layout.find_middle(right)
-            text = f" {label.fit(end - start - 5)} "
-            x = (start + end + 1 - len(text)) // 2
-            canvas.put(x, y, text, label.tone, bold=label.tone is Tone.PROBLEM)
-            canvas.explain(x, y, len(text), "join message" if label.kind == "joins" else "link")
-            return
+    canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout, label: Label, y: int
+) -> dict[Region, str]:
+    """Write a label on a stretch of cable that isn't cut. A failure goes on its shortest path, and is returned."""
+    stretches = [pair for pair in pairwise(ring.nodeids) if pair not in scene.splits]
+    paths = (sorted(path) for path in label.failed_paths if path <= {*ring.nodeids})
+    routes = ([pair for pair in pairwise(ring.nodeids) if low <= pair[0] < high] for low, high in sorted(paths))
+    route = min((route for route in routes if {*route} <= {*stretches}), key=len, default=[])
+    if label.kind == "knet_down" and not route and scene.state.is_simulated:
+        label = Label("knet_link", Tone.FAINT, (f"link {label.value}",))  # It is down across a cut or in another ring.
+    if not stretches:
+        return {}
+    start, end = map(layout.find_middle, (route or stretches)[0])
+    text = f" {label.fit(end - start - 5)} "
+    x = (start + end + 1 - len(text)) // 2
+    canvas.put(x, y, text, label.tone)
+    canvas.explain(x, y, len(text), "join message" if label.kind == "joins" else "link")
+    return {Region(x, y, len(text), 1): text} if label.failed_paths else {}
 
 
 def _draw_split(canvas: Canvas, scene: ClusterScene, layout: CardLayout, left: int, right: int) -> None:
@@ -135,27 +151,38 @@ def _draw_split(canvas: Canvas, scene: ClusterScene, layout: CardLayout, left: i
     canvas.put(start, y, "┄" * (end - start), Tone.PROBLEM)
     if scene.find_ring(left) is scene.find_ring(right):
         text = choose_fitting_wording(end - start - 4, "✕ network cut", "✕ cut")
-        canvas.put_chip(gap_middle - len(text) // 2 - 1, y, text, Tone.PROBLEM)
+        for row in _place_redundant_links(scene, layout) or (y,):
+            canvas.put(start, row, "┄" * (end - start), Tone.PROBLEM)
+            canvas.put_chip(gap_middle - len(text) // 2 - 1, row, text, Tone.PROBLEM)
     else:
-        text = choose_fitting_wording(end - gap_middle - 6, "network cut", "cut", "")
+        text = choose_fitting_wording(end - layout.columns[right] - 4, "network cut", "cut", "")
         canvas.put(gap_middle, y, "✕", Tone.PROBLEM, bold=True)
-        canvas.put(gap_middle + 3, y, f" {text} " if text else "", Tone.PROBLEM, bold=True)
+        canvas.put(layout.columns[right] + 1, y, f" {text} " if text else "", Tone.PROBLEM, bold=True)
     canvas.hotspots.append(Hotspot(Region(start, y, end - start, 1), "partition", link=(left, right)))
 
 
-def _draw_packet(canvas: Canvas, scene: ClusterScene, packet: PacketScene, layout: CardLayout) -> None:
+def _route_packet(scene: ClusterScene, packet: PacketScene, layout: CardLayout) -> list[tuple[int, PacketScene]]:
+    """Return the row of each cable that carries copies of a packet, from the bottom up, along with those copies."""
+    rows = {label.value: y for y, label in _place_redundant_links(scene, layout).items()}
+    targets: dict[int, list[int]] = {}
+    for target in packet.targets:
+        link = scene.state.best_links.get((packet.source, target))
+        targets.setdefault(rows.get(link, layout.plan.rows[LayoutRow.NETWORK]), []).append(target)
+    return [(y, packet._replace(targets=tuple(targets[y]))) for y in sorted(targets, reverse=True)]
+
+
+def _draw_packet(canvas: Canvas, packet: PacketScene, layout: CardLayout, y: int, link_labels: list[Region]) -> None:
     """Draw the route of a multicast, and one copy on the last stretch before each node that will receive it."""
     rows, tone = layout.plan.rows, packet.label.tone
-    y, source_x = rows[LayoutRow.NETWORK], layout.find_middle(packet.source)
+    source_x = layout.find_middle(packet.source)
     stems = sorted({source_x, *map(layout.find_middle, packet.targets)})
     _draw_bus(canvas, stems, y, tone, "┗┻┛━")
-    if LayoutRow.STEMS in rows:
-        for x in stems:
-            canvas.put(x, rows[LayoutRow.STEMS], "┃" if x == source_x else "▲", tone)
+    top = rows.get(LayoutRow.STEMS, rows[LayoutRow.NETWORK])
+    for x, row in product(stems, range(top, y)):
+        canvas.put(x, row, "┃" if x == source_x or row > top else "▲", tone)
     all_stems = sorted(map(layout.find_middle, layout.columns))
     for x in all_stems:
         canvas.put(x, y, "┷" if stems[0] < x < stems[-1] and x not in stems else "", tone)
-    link_labels = [region for region in _place_link_labels(scene, layout).values() if region.y == y]
     for target_x in map(layout.find_middle, packet.targets):
         goes_right = target_x > source_x
         left, right = sorted((target_x, all_stems[all_stems.index(target_x) + (-1 if goes_right else 1)]))
@@ -181,14 +208,18 @@ def draw_qdevice(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
     y = layout.plan.rows[LayoutRow.QDEVICE]
     stems = {nodeid: layout.find_middle(nodeid) for nodeid in scene.nodes}
     middle = (min(stems.values()) + max(stems.values())) // 2
-    for nodeid, x in sorted(stems.items(), key=lambda stem: -abs(stem[1] - middle)):
-        vote = scene.nodes[nodeid].qdevice
-        is_unreachable = vote.kind == "qdevice_unreachable"
-        canvas.put(min(x, middle), y, ("┄" if is_unreachable else "─") * abs(x - middle), vote.tone)
+    votes = {nodeid: node.qdevice for nodeid, node in scene.nodes.items()}
+    # The nodes share the line, so the connections that work are drawn last.
+    unreachable = {nodeid for nodeid, vote in votes.items() if vote.kind == "qdevice_unreachable"}
+    for nodeid in sorted(votes, key=lambda each: (each not in unreachable, votes[each].tone is Tone.SUCCESS)):
+        left, right = sorted((stems[nodeid], middle))
+        canvas.put(left, y, ("┄" if nodeid in unreachable else "─") * (right - left), votes[nodeid].tone)
+    for nodeid, x in stems.items():
+        vote = votes[nodeid]
         canvas.put(x, y, "╭" if x < middle else "╮", vote.tone)
         text = vote.fit(layout.plan.width // 2 + 2)
         canvas.put(x, y + 1, text, vote.tone)
-        link = (nodeid, 0) if is_unreachable else None
+        link = (nodeid, 0) if nodeid in unreachable else None
         canvas.hotspots.append(Hotspot(Region(x, y + 1, len(text), 1), "QDevice", link=link))
     text = f"  {scene.qdevice.fit(layout.plan.width - 4)}  "
     x = middle - len(text) // 2

@@ -137,12 +137,12 @@ class NetworkLabels:
     def label_network(self, ring: RingGroup) -> Label:
         """Return the caption of a ring's network, which is about join messages, or `NO_LABEL` if none are sent."""
         state = self._state
-        pairs = ({nodeid, peer} for nodeid in ring.nodeids for peer in list_unlinked_peers(state, nodeid))
-        if unlinked := [pair for pair in pairs if pair <= {*ring.nodeids}]:
-            ends = [format_node(state, nodeid) for nodeid in sorted(set.intersection(*unlinked))]
+        pairs = (frozenset((nodeid, peer)) for nodeid in ring.nodeids for peer in list_unlinked_peers(state, nodeid))
+        if unlinked := frozenset(pair for pair in pairs if pair <= {*ring.nodeids}):
+            ends = [format_node(state, nodeid) for nodeid in sorted(frozenset.intersection(*unlinked))]
             which = {1: "links to {}", 2: "link {}–{}"}.get(len(ends), "links").format(*ends)
             wordings = [f"✕ knet {which} down, joins lost", f"✕ {which} down", "✕ joins lost"]
-            return create_label("joins_lost", Tone.PROBLEM, *wordings)
+            return create_label("joins_lost", Tone.PROBLEM, *wordings)._replace(failed_paths=unlinked)
         nodes = (state.nodes[nodeid] for nodeid in ring.nodeids)
         if any(node.state == "GATHER" and "corosync" not in node.waits for node in nodes):
             if sum(state.nodes[nodeid].state != "DOWN" for nodeid in ring.nodeids) == 1 < len(ring.nodeids):
@@ -159,6 +159,8 @@ class NetworkLabels:
         of `splits` aren't reported here. If there is no problem, the result is `(NO_LABEL, None)`.
         """
         state, nodeid = self._state, node.info.nodeid
+        if state.is_simulated and node.is_powered_off:  # Naming one fault would suggest that its other links work.
+            return NO_LABEL, None
         sources = [source for source in state.nodes if (source, nodeid) in self._cuts - self._split_cuts]
         sources = [source for source in sources if (nodeid, source) in self._cuts] or sources  # Two-way cuts first.
         if not state.is_simulated:
@@ -271,7 +273,7 @@ class NetworkLabels:
         """Return a label for each of corosync's redundant links, or an empty tuple if there is only one link.
 
         `configured` has the link numbers in corosync.conf, and is empty if they are unknown. The value of a label is
-        the link number. For a link that is down, it is (link number, IDs of the nodes at the ends of the failed paths).
+        the link number.
         """
         state = self._state
         links = sorted({*configured, *(link for *_, link in state.host_links), *state.best_links.values()})
@@ -290,19 +292,27 @@ class NetworkLabels:
         }
         labels = []
         for link in links:
-            if pairs := {frozenset(ends) for *ends, number in down if number == link}:
-                common = frozenset.intersection(*pairs)
-                preposition = "at" if len(common) == 1 else "between"
-                where = f" {preposition} {format_nodes(state, sorted(common))}" if common else ""
-                name = f"✕ link {link}"
-                wordings = [f"{name} is down{where}", *([f"{name}{where}"] if where else []), f"{name} down", name]
-                value = link, frozenset.union(*pairs)
-                labels.append(create_label("knet_down", Tone.PROBLEM, *wordings, value=value))
+            if pairs := frozenset(frozenset(ends) for *ends, number in down if number == link):
+                labels.append(self._label_failed_link(link, pairs))
             elif link in in_use:
                 labels.append(create_label("knet_active", Tone.TEXT, f"link {link} in use", f"link {link}", value=link))
             else:
                 labels.append(create_label("knet_link", Tone.FAINT, f"link {link}", value=link))
         return tuple(labels)
+
+    def _label_failed_link(self, link: int, pairs: frozenset[frozenset[int]]) -> Label:
+        state, name, common = self._state, f"✕ link {link}", sorted(frozenset.intersection(*pairs))
+        ends = "–".join(format_node(state, nodeid) for nodeid in common)
+        paths = {frozenset((key, peer)) for key, node in state.nodes.items() for peer in node.members if peer != key}
+        if common[1:]:
+            wordings = [f"{name} is down between {format_nodes(state, common)}", f"{name} {ends} down"]
+        elif state.is_simulated and any(path.issuperset(common) for path in paths - pairs):
+            wordings = [f"{name} is partly down", f"{name} partly down", f"✕ part of link {link}"]
+        elif common:
+            wordings = [f"{name} is down at {ends}", f"{name} down at {ends}", f"{name} at {ends}"]
+        else:
+            wordings = [f"{name} is down"]
+        return Label("knet_down", Tone.PROBLEM, (*wordings, f"{name} down", name), value=link, failed_paths=pairs)
 
     def label_qdevice(self) -> Label:
         """Return the label with the QDevice's votes or its offline status, or `NO_LABEL` if there is no QDevice."""

@@ -32,6 +32,7 @@ class Label(NamedTuple):
         solid: Whether the label is drawn on a colored background, because its layer is acting or causes a problem.
         value: The number or the numbers that the wordings contain, if any.
         unaffected: The beginnings of wordings that `tone` doesn't apply to, such as the guests that are still running.
+        failed_paths: The pairs of node IDs between which the label says that a link is down.
     """
 
     kind: str = ""
@@ -40,6 +41,7 @@ class Label(NamedTuple):
     solid: bool = False
     value: object = None
     unaffected: tuple[str, ...] = ()
+    failed_paths: frozenset[frozenset[int]] = frozenset()
 
     def __bool__(self) -> bool:
         return bool(self.kind)

@@ -269,6 +269,8 @@ class _SceneBuilder:
             return create_label("master_in_maintenance", Tone.TEXT, *wordings)
         if is_in_maintenance:
             return create_label("maintenance", Tone.TEXT, "in maintenance mode", "maintenance", "maint.")
+        if self._state.is_simulated and node.crm_state == "stopped" and Layer.GUESTS in self._layers:
+            return create_label("crm_stopped", Tone.TEXT, "pve-ha-crm isn't running", "CRM stopped", "no CRM")
         if self._state.is_simulated and node.info.votes != 1:  # Otherwise, the ring's votes don't seem to add up.
             votes = format_count(node.info.votes, "vote")
             wordings_with_role = (f"HA master, {votes}", f"master, {votes}") if is_master else ()

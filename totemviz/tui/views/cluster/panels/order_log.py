@@ -143,7 +143,8 @@ class _BlockPainter:
             members = column.item.membership.members if column.item.membership else ()
             is_outsider = cell is Absence.NOT_A_MEMBER and members and {*members}.isdisjoint(nodeids)
             if is_outsider and isinstance(column.item, Message):
-                self._canvas.put(column.x + 1, y, choose_label(["not a member"], column.width - 1), Tone.FAINT)
+                text = choose_label(["wasn't a member", "was absent"], column.width - 1)
+                self._canvas.put(column.x + 1, y, text, Tone.FAINT)
                 return
 
     # Choosing the columns
@@ -195,7 +196,9 @@ class _BlockPainter:
             # The cards already name the watched file.
             unnamed = tuple(text for text in wordings if not (watched and text.endswith(f" {watched.file_name}")))
             is_rejected = (message.membership.ring_id, message.seq) in self._rejected_packets
-            self._wordings[message] = ("✕ rejected",) if is_rejected else unnamed or wordings
+            # A cell names the message. It doesn't say what pmxcfs on that node has done with it.
+            failed = *(f"failed {change.operation}" for change in message.file_changes[:1]), "failed"
+            self._wordings[message] = failed if is_rejected else unnamed or wordings
         return self._wordings[message]
 
     def _measure_sender(self, message: Message) -> int:

@@ -130,8 +130,8 @@ def _draw_checklist_line(canvas: Canvas, checklist: WriteChecklist, x: int, y: i
         canvas.put(x, y, "✕ lost on this node", Tone.PROBLEM, bold=True)
         return
     messages = checklist.messages
-    is_copied = any(marks.applied is Mark.COPIED for marks in messages)
-    if is_copied or sum(len(_format_seq(marks.seq)) + 3 for marks in messages) >= pitch - 2:
+    has_word = any(marks.applied is Mark.COPIED or marks.delivered is Mark.IGNORED for marks in messages)
+    if has_word or sum(len(_format_seq(marks.seq)) + 3 for marks in messages) >= pitch - 2:
         # Show only the latest message that was sent.
         messages = tuple(marks for marks in messages if marks.seq >= 0)[-1:] or messages[:1]
     if checklist.is_blank or (checklist.obstacle and checklist._replace(messages=messages).is_blank):
@@ -152,7 +152,8 @@ def _format_seq(seq: int) -> str:
 
 def _format_mark(mark: Mark, seq: int) -> str:
     number = _format_seq(seq)
-    return {Mark.DONE: f"✓ {number}", Mark.COPIED: "✓ copied", Mark.PENDING: f"○ {number}", Mark.ABSENT: "–"}[mark]
+    words = {Mark.COPIED: "✓ copied", Mark.IGNORED: "ignored", Mark.ABSENT: "–"}
+    return words.get(mark) or f"{'✓' if mark is Mark.DONE else '○'} {number}"
 
 
 TABLES = Panel(_measure, _draw)
