@@ -62,17 +62,18 @@ def group_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
 
     Nodes without a ring form one group with the status `NONE`. `now_ns` is the current virtual time.
     """
-    groups = [_locate_token(state, group, now_ns) for group in find_rings(state, now_ns)]
+    groups = [_locate_token(state, group, now_ns) for group in find_rings(state, now_ns, includes_lagging=True)]
     if ringless := sorted(set(state.nodes).difference(*(group.nodeids for group in groups))):
         groups.append(RingGroup(tuple(ringless), RingStatus.NONE, ringless[0]))
     return sorted(groups, key=lambda group: group.nodeids[0])
 
 
-def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
+def find_rings(state: ClusterState, now_ns: int, *, includes_lagging: bool = False) -> list[RingGroup]:
     """Return the rings at the virtual time `now_ns`, without their tokens, ordered by their lowest node IDs.
 
     Nodes learn of a membership change at different times, so their views can disagree. The most recent view wins, and
     the view of a stalled or silent corosync counts only if no other view includes the node or its members.
+    With `includes_lagging`, a simulated node that has yet to enter gather stays with its members.
     """
     unassigned = set(state.nodes)
     running = [node for node in state.nodes.values() if node.state in RING_STATES]
@@ -86,7 +87,8 @@ def find_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
         if node.state in FORMING_STATES:  # A proposal also names nodes that don't hear it, or that reject it.
             members -= {peer for peer in members if _excludes(state.nodes[peer], nodeid)}
         if node.state == "GATHER" and state.is_simulated:
-            members |= _find_committed_peers(state, members) | (_find_lagging_peers(state, members) - {*node.failed})
+            members |= _find_committed_peers(state, members)
+            members |= _find_lagging_peers(state, members) - {*node.failed} if includes_lagging else set()
         if nodeid in stalled and state.is_simulated:  # It can't notice that its members have gone down.
             members -= {peer for peer in members if state.nodes[peer].state == "DOWN"}
         if not (nodeid in stalled and members - unassigned):
