@@ -617,6 +617,7 @@ REGRESSIONS: dict[str, tuple[Run, *tuple[Check, ...]]] = {
     "packet loss delays the first round of a reelected master": (make_random_run(221100)._replace(duration_s=125),),
     "corosync is killed while the disk stalls": (make_random_run(222040)._replace(duration_s=90),),
     "a token is lost behind an older one": (make_random_run(222145)._replace(duration_s=50),),
+    "a long file name is shown on narrow cards": (make_varied_run(222280)._replace(duration_s=145),),
     "commands wait for a lock": (
         make_run(
             20,

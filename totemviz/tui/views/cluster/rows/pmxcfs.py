@@ -77,9 +77,9 @@ def _draw_header(card: Card) -> None:
             if scene.explains_layers or (scene.names_write_path and has_room)
             else memdb._replace(wordings=memdb.wordings[-1:])
         )
-        short_name = f"{name.partition('.')[0]}…" if "." in name else min(name, f"{name[:5]}…{name[-4:]}", key=len)
-        if name == "corosync.conf":  # Without its extension, it would look like the name of the daemon.
-            short_name = "coro….conf"
+        # Without its extension, a name such as `corosync` wouldn't look like that of a file.
+        stem = name.partition(".")[0]
+        short_name = f"{stem}…" if stem.isdigit() else min(name, f"{name[:4]}…{name[-5:]}", key=len)
         is_crowded = len(f" pmxcfs {short_name} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} ")
         if name and is_crowded and len(scene.nodes) > 3:
             # The value can't be understood without its file, but it can without the version.
