@@ -17,6 +17,7 @@ from totemviz.analysis.history import History
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.corosync.conf import parse
 from totemviz.diagnosis.report import render_text
+from totemviz.narration.formatting import format_node
 from totemviz.narration.headline import render_headline
 from totemviz.replay.capture_loader import load_recording
 from totemviz.sim.world import World
@@ -527,6 +528,10 @@ def test_pmxcfs_stays_blocked_only_if_it_is_silent_after_a_gap(gap_s: int, is_bl
         pytest.param(33307, Viewpoint((2,), 27.1, 40, has_logs=True), id="token that knet discards"),
         pytest.param(35714, Viewpoint((2, 3), 24.5, 31.5), id="leave at the start of the capture"),
         pytest.param(35718, Viewpoint((2,), 15, 62.4, has_knet=False), id="restart that a lone node misses"),
+        pytest.param(41007, Viewpoint((5,), 15, 228.7), id="pause that ends on a slow link"),
+        pytest.param(41013, Viewpoint((2,), 15, 67.1), id="failure after the capturing node has left"),
+        pytest.param(41022, Viewpoint((), 0, 50), id="flapping link that resembles a pause"),
+        pytest.param(41023, Viewpoint((2,), 17.3, 100.3, has_logs=True), id="token that might have arrived"),
     ],
 )
 def test_later_packets_outdate_a_claim(seed: int, view: Viewpoint) -> None:
@@ -545,3 +550,38 @@ def test_node_with_unknown_quorum_is_not_called_an_exception() -> None:
     history = History(read_random_run(41419, 3, 45))
     history.update()
     assert history.data.format_nodes([1, 2, 3, 5]) == "4 nodes"
+
+
+def test_stopped_node_might_restart_during_a_gap() -> None:
+    assert "not running" not in draw_cluster(read_random_run(45029, 1, 30), 140)
+
+
+def test_ring_with_unknown_members_has_no_laps_or_neighbors() -> None:
+    timeline = read_random_run(45039, 1, 1)
+    assert not re.search(r"lap \d|▶", draw_cluster(timeline, 20))
+    assert format_node(fold(timeline), UNKNOWN) == "an unknown node"
+
+
+def test_failed_switch_is_not_blamed_on_the_capturing_node() -> None:
+    timeline = read_without_knet(3, 2, "fail_switch duration=12s at=5s", after_s=20)
+    assert list_cards(timeline, "node_isolated") == [[1, 2, 3]]
+    assert "lose contact" in draw_lanes(timeline)
+    assert not re.search("removed|split off", draw_cluster(timeline, 5) + draw_cluster(timeline, 13))
+
+
+def test_token_does_not_stay_in_flight() -> None:
+    assert "token last seen" in draw_cluster(read_without_knet(3, 2, "write node=1 at=3s"), 6)
+
+
+def test_own_flapping_link_is_not_blamed_on_the_only_peer() -> None:
+    assert [1] not in list_cards(read_random_run(41729, 2, 30), "node_silent")
+
+
+def test_unstable_membership_is_marked_in_its_own_lane() -> None:
+    history = History(read_random_run(41729, 2, 60))
+    history.update()
+    assert {step.type.place for step in history.steps if step.kind == "finding:no_stable_ring"} == {"membership"}
+
+
+def test_merge_outdates_the_lack_of_quorum_on_every_member() -> None:
+    assert "no quorum" not in draw_cluster(read_random_run(46149, 4, 10), 69)

@@ -126,7 +126,7 @@ def format_node(state: ClusterState, nodeid: int) -> str:
         return "everybody"
     node = state.nodes.get(nodeid)
     if node is None:
-        return f"node {nodeid}"
+        return f"node {nodeid}" if nodeid > 0 else "an unknown node"
     return node.info.letter or node.info.name
 
 

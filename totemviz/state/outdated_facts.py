@@ -103,13 +103,13 @@ def end_silence(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
 
 
 def apply_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> None:
-    """Forget the memberships, silences, and failed links, which might have changed while nothing was captured."""
+    """Forget the memberships, silences, stops, and failed links, which might have changed during the gap."""
     state.gap_event, state.silence_event = event, None
     for node in state.nodes.values():
         node.silence = None
         if node.info.nodeid not in body.still_blocked:
             node.forget_waits()
-        if node.state != "DOWN":
+        if node.state != "DOWN" or (node.is_inferred and not node.is_powered_off):  # A log would show a restart.
             forget_membership(state, node, event.time_ns)
             forget_corosync(state, node)
 
@@ -325,7 +325,8 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
     has_moved_on = peer.state in ("COMMIT", "RECOVERY") or (peer.ring_members and event.node not in peer.members)
     has_later_ring = peer.ring_id is not None and peer.ring_id.seq > body.ring_id.seq and not state.is_from_logs
     has_started = body.joined == (event.node,) == body.members
-    is_minority = has_started or (len(body.unannounced) > len(body.members) and peer.state != "SILENT")
+    is_blamed = peer.state == "SILENT" and event.node not in peer.get_split_group(event.time_ns)
+    is_minority = has_started or (len(body.unannounced) > len(body.members) and not is_blamed)
     is_own_view = not (peer.is_inferred or has_started)
     is_forming = is_minority and peer.state == "GATHER" and (is_own_view or not state.is_from_logs)
     if has_moved_on or has_later_ring or is_forming:

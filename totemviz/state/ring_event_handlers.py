@@ -109,6 +109,7 @@ def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed
     node = state.get_or_add_node(event)
     if event.inferred and event.cause == ev.NO_CAUSE and node.token_deadline_ns >= 0:
         _arm_token_timer(state, node)  # The capture doesn't show the token's arrival.
+        state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
     node.aru = body.my_aru
     node.seq = body.seq
     node.last_token, node.last_token_ns = body, event.time_ns
@@ -314,7 +315,7 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
         node.members, node.members_ring_id = body.proc, body.ring_id
         if not state.is_simulated:
             _forget_token_of_silent_node(state, event, body)
-            if node.quorate and not state.is_from_logs:  # `proc` is empty if the capture doesn't show the members.
+            if not state.is_from_logs:  # `proc` is empty if the capture doesn't show the members.
                 node.quorate = outdated_facts.carry_over_quorum(state, node.quorate, body.proc)
     if body.state == "GATHER":
         state.multicasts.discard_provisional(event.node)

@@ -46,6 +46,7 @@ class RingGroup(msgspec.Struct, frozen=True):
         token: The fields of the token, or None if `position` is None.
         stalled_ns: If the token is overdue, the shortest time that a member has waited for it. Otherwise 0.
         is_on_slow_link: Whether the token is in flight on a link with a long delay.
+        might_have_more_nodes: Whether a capture shows the ring's token, but not its members.
     """
 
     nodeids: tuple[int, ...]
@@ -55,6 +56,7 @@ class RingGroup(msgspec.Struct, frozen=True):
     token: totem.TokenReceived | totem.TokenPassed | None = None
     stalled_ns: int = 0
     is_on_slow_link: bool = False
+    might_have_more_nodes: bool = False
 
 
 def group_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
@@ -128,7 +130,9 @@ def _find_possible_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
     """Return the nodes that might share a ring with `node`, if a recording doesn't show its members."""
     absent = (peer for peer in state.nodes.values() if peer.state in ("SILENT", "DOWN") or peer.state_text in _DEPARTED)
     failed = (peer for peer in state.nodes.values() if peer.info.nodeid in node.failed)
-    return state.nodes.keys() - {peer.info.nodeid for peer in (*absent, *failed) if peer.ring_id != node.ring_id}
+    apart = (peer for peer in state.nodes.values() if peer.members and node.info.nodeid not in peer.members)
+    excluded = (*absent, *failed, *apart)
+    return state.nodes.keys() - {peer.info.nodeid for peer in excluded if peer.ring_id != node.ring_id}
 
 
 def list_possibly_gathering(state: ClusterState, now_ns: int) -> list[int]:
@@ -283,4 +287,5 @@ def _locate_token(state: ClusterState, group: RingGroup, now_ns: int) -> RingGro
     elif state.is_simulated:  # A resent token can reach the next node, and then be lost again.
         stalled_ns = min(stalled_ns, max(1, now_ns - seen_ns))
     is_on_slow_link = is_token_on_slow_link(state, position, now_ns)
-    return RingGroup(nodeids, status, group.witness, position, token, stalled_ns, is_on_slow_link)
+    is_partial = witness.state == "OPERATIONAL" and not witness.members
+    return RingGroup(nodeids, status, group.witness, position, token, stalled_ns, is_on_slow_link, is_partial)

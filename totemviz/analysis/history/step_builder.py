@@ -534,7 +534,8 @@ class StepBuilder:
         else:
             nodes = body.nodes if body.is_attributed or kind == "token_held" else ()
             step = chain.add(kind, event, nodes, causes=[] if cause is None else [cause])
-            if kind == "node_isolated" and len(step.nodes) > len(nodes):  # They don't form one partition.
+            is_one_partition = len(step.nodes) <= len(nodes) < len(self._data.names)
+            if kind == "node_isolated" and not is_one_partition:
                 step.custom_type = msgspec.structs.replace(step.type, plural_verb="lose contact")
 
     def _find_vanished_step(self, silence: ev.NodeSilent) -> IncidentStep | None:

@@ -285,6 +285,8 @@ class TokenTimeoutPending(Statement, frozen=True):
 def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """If the token is overdue and might time out, yield a statement that gives the time until the first timeout."""
     waiting = [node for node in state.nodes.values() if measure_token_wait_ns(state, node, now_ns)]
+    if not state.is_simulated and state.token.status == "flying":  # The token might have restarted its target's timer.
+        waiting = [node for node in waiting if node.info.nodeid != state.token.target]
     first = min(waiting, key=lambda node: node.token_deadline_ns, default=None)
     if first is None or first.token_deadline_ns <= now_ns or "token_timeout" in state.missing_rules:
         return

@@ -150,8 +150,8 @@ class EventBuilder:
         self._forming_deadlines: deque[tuple[int, int]] = deque()
         """The (Unix time, node ID) deadlines until which a node counts as forming a membership, in time order."""
         self._last_packets: list[tuple[int, int]] = []
-        self._alone_until_ns: dict[int, int] = {}
-        """The Unix time by which each node that is alone in its ring must be heard again."""
+        self._heard_until_ns: dict[int, int] = {}
+        """The Unix time by which each node must be heard again, if no captured token would reveal its failure."""
         self.pmxcfs = PmxcfsObserver()
         self._scanned_events: list[tuple[int, int, Body]] = []
         """The (Unix time, node, body) of the changes of pmxcfs, reloads, and restarts to be added, in time order."""
@@ -201,11 +201,13 @@ class EventBuilder:
             if self._observers[node := self._last_packets.pop(0)[1]].can_fail_unnoticed:
                 self._observers[node].handle_gap()
                 self._end_capture(quiet_ns, node, is_unheard=True)
-        for node in [*self._alone_until_ns]:
-            if (until_ns := self._alone_until_ns[node]) < now_ns:
-                del self._alone_until_ns[node]
+        for node in [*self._heard_until_ns]:
+            if (until_ns := self._heard_until_ns[node]) < now_ns:
+                del self._heard_until_ns[node]
                 if self._observers[node].is_alone:
                     self.pending.add(max(until_ns, self._complete_until_ns), node, CaptureEnded(is_unheard=True))
+                elif node != self._capturing_node != UNKNOWN and self._observers[self._capturing_node].has_left:
+                    self._end_capture(until_ns, node)
         # A node keeps sending while it forms a membership. If it goes silent, it has failed or knet drops its messages.
         while self._forming_deadlines and self._forming_deadlines[0][0] < now_ns:
             until_ns, node = self._forming_deadlines.popleft()
@@ -380,8 +382,9 @@ class EventBuilder:
                 self._handle_departure(time_ns, key, message, route)
             for node in route.reached:
                 self._handle_arrival(time_ns, key, message, route, node)
-        if self._observers[route.source].is_alone:  # knet sends two pings in half of the token timeout.
-            self._alone_until_ns[route.source] = time_ns + max(MAX_UNSEEN_NS, self._token_ms * MS // 2)
+        is_unwatched = self._capturing_node != UNKNOWN and self._observers[self._capturing_node].has_left
+        if is_unwatched or self._observers[route.source].is_alone:  # knet sends two pings in half of the token timeout.
+            self._heard_until_ns[route.source] = time_ns + max(MAX_UNSEEN_NS, self._token_ms * MS // 2)
 
     def _process_token_run(self, messages: MessageTable, index: int, end: int) -> int:
         """Store the uneventful token visits that start at `index` as one `CompactTokenRun`.

@@ -97,6 +97,7 @@ class NodeObserver:
     Attributes:
         is_captured: Whether the capture contains all packets of the node.
         last_heard_ns: The Unix time of the node's last packet in the capture.
+        has_left: Whether the node's latest message was a leave message.
     """
 
     def __init__(
@@ -115,7 +116,7 @@ class NodeObserver:
         self._facts = facts
         self._hold_ns, self._token_ns = hold_ns, token_ns
         self._on_membership = on_membership
-        self._appeared = self._has_started = self._has_left = False
+        self._appeared = self._has_started = self.has_left = False
         self._announced_leaves: set[int] = set()
         self._gone_before_capture: set[int] = set()
         """The nodes that were already in the fail set when the capture began. They might have left cleanly."""
@@ -206,9 +207,9 @@ class NodeObserver:
             if is_new_process or self._has_just_started(message):
                 self._has_started = True
                 # A start that shows only after the node has rejoined would look like a second one.
-                if self.is_captured or not (self._has_left and isinstance(message, wire.Mcast | wire.HoldCancel)):
+                if self.is_captured or not (self.has_left and isinstance(message, wire.Mcast | wire.HoldCancel)):
                     self._add_before(event, ProcessStarted("corosync", UNKNOWN))
-        self._has_left = False
+        self.has_left = False
         match message:
             case wire.Token():
                 if self.is_captured:
@@ -493,7 +494,7 @@ class NodeObserver:
             if (self._state != NO_STATE or self.has_ring) if self.is_captured else is_ring_stuck:
                 self._add_after(event, DaemonExited("stopped"), event)
             self._reset()
-            self._appeared, self._has_left = False, True  # The node's next message will come from a new process.
+            self._appeared, self.has_left = False, True  # The node's next message will come from a new process.
             return
         self._announced_leaves |= {
             node for node in join.failed if event.time_ns - self._leaves_ns.get(node, 0) < SECOND

@@ -493,8 +493,10 @@ class TokenDelayDetector:
         first_ns = min(quiet.asked_ns for quiet in silent.values())
         nodes = tuple(node for node, quiet in silent.items() if quiet.asked_ns - first_ns < self._same_failure_ns)
         quiet = silent[nodes[0]]
+        alone = [node for node in members if facts.was_operational_alone(RingId(node, ring_id.seq + RING_SEQ_STEP))]
         if are_isolated:
-            return "cut off", nodes, quiet
+            # If every member ends up alone, the whole network has failed, and not only the capturing node's link.
+            return "cut off", tuple(members) if len(alone) == len(members) else nodes, quiet
         kinds = {node: self._classify_silence(node, silent[node], ring_id, facts) for node in nodes}
         kind, others = kinds[nodes[0]], tuple(node for node in members if node not in nodes)
         if isolated := [node for node in nodes if kinds[node] == "cut off"]:  # The first node might have failed later.
@@ -505,6 +507,10 @@ class TokenDelayDetector:
         has_link = any(ring & {*nodes} and ring - silent.keys() for ring in rings)
         if kind != "gone" and not self._last_knet_seqs:  # The packets might get lost at either end.
             has_link |= any(0 <= quiet.asked_ns - time_ns < 2 * self._token_ns for time_ns in self._losses_ns)
+        # After a longer failure of the link, the silent node would return from a ring of its own.
+        is_brief = quiet.until_ns - quiet.asked_ns < 3 * self._token_ns and nodes[0] not in alone
+        if kind == "silent" and len(members) == 2 and is_brief:
+            return None  # Without a third node, nothing shows which end of the link has failed.
         if kind == "cut off":
             # If the nodes were isolated, the others would have formed a membership without them.
             has_link |= len({*members} - silent.keys()) > 1 and not any(len(ring) > 1 for ring in rings)
@@ -651,6 +657,8 @@ class TokenDelayDetector:
         if (first.seq - ring_id.seq) % RING_SEQ_STEP or has_restarted:
             return "ended"
         was_alone = first.seq > ring_id.seq and not facts.has_token_on_wire(first)
+        late_ns, is_slow = self._late_pongs.get(node, (0, False))
+        was_alone &= not (is_slow and late_ns >= until_ns)  # A slow link hides the late pongs that end a pause.
         return "cut off" if was_alone and until_ns - quiet.asked_ns > self._token_ns // 2 else "silent"
 
 

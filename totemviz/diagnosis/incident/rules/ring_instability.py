@@ -111,7 +111,9 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
             known = known or any(stall.values[0] == STALLED for stall in stalls)  # A capture shows the pause.
             # Packet loss can exclude a running node in the same way.
             delays = (other.select(TOKEN_DELAYED).find_within(ring.time_ns, INCIDENT_S, 0) for other in history.hosts)
-            known = known or any(delay.values[0] == "lost" for delay in chain.from_iterable(delays))
+            kinds = {delay.values[0] for delay in chain.from_iterable(delays)}
+            has_kept_peers = len(ring.members or ()) > len(ring.returned) + 1  # A paused node loses all of them.
+            known = known or "lost" in kinds or bool(kinds and has_kept_peers)
             # The same pattern appears if a partition heals while the new memberships are still forming.
             known = known or host.select(*catalog.NO_ACTIVE_LINKS).has_any_within(
                 ring.time_ns, get_membership_change_s(history), -SAME_MOMENT_S

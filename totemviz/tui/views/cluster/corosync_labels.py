@@ -334,6 +334,9 @@ def label_ring(
         wordings = [] if state.is_simulated else [f"logical ring ({source} show the token)"]
         yield create_label("ring", Tone.TOKEN, *wordings, "logical ring", "ring")
         return
+    if ring.might_have_more_nodes:  # The token counts hops, so the number of laps is unknown too.
+        yield create_label("ring", Tone.TOKEN, "the ring might have more nodes", "members unknown", "ring")
+        return
     sent_count, visit = ring.token.fcc, state.visit
     if visit is not None and visit.node in ring.nodeids and visit.multicast and not visit.passed:
         sent_count += visit.sent_count  # The node adds these to the token only in the next stage.

@@ -67,11 +67,11 @@ def choose_ring_color(ring: RingScene) -> Paint:
 
 
 def draw_ring_line(canvas: Canvas, ring: RingScene, path: Sequence[PathCell], token_index: int | None) -> None:
-    """Draw the line of a ring along `path`. It is dashed if the ring is forming or stalled.
+    """Draw the line of a ring along `path`. It is dashed if the ring is forming, stalled, or only partly known.
 
     `token_index` is the token's index in `path`, behind which a moving token gets a trail, or None for no trail.
     """
-    is_dashed = ring.status is RingStatus.FORMING or ring.is_stalled
+    is_dashed = ring.status is RingStatus.FORMING or ring.is_stalled or ring.might_have_more_nodes
     is_moving = ring.token is not None and ring.token.motion not in (TokenMotion.LOST, TokenMotion.UNREAD)
     trail: tuple[PathCell, ...] = ()
     if token_index is not None and is_moving and not is_dashed:
@@ -237,7 +237,9 @@ def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: Card
     color = choose_ring_color(ring)
     for nodeid in ring.nodeids:
         draw_stage_markers(canvas, scene, ring, scene.nodes[nodeid], columns[nodeid], top, plan.width)
-        canvas.put(columns[nodeid] - 2, top, "" if nodeid == first else "▶", color)
+        canvas.put(
+            columns[nodeid] - 2, top, "" if nodeid == first else "?" if ring.might_have_more_nodes else "▶", color
+        )
     for x in (left + 2, right - 2):
         canvas.put(x, bottom, "◀", color)
     if bottom - top > 3:

@@ -168,7 +168,7 @@ class TokenMotion(Enum):
         VISITING: A node is processing the token.
         HELD: A node is holding the token, because the ring is idle.
         IN_FLIGHT: The token is on its way to the next node.
-        UNREAD: The token is waiting at a node that doesn't respond.
+        UNREAD: The token is waiting at a node that doesn't respond, or a capture last showed it there.
         LOST: The token was dropped, or its holder went down.
         CIRCLING: Playback is too fast to follow the token, so it is animated at a steady pace.
     """
@@ -248,6 +248,7 @@ class RingScene:
         nodeids: The IDs of the nodes, in the order in which they are drawn.
         status: Whether the ring is operational or still forming, or whether these nodes have no ring.
         is_stalled: Whether the token is overdue.
+        might_have_more_nodes: Whether the token might visit unknown nodes between those that are drawn.
         token: The ring's token, or None if it has none or its position is unknown.
         captions: What is written on the ring, with the most important label first.
         aru: The aru of the token, or None if it is unknown.
@@ -258,6 +259,7 @@ class RingScene:
     nodeids: tuple[int, ...]
     status: RingStatus
     is_stalled: bool
+    might_have_more_nodes: bool
     token: TokenScene | None
     captions: tuple[Label, ...]
     aru: int | None

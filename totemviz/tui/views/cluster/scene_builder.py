@@ -39,13 +39,16 @@ from totemviz.tui.views.cluster.scene import (
     create_label,
 )
 from totemviz.tui.views.cluster.value_labels import ValueLabels, choose_sender_tones, find_displayed_loss
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 CIRCLING_SPEED = 0.1
 """From this playback speed on, a lap takes less than a frame, so the token is drawn circling at a steady pace."""
 
 CIRCLING_LAP_S = 2.5
 """The wall-clock time of one lap of a circling token."""
+
+RECORDED_HOP_NS = 5 * MS
+"""How long a captured token is drawn in flight. After that, it has probably moved on to nodes that have no capture."""
 
 MAX_CONCURRENT_WRITES = 4
 
@@ -222,7 +225,7 @@ class _SceneBuilder:
             return create_label("nic_failed", Tone.PROBLEM, f"NIC {word}", "NIC", solid=True)
         if measure_silence_ns(self._state, node, self._now_ns):
             word = "isolated" if node.get_silence(self._now_ns) == "cut off" else "silent"
-            word = "split off" if node.get_split_group(self._now_ns) else word
+            word = "split off" if 0 < len(node.get_split_group(self._now_ns)) < len(self._state.nodes) else word
             return create_label("silent", Tone.PROBLEM, f"{word} (inferred)", f"≈ {word}")
         if node.has_vanished:
             return create_label("vanished", Tone.PROBLEM, "last seen without quorum", "no longer seen", "unseen")
@@ -293,6 +296,7 @@ class _SceneBuilder:
             nodeids=ring.nodeids,
             status=ring.status,
             is_stalled=bool(ring.stalled_ns),
+            might_have_more_nodes=ring.might_have_more_nodes,
             token=self._build_token(ring),
             captions=tuple(captions),
             aru=ring.token.aru if ring.token and is_operational else None,
@@ -314,9 +318,10 @@ class _SceneBuilder:
         if position.status == "lost":
             tag = create_label("token_lost", Tone.PROBLEM, "token lost", "lost")
             return TokenScene(TokenMotion.LOST, position.node, (tag,), float(bool(position.target)), Tone.PROBLEM)
-        if ring.stalled_ns and not self._state.is_simulated:
+        is_out_of_sight = position.status == "flying" and self._now_ns - position.since_ns > RECORDED_HOP_NS
+        if (ring.stalled_ns or is_out_of_sight) and not (self._state.is_simulated or self._is_circling(ring)):
             tag = create_label("token_last_seen", Tone.TOKEN, "token last seen", "last seen")
-            seen_at = position.target if position.status == "flying" else position.node
+            seen_at = position.target if position.status == "flying" and position.target > 0 else position.node
             return TokenScene(TokenMotion.UNREAD, seen_at, (tag,))
         if position.status == "waiting":
             tag = create_label("token_unread", Tone.TOKEN, "token unread", "unread")
