@@ -486,3 +486,31 @@ def test_the_reset_of_a_frozen_node_has_a_reason() -> None:
 
 def test_the_wait_before_a_failover_has_a_reason() -> None:
     assert "after waiting for the node to return" in explain_last(play(make_varied_run(45058), 104), "guest_started")
+
+
+def test_light_packet_loss_is_a_cause_if_the_majority_is_fenced() -> None:
+    history = index_world(play(make_random_run(49046), 112).world)
+    assert "loss" in [step.kind for step in history.explain(history.data.chain.get_latest("fenced").event_id, "")]
+
+
+def test_a_node_that_has_just_started_is_named_among_those_without_quorum() -> None:
+    assert "corosync on A has just started" in read_headline(play(make_varied_run(49045), 228.5))
+
+
+def test_a_flapping_nic_is_named_before_the_split_that_it_prolongs() -> None:
+    assert re.search("NIC on A is flapping.* split", read_headline(play(make_random_run(49056), 52.1)))
+
+
+def test_a_reset_after_a_clock_jump_is_not_blamed_on_the_lock() -> None:
+    assert "expired when the clock jumped" in explain_last(play(make_random_run(49036), 229), "guest_started")
+
+
+def test_a_backup_is_not_decisive_just_because_other_packets_are_lost() -> None:
+    session = play(make_random_run(49002), 153)
+    (backup,) = (step for step in index_world(session.world).steps if step.kind == "disk_load")
+    assert backup.time_ns / SECOND not in find_effects(session, "node_fenced", 3)
+
+
+def test_the_order_log_marks_a_write_that_pmxcfs_has_missed() -> None:
+    session = simulate(8, "kill node=2 process=pmxcfs at=5s", "write node=1 at=7s", ha=False)
+    assert re.search("on B .*(not applied|pmxcfs missed it)", read_cluster(session))

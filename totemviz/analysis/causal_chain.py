@@ -213,8 +213,7 @@ def narrate_chain(
     }
     needed = [cursor.timeline[event_id] for event_id in remarks]
     yield from _narrate_causes_outside_chain((*chain.preconditions, *needed), range(chain.first.id), roles, past.state)
-    cause_ids = {one.id for one in chain.other_actions if one.id in cause_ids or isinstance(one.body, ev.NodeFenced)}
-    cause_ids.update(one.id for one in chain.preconditions)
+    cause_ids = _collect_other_causes(chain, cause_ids, effects)
     others = _sort_events((*chain.other_actions, *chain.preconditions, *needed))
     for index, step in enumerate(chain.steps):
         actions = [action for action in others if past.position < action.id < step.event.id]
@@ -223,7 +222,7 @@ def narrate_chain(
         other_ids = {action.id for action in actions if action.id not in cause_ids and action.id not in remarks}
         is_too_long = len(other_ids) > MAX_LISTED_ACTIONS
         for action in actions:
-            if action.id in cause_ids or (action.id in remarks and effects[action.id].is_decisive):
+            if action.id in cause_ids:
                 before_ns = action.time_ns
                 yield action, _describe_other_cause(action, cursor, state, roles.get(action.id, "another cause"))
             elif action.id in remarks:  # The outcome depends on it, but the next step might not.
@@ -249,6 +248,15 @@ def narrate_chain(
     yield from _narrate_causes_outside_chain(
         needed, range(chain.last.id + 1, len(cursor.timeline)), remarks, past.state
     )
+
+
+def _collect_other_causes(
+    chain: CausalChain, cause_ids: Collection[int], effects: Mapping[int, ActionEffect]
+) -> set[int]:
+    """Return the IDs of the events besides the steps that the rules or the reruns have shown to be causes."""
+    known = (one for one in chain.other_actions if one.id in cause_ids or isinstance(one.body, ev.NodeFenced))
+    decisive = {event_id for event_id, effect in effects.items() if effect.is_decisive}
+    return decisive.union(one.id for one in (*known, *chain.preconditions))
 
 
 def describe_wait(topic: Topic | None, state: ClusterState) -> list[str]:
@@ -313,15 +321,23 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, 
             role = "HA first had to give the node a minute to return"
         case ev.HaStateChanged():
             role = "HA had to wait for a master"
-        case ev.NodeFenced() if state.is_simulated and isinstance(cursor.timeline[event.cause].body, ev.ProcessBlocked):
-            role = "watchdog-mux couldn't run for 10 s or more"
         case ev.NodeFenced():
-            role = "this stops its services and any guests"
+            role = _describe_reset(event, cursor)
         case ev.NodeBooted():
             role = "its own LRM then needs the lock"
         case ev.ProcessResumed():
             role = "HA had to wait for the master to resume"
     return f"{describe_event(event, state, cursor.timeline)} ({role})"
+
+
+def _describe_reset(reset: ev.Event, cursor: Cursor) -> str:
+    """Return a remark about a reset outside a chain. It has the reason if that isn't the usual countdown."""
+    state = cursor.fork(cursor.timeline, reset.id - 1).state
+    if state.is_simulated and isinstance(cursor.timeline[reset.cause].body, ev.ProcessBlocked):
+        return "watchdog-mux couldn't run for 10 s or more"
+    reasons = {"clock": "it expired when the clock jumped ahead", "crash": "an HA daemon had died"}
+    reason = state.nodes[reset.node].expiry_reason if state.is_simulated else ""
+    return reasons.get(reason, "this stops its services and any guests")
 
 
 def _describe_other_action(action: ev.Event, state: ClusterState, unrelated_ids: Collection[int]) -> str:
@@ -413,6 +429,8 @@ def _describe_implicit_wait(before: ev.Event, event: ev.Event, state: ClusterSta
             return "the master's lock is available, so "
         case _, ev.HaStateChanged(subject="node", old="fence") if is_late:
             return "after waiting for the node to return, "
+        case ev.GuestStopped(reason="crashed"), ev.GuestStarted() if state.is_simulated:
+            return "HA has noticed the crash, so "
         case ev.LinkChanged(), ev.WriteFinished(result=int(result)) if result >= 0 and not is_prompt_write(event):
             return "having waited for the token, "
     return ""

@@ -80,15 +80,26 @@ class Problem:
         spared = [subject for subject in subjects if shifts_ns[subject] is None]
         if not step.type.is_outcome and _list_fenced(rerun, step.time_ns) - _list_fenced(self.history, rerun.end_ns):
             return None  # Something worse happens instead, so the action must not seem harmful.
-        if step.kind == "fenced" and (escape := _describe_narrow_escape(rerun, spared, step.time_ns)):
-            return escape
+        return self._describe_absence(rerun, label, spared, is_partial=bool(found_ns))
+
+    def _describe_absence(
+        self, rerun: History, label: str, spared: list[int | str], *, is_partial: bool
+    ) -> ActionEffect:
+        """Return the effect of an action without which the problem `label` hasn't affected the subjects `spared`."""
+        step = self.step
+        if step.kind == "fenced":
+            watchdogs = (rerun.data.facts.get_fact(node, Component.WATCHDOG) for node in spared)
+            if all(watchdog.status in (Status.EXPIRED, Status.RESET_DUE) for watchdog in watchdogs):
+                return ActionEffect(True, f"without this action, {label} is only delayed")
+            if escape := _describe_narrow_escape(rerun, spared, step.time_ns):
+                return escape
         same = (other for other in rerun.steps if other.kind == step.kind)
         has_occurred = any(_list_times_ns(other, subject) for other in same for subject in spared)
         verb = "recur" if has_occurred else "occur"
-        if found_ns:
+        if is_partial:
             verb = f"affect {join_with_and([*map(self._name, spared)])}{' again' if has_occurred else ''}"
         text = f"without this action, {label} doesn't {verb} in a rerun up to {format_seconds(rerun.end_ns)}"
-        return ActionEffect(True, text, is_decisive=not found_ns)
+        return ActionEffect(True, text, is_decisive=not is_partial)
 
     def _find_shift_ns(self, rerun: History, subject: int | str, since_ns: int) -> int | None:
         """Return how much later the problem affects a node or guest in the rerun, or None if it doesn't."""

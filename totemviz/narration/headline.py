@@ -342,6 +342,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
         *(each for each in broken if each.lack_locks),
         *guests.report_blocked_recoveries(state, now_ns),
         *(replace(each, is_brief=True, master=None) for each in clocks if is_fence_delayed),
+        *_select_flapping_nics(partitions, bad_links),
         *_add_logged_lock_losses(partitions, at_risk),
         *ring.report_stalled_sync(state, now_ns),
         *quorum.report_awaited_qdevice_vote(state, now_ns),
@@ -375,6 +376,11 @@ def _select_causes_of_split(
 ) -> list[Statement]:
     """Return `bad_links` if these faults keep the partitions apart, which is the case unless a link is cut."""
     return bad_links if partitions and not any(link.cut for link in state.links.values()) else []
+
+
+def _select_flapping_nics(partitions: list[quorum.ClusterPartitioned], bad_links: list[Statement]) -> list[Statement]:
+    """Return the statement about flapping NICs during a split, because a repair of the links doesn't end the fault."""
+    return [each for each in bad_links if partitions and isinstance(each, ring.NicsFlapping)]
 
 
 def _add_logged_lock_losses(partitions: Sequence[Statement], at_risk: Sequence[Statement]) -> list[Statement]:

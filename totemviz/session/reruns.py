@@ -69,7 +69,9 @@ def rerun_without_each_job(
     """
     scenario, conf, effects = session.to_scenario(), session.conf, {}
     actions_so_far = (session.timeline[applied.intervention.after_event + 1] for applied in session.world.applied)
-    has_random_faults = any(_is_random(action) and action.id <= actions[-1].id for action in actions_so_far)
+    random_faults = [action for action in actions_so_far if _is_random(action) and action.id <= actions[-1].id]
+    # Packet loss and jitter add much more chance than the load on a disk.
+    random_faults = [action for action in random_faults if action.body.action != "disk_load"] or random_faults
     end_id = _find_end_id(session, topic, event_id)
     later_ns = [int(one.at) for one in scenario.interventions if not 0 <= one.after_event < end_id]
     times_ns = [min([time_ns, *(at_ns - 1 for at_ns in later_ns)]) for time_ns in topic.check_times_ns]
@@ -80,7 +82,7 @@ def rerun_without_each_job(
         job = limit_events(_rerun_job(world, topic, action, times_ns), world.timeline, MAX_RERUN_EVENTS)
         effect = yield from _scale_progress(job, index, len(actions))
         # Any action changes which packets are lost later, so a different outcome can be luck.
-        if effect is not None and not (effect.matters and has_random_faults and not _is_random(action)):
+        if effect is not None and not (effect.matters and random_faults and action not in random_faults):
             effects[action.id] = effect
     return effects
 

@@ -386,7 +386,7 @@ def _find_own_start_wait(
 ) -> GuestWait:
     """Return what keeps a node of the quorate partition from starting its own guest."""
     impairment, free_ns = _find_impairment(home, "pve-ha-lrm", now_ns), _find_lock_expiry_ns(members, home.ha_lock_name)
-    is_new_lrm = home.lrm_state == "wait_for_agent_lock" and home.ha_lock != "held"
+    is_new_lrm = home.lrm_state in ("", "wait_for_agent_lock") and home.ha_lock != "held"
     if impairment:
         # The wait for the lock outlasts the start of pmxcfs, after which the node with the lowest ID times the locks.
         is_locked = is_new_lrm and _find_lock_expiry_ns(members[:1], home.ha_lock_name) > now_ns + ROUND_NS

@@ -101,6 +101,12 @@ def find_rejected_packets(state: ClusterData) -> set[tuple[RingId | None, int]]:
     return {packet for packet in packets if all(change.result in errors for _, change in find_changes(*packet))}
 
 
+def find_ignored_packets(state: ClusterData) -> set[tuple[RingId | None, int, int]]:
+    """Return (ring ID, sequence number, node ID) for each write that Totem delivered while pmxcfs wasn't listening."""
+    changes = (change for write in state.writes.values() for change in write.changes)
+    return {(change.ring_id, change.seq, nodeid) for change in changes for nodeid in change.skipped}
+
+
 def _is_notable(item: Item) -> bool:
     return isinstance(item, Configuration) or bool(item.file_changes)
 

@@ -492,6 +492,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     r"<guests> <is> running on .* after (?:[\d to]+ s|.* min .*) of downtime": lambda claim: len(claim.hosts) == 1,
     "<guests> <is> running, but in the HA state “error”": lambda claim: claim.hosts and "error" in claim.ha_states,
     "HA doesn't restart or move a guest in that state": is_general,
+    "HA has requested the relocation of <guests>": lambda claim: "relocate" in claim.ha_states,
     "HA has requested the migration of <guests>": lambda claim: claim.ha_states & {"migrate", "relocate"},
     "The migration of <guests> failed": has_migration_failed,
     "HA tried to migrate <guests>, but that failed": lambda claim: (

@@ -249,9 +249,11 @@ class MembershipRules(NetworkRules):
             degradations.append(self._find_degradation(pair, event) if outage < 0 else -1)
         return [self._find_main_fault(node, changes) for changes in (outages, degradations)]
 
-    def _find_degradation(self, pair: tuple[int, int], before: Event) -> int:
+    def _find_degradation(
+        self, pair: tuple[int, int], before: Event, min_loss_percent: float = MIN_DISRUPTIVE_LOSS_PERCENT
+    ) -> int:
         """Return the ID of the change that made a link lossy or slow enough to break up a membership, or -1."""
-        limits = {"loss_percent": MIN_DISRUPTIVE_LOSS_PERCENT, "max_delay_ns": STALL_NS}
+        limits = {"loss_percent": min_loss_percent, "max_delay_ns": STALL_NS}
         starts = ((field, self._find_start_of(field, pair, before)) for field in limits)
         severe = (one for field, one in starts if one >= 0 and getattr(self.timeline[one].body, field) >= limits[field])
         return next(severe, -1)
@@ -269,7 +271,12 @@ class MembershipRules(NetworkRules):
         running = {peer for peer in self._node_ids.values() if self._find_downtime("corosync", peer, before) < 0}
         degraded: defaultdict[int, set[tuple[int, int]]] = defaultdict(set)
         for pair in permutations(running, 2):
-            if (change := self._find_degradation(pair, before)) >= 0 > self._find_outage(pair, before):
+            # Even light packet loss can keep a synchronization from completing.
+            if (
+                (change := self._find_degradation(pair, before, min_loss_percent=0))
+                >= 0
+                > self._find_outage(pair, before)
+            ):
                 degraded[self.timeline[change].cause].add(pair)
         own = [
             fault

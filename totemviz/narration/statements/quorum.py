@@ -73,14 +73,14 @@ class NodesWithoutQuorum(Statement, frozen=True):
     Attributes:
         nodes: The IDs of these nodes.
         is_vote_pending: Whether the QDevice is about to decide on their vote.
-        are_starting: Whether corosync has just started on all of them.
+        starting: The IDs of those nodes whose corosync has just started, and is still alone.
         is_pmxcfs_running: Whether all of them have /etc/pve.
         is_inferred: Whether a recording only implies that at least one of them has no quorum.
     """
 
     nodes: tuple[int, ...]
     is_vote_pending: bool = False
-    are_starting: bool = False
+    starting: tuple[int, ...] = ()
     is_pmxcfs_running: bool = True
     is_inferred: bool = False
 
@@ -224,10 +224,10 @@ def report_nodes_without_quorum(state: ClusterState, now_ns: int) -> Iterator[St
     if inquorate := tuple(nodeid for nodeid, node in nodes if node.quorate is False and node.state in states):
         is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in inquorate)
         without_quorum = [state.nodes[nodeid] for nodeid in inquorate]
-        are_starting = all(node.is_starting(now_ns) and len(node.members) <= 1 for node in without_quorum)
+        starting = tuple(one.info.nodeid for one in without_quorum if one.is_starting(now_ns) and not one.members[1:])
         is_pmxcfs_running = not state.is_simulated or all(node.pmxcfs_alive for node in without_quorum)
         is_inferred = any(node.is_quorum_inferred for node in without_quorum)
-        yield NodesWithoutQuorum(inquorate, is_vote_pending, are_starting, is_pmxcfs_running, is_inferred)
+        yield NodesWithoutQuorum(inquorate, is_vote_pending, starting, is_pmxcfs_running, is_inferred)
         if not is_vote_pending and not any(node.quorate for _, node in nodes):
             yield from suggest_nodes_to_start(state, inquorate, now_ns)
 

@@ -230,7 +230,7 @@ class TimelineScene:
 
     @cached_property
     def _has_later_fault(self) -> bool:
-        """Whether a shown problem or outcome goes back to an intervention after the first step.
+        """Whether a shown problem, outcome, or token event goes back to an intervention after the first step.
 
         This is also the case if one of two simulations begins with a later intervention than the other.
         """
@@ -239,7 +239,7 @@ class TimelineScene:
             (run, step.root)
             for run, steps in zip(self.runs, self.steps, strict=True)
             for step in steps
-            if step.is_problem or step.type.is_outcome
+            if step.is_problem or step.type.is_outcome or (step.causes and step.type.role is StepRole.TOKEN)
         )
         return any(
             root.type.role is StepRole.ACTION and root.time_ns - run.origin_ns > self.fault_ns

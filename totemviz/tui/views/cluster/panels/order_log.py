@@ -21,6 +21,7 @@ from totemviz.state.order_table import (
     Item,
     OrderBlock,
     OrderTable,
+    find_ignored_packets,
     find_rejected_packets,
     summarize_order_inputs,
 )
@@ -104,6 +105,7 @@ class _BlockPainter:
         self._has_footer, self._line_count = has_footer, region.height - 1 - has_footer
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
+        self._ignored_packets = find_ignored_packets(scene.state)
         self._rejected_packets = find_rejected_packets(scene.state)
         lost = find_displayed_loss(scene.state)
         self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
@@ -268,7 +270,9 @@ class _BlockPainter:
 
     def _draw_cell(self, cell: Item | Absence, column: _Column, y: int, nodeid: int) -> None:
         canvas, x, width = self._canvas, column.x, column.width
-        if isinstance(cell, Message):
+        if isinstance(cell, Message) and (cell.membership.ring_id, cell.seq, nodeid) in self._ignored_packets:
+            canvas.put(x + 1, y, choose_label(["pmxcfs missed it", "not applied"], width - 1), Tone.DIM)
+        elif isinstance(cell, Message):
             self._draw_message(cell, column, y)
         elif isinstance(cell, Configuration):
             text = f"{'┇' if cell.is_transitional else '┃'} {self._label_configuration(cell, width - 2)}"
@@ -333,7 +337,8 @@ class _BlockPainter:
             canvas.put(x, y, "│", Tone.TOKEN)
         y = region.y + 1 + line_count if self._has_footer else region.y
         if not self._has_footer:
-            text = f"aru {aru} ╮" if x - len(text) > columns[0].x + len(str(aru)) else ""
+            is_free = not any(canvas.get_cell(left, y)[0].strip() for left in range(max(0, x - len(text)), x + 1))
+            text = f"aru {aru} ╮" if is_free and x - len(text) > columns[0].x + len(str(aru)) else ""
         start = x + 1 - len(text)
         if start < region.x:
             start, text = x, f"╰ aru {aru}"
