@@ -6,10 +6,11 @@ from pathlib import Path
 import pytest
 
 from tests.diagnosis.incident.test_timeline_events import CASES, open_files
+from tests.replay.test_log_claims import list_statuses, replay
 from totemviz.lessons.recordings import find_recording
 from totemviz.session.session import Session
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
-from totemviz.state.facts import Component, FactKey
+from totemviz.state.facts import Component, FactKey, Status
 from totemviz.trace.events import WatchdogWarned
 from totemviz.tui.drawing.context import RenderContext
 from totemviz.tui.views.cluster.scene import NodeScene
@@ -107,3 +108,50 @@ def test_box_shows_a_captured_stall_before_and_after_the_removal(time_s: int) ->
     session = Session(open_files(find_recording("corosync-paused").directory).timeline)
     session.cursor.move_to(max(event.id for event in session.timeline if event.time_ns <= time_s * SECOND))
     assert get_boxes(session, time_s * SECOND)[3].corosync.state.wordings[0] == "≈ stalled"
+
+
+def show_boxes(second: int, *lines: str) -> str:
+    session = Session(replay(*lines))
+    session.cursor.move_to(max(event.id for event in session.timeline if event.time_ns <= second * SECOND))
+    return repr(get_boxes(session, second * SECOND))
+
+
+LOST_NODE = (
+    "00:00 pve2 corosync[5]: [TOTEM ] A new membership (2.5) was formed. Members joined: 2",
+    "00:00 pve2 corosync[5]: [QUORUM] Members[1]: 2",
+    "00:01 pve1 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+    "00:01 pve2 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+    "00:22 pve1 corosync[5]: [KNET  ] link: host: 2 link: 0 is down",
+    "00:22 pve1 corosync[5]: [KNET  ] host: host: 2 has no active links",
+    "00:28 pve1 corosync[5]: [TOTEM ] A new membership (1.11) was formed. Members left: 2",
+    "00:28 pve1 corosync[5]: [TOTEM ] Failed to receive the leave message. failed: 2",
+)
+
+
+def test_stall_is_not_shown_as_a_network_fault() -> None:
+    lines = (
+        *LOST_NODE,
+        "00:43 pve2 corosync[5]: [KNET  ] link: host: 1 link: 0 is down",
+        "00:43 pve2 corosync[5]: [MAIN  ] Corosync main process was not scheduled (@1700000043800) for 22876.0000 ms "
+        "(threshold is 2500.0000 ms). Consider token timeout increase.",
+        "00:45 pve1 corosync[5]: [KNET  ] rx: host: 2 link: 0 is up",
+        "00:45 pve2 corosync[5]: [KNET  ] rx: host: 1 link: 0 is up",
+        "00:45 pve1 corosync[5]: [TOTEM ] A new membership (1.15) was formed. Members joined: 2",
+    )
+    assert Status.KNET_LINK_DOWN not in [status for _, status in list_statuses(FactKey(2, Component.NETWORK), *lines)]
+    assert "link_cut" not in show_boxes(36, *lines)
+
+
+def test_box_marks_a_silence_as_inferred() -> None:
+    assert "≈ silent" in show_boxes(36, *LOST_NODE)
+
+
+def test_box_marks_a_downtime_as_inferred() -> None:
+    lines = (
+        "00:00 pve1 pve-ha-crm[3]: status change wait_for_quorum => master",
+        "00:00 pve1 pve-ha-crm[3]: service 'vm:120': state changed from 'request_start' to 'started'  (node = pve2)",
+        "00:01 pve2 pve-ha-lrm[6]: service status vm:120 started",
+        "00:10 pve2 watchdog-mux[4]: client watchdog expired - disable watchdog updates",
+        "01:30 pve2 watchdog-mux[7]: Watchdog driver 'Software Watchdog', version 0",
+    )
+    assert "down for ≈" in show_boxes(60, *lines)

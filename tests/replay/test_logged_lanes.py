@@ -2,8 +2,10 @@
 
 import pytest
 
-from tests.replay.test_log_claims import read_history
-from totemviz.state.facts import Component, Status
+from tests.replay.test_log_claims import list_statuses, read_history, replay
+from totemviz.state.facts import Component, FactKey, Status
+from totemviz.trace.events import GuestStopped
+from totemviz.units import SECOND
 
 
 @pytest.mark.parametrize(("line_count", "is_out"), [(4, True), (6, False)])
@@ -44,3 +46,41 @@ def test_network_of_a_node_is_blamed_only_if_it_loses_its_peers_together(second:
     )
     statuses = {node: history.data.facts.get_fact(node, Component.NETWORK).status for node in (1, 2, 3)}
     assert {node for node, status in statuses.items() if status in (Status.KNET_LINK_DOWN, Status.ISOLATED)} == blamed
+
+
+def test_peers_are_not_blamed_if_one_link_of_a_flapping_nic_goes_down_late() -> None:
+    def flap(tens: int, seconds: dict[int, int]) -> list[str]:
+        texts = "link: host: {} link: 0 is down", "host: host: {} has no active links"
+        lines = [(second, text.format(peer)) for peer, second in seconds.items() for text in texts]
+        lines += [(5, f"rx: host: {peer} link: 0 is up") for peer in seconds]
+        return [f"00:{tens}{second} pve1 corosync[5]: [KNET  ] {text}" for second, text in lines]
+
+    lines = (
+        "00:00 pve1 corosync[5]: [TOTEM ] A new membership (1.10) was formed. Members joined: 2 3 4",
+        "00:00 pve1 corosync[5]: [QUORUM] Members[4]: 1 2 3 4",
+        *flap(1, {2: 0, 3: 0, 4: 0}),
+        "00:16 pve1 corosync[5]: [TOTEM ] A new membership (1.14) was formed. Members joined: 5",
+        "00:16 pve1 corosync[5]: [QUORUM] Members[5]: 1 2 3 4 5",
+        *flap(3, {2: 0, 3: 0, 4: 0, 5: 2}),
+        "00:36 pve1 corosync[5]: [TOTEM ] A new membership (1.18) was formed. Members",
+    )
+    assert {event.node for event in replay(*lines) if getattr(event.body, "finding", "") == "node_unreachable"} == {1}
+    assert Status.KNET_LINK_DOWN not in [status for _, status in list_statuses(FactKey(2, Component.NETWORK), *lines)]
+
+
+def test_guest_outage_starts_with_the_reboot_and_not_with_a_later_stop_of_corosync() -> None:
+    timeline = replay(
+        "00:00 pve1 corosync[5]: [QUORUM] Members[3]: 1 2 3",
+        "00:00 pve2 corosync[5]: [TOTEM ] A new membership (2.5) was formed. Members joined: 2",
+        "00:00 pve2 corosync[5]: [QUORUM] Members[1]: 2",
+        "00:01 pve2 pve-ha-lrm[6]: service status vm:120 started",
+        "00:30 pve1 corosync[5]: [TOTEM ] A new membership (1.14) was formed. Members left: 2",
+        "00:45 pve2 watchdog-mux[7]: Watchdog driver 'Software Watchdog', version 0",
+        "00:50 pve1 corosync[5]: [TOTEM ] A new membership (1.18) was formed. Members joined: 2",
+        "02:00 pve1 corosync[5]: [TOTEM ] A new membership (1.1c) was formed. Members left: 2",
+        "02:10 pve1 corosync[5]: [TOTEM ] A new membership (1.20) was formed. Members joined: 2",
+        "02:20 pve2 pve-ha-lrm[8]: successfully acquired lock 'ha_agent_pve2_lock'",
+        "02:20 pve2 pve-ha-lrm[8]: starting service vm:120",
+        "02:22 pve2 pve-ha-lrm[8]: service status vm:120 started",
+    )
+    assert next(event.time_ns for event in timeline if isinstance(event.body, GuestStopped)) == 30 * SECOND

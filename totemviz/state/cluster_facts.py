@@ -218,6 +218,11 @@ def _is_absent(node: NodeSnapshot) -> bool:
     return node.state_text == REMOVED or node.state == "SILENT" or (not node.state and node.silence is not None)
 
 
+def is_unlinked_by_stall(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether a logged stall explains that a node's links are down. They take time to recover after it."""
+    return state.is_from_logs and ev.STALLED in (node.get_silence(now_ns), node.get_silence(now_ns - RECONNECT_NS))
+
+
 class _Network:
     """The faults of all links at one point in time.
 
@@ -304,6 +309,7 @@ class _Network:
         """Return whether knet runs on a node. If it doesn't, its links are down however good the network is."""
         is_paused = self._state.is_simulated and "corosync" in node.waits and not node.waits["corosync"].is_for_disk
         is_paused |= node.get_silence(self._now_ns) in (ev.STALLED, "ended")
+        is_paused |= is_unlinked_by_stall(self._state, node, self._now_ns)
         if not (self._state.is_simulated or self._state.is_from_logs):
             # A capture doesn't show why a silent node doesn't answer pings, and its links take time to recover.
             is_paused |= bool(node.get_silence(self._now_ns - RECONNECT_NS))
@@ -426,7 +432,9 @@ class _Network:
             return all(self._is_connecting(nodeid, peer) for peer in self._find_running_peers(nodeid) - peers.keys())
         is_all = nodeid != ev.WORLD and count > 0 and count >= len(nodes) - (nodeid in nodes)
         if self._state.is_from_logs and count > 1:  # Reports about stopped or starting peers are left out.
-            is_all |= self._find_running_peers(nodeid) <= peers.keys()
+            # Each link has its own ping timer, so the last one can lag while the other peers are still members.
+            can_lag = count > 2 and not any(_is_absent(nodes[peer]) for peer in nodes.keys() & peers)
+            is_all |= len(self._find_running_peers(nodeid) - peers.keys()) <= (1 if can_lag else 0)
         return is_all and not (self._state.is_from_logs and self._has_lost_last_peer_separately(nodeid, peers))
 
     def _has_lost_last_peer_separately(self, nodeid: int, peers: dict[int, float]) -> bool:

@@ -362,6 +362,11 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
     if resets := [reset for reset in find_watchdog_resets(host) if after_ns < reset.entries[0].time_ns < before_ns]:
         return _date_reset(history, host, resets[-1], after_ns)
     boot_ns = _find_last_boot_ns(host, after_ns, before_ns)
+    locks = (line for line in host.select(*catalog.HA_LOCK_TAKEN).iter_since(boot_ns) if line.process == "pve-ha-lrm")
+    if NO_TIME < boot_ns < missed_ns < next((lock.time_ns for lock in locks), NO_TIME):
+        # The LRM hadn't started any guests since the boot, so they went down with the failure before it.
+        earlier_ns = find_last_contact_ns(history, name, after_ns, min(missed_ns, boot_ns + _SAME_FAILURE_WINDOW_NS))
+        missed_ns = missed_ns if earlier_ns == NO_TIME else earlier_ns
     last = host.entries.find_last_before(boot_ns if boot_ns != NO_TIME else before_ns)
     if boot_ns != NO_TIME and last is not None and boot_ns - last.time_ns < _MIN_BOOT_NS:
         # An excerpt can lack the first lines of a boot, so its later lines seem to precede the boot.

@@ -223,13 +223,18 @@ def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
         links = LinkHistory(history, host)
         losses = [entry for entry in find_unreachable_peer_entries(host, links) if not links.has_survived(entry)]
         reported: set[str] = set()
+        was_isolated = False
         while new := [entry for entry in losses if entry.values[0] not in reported]:
             first_ns = min(entry.time_ns for entry in new)
             simultaneous: dict[str, LogEntry] = {}  # This includes peers that had also been lost earlier.
             for entry in losses:
                 if 0 <= entry.time_ns - first_ns <= REACTION_S * SECOND:
                     simultaneous.setdefault(entry.values[0], entry)
-            yield _make_unreachable_finding(history, host, simultaneous)
+            just_lost = {entry.values[0] for entry in losses if 0 < first_ns - entry.time_ns <= REACTION_S * SECOND}
+            # If this node is isolated again, a peer that has joined since the last time isn't to blame.
+            if not (was_isolated and reported <= just_lost):
+                yield (finding := _make_unreachable_finding(history, host, simultaneous))
+                was_isolated = host.name in finding.nodes
             reported |= simultaneous.keys()
         if address_errors := [
             entry for entry in host.iter_entries(*catalog.ADDRESS_GONE) if not host.is_stopping(entry.time_ns)

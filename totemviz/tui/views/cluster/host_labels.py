@@ -313,7 +313,8 @@ class HostLabels:
         downtime_ns = self._now_ns - guest.down_since_ns
         # A log shows a crash only when HA restarts the guest, so the time of the crash is unknown.
         is_known = downtime_ns >= SECOND and (self._state.is_simulated or guest.stop_reason != "crashed")
-        wordings = [f"{names} down for {format_seconds(downtime_ns)}" for names in lists if is_known]
+        about = "" if self._state.is_simulated else "≈ "
+        wordings = [f"{names} down for {about}{format_seconds(downtime_ns)}" for names in lists if is_known]
         wordings += [*(f"{names} down" for names in lists), short, f"○{guest.vmid}{more}"]
         label = create_label("guest_down", Tone.PROBLEM, *wordings, value=guest.name)
         return label if self._node.is_frozen else label._replace(unaffected=_format_guests(running))

@@ -12,6 +12,7 @@ from totemviz.narration.formatting import format_count, format_duration, format_
 from totemviz.narration.message_text import label_message
 from totemviz.sim.net.links import NetworkSpec
 from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_facts import is_unlinked_by_stall
 from totemviz.state.link_impairments import measure_links
 from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import REMOVED, NodeSnapshot
@@ -197,6 +198,7 @@ class NetworkLabels:
 
         # knet has no link to a corosync that isn't running, however good the network is.
         running = {end for end, node in nodes.items() if not node.might_be_stopped}
+        running -= {end for end, node in nodes.items() if is_unlinked_by_stall(self._state, node, self._now_ns)}
         # After a start, the links take a few seconds to come up.
         running -= {end for end, node in nodes.items() if node.is_starting(self._now_ns) and not node.members[1:]}
         ends = [pair for pair in sorted(self._cuts) if nodeid in pair and running >= set(pair)]
