@@ -276,7 +276,7 @@ def test_a_token_timeout_is_not_blamed_on_a_single_lost_packet():
 
 def test_a_refused_command_has_a_reason():
     history = simulate(8, do.SetExpectedVotes(at=START, node=1, votes=1))
-    assert list_lines(history, 8)[-1].endswith("INVALID_PARAM (more votes than that are present)")
+    assert list_lines(history, 8)[-1].endswith("INVALID_PARAM (the value is below the total votes)")
 
 
 def test_only_a_repeated_failure_says_again():

@@ -147,7 +147,7 @@ def test_headline_says_that_a_reelected_master_restarts_the_fence_delay() -> Non
 def test_a_frozen_node_is_in_no_membership_with_a_peer_that_was_fenced() -> None:
     session = simulate(82, "pause node=2 process=host duration=80s at=6s", nodes=2, seed=4914)
     fact = index_world(session.world).data.facts.get_fact(*MEMBERSHIP_KEY)
-    assert (fact.status, fact.memberships) == (Status.INCOMPLETE, ((2,),))
+    assert (fact.status, fact.memberships) == (Status.UNKNOWN, ())
     assert list_mismatches(85, "pause node=2 process=host duration=80s", nodes=2) == []
 
 

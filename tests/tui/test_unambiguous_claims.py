@@ -110,7 +110,7 @@ def test_a_stall_counts_from_the_last_hop_of_a_token_that_is_lost_twice() -> Non
 def test_an_empty_file_is_named_in_a_narrow_box() -> None:
     session = play(make_random_run(31102), 93)
     picture = get_text(draw_scene(build_scene(RenderContext(session, session.cursor_time_ns)), 120, 30))
-    assert (picture.count("pmxcfs crm_c…ands"), picture.count("empty file")) == (5, 5)
+    assert (picture.count("pmxcfs crm_…mands"), picture.count("empty file")) == (5, 5)
 
 
 def test_a_paused_node_is_not_said_to_count_the_vote_of_the_qdevice() -> None:
@@ -283,7 +283,7 @@ def test_the_end_of_an_outage_does_not_cause_the_loss_of_the_qdevice() -> None:
 
 def test_the_start_of_a_restarted_lrm_has_a_card() -> None:
     history = index_world(simulate(60, "restart_service node=1 process=pve-ha-lrm downtime=10s at=11s").world)
-    assert "A pve-ha-lrm restart requested > A pve-ha-lrm starts" in list_arrows(history)
+    assert "A pve-ha-lrm asked to stop for 10 s > A pve-ha-lrm starts" in list_arrows(history)
 
 
 def test_a_crash_without_a_lane_is_dated() -> None:
@@ -335,14 +335,14 @@ def test_a_migration_fails_if_its_source_loses_quorum() -> None:
 
 def test_no_failover_is_suggested_for_a_node_that_has_announced_a_restart() -> None:
     session = play(make_random_run(37006), 91)
-    assert "HA won't move the guest, because A had announced a restart." in read_headline(session)
+    assert "HA won't move the guest, because A reported that it was restarting." in read_headline(session)
     assert "A reboot requested" in list_cards(session)
     session.advance(40 * SECOND)
     assert session.cursor.state.guests["vm:110"].state == "freeze"
 
 
 def test_a_stopped_corosync_does_not_seem_to_exchange_join_messages() -> None:
-    assert "joins get no answer" in read_cluster(simulate(10, "kill node=2 at=5s", nodes=2, ha=False))
+    assert "no answer to joins" in read_cluster(simulate(10, "kill node=2 at=5s", nodes=2, ha=False))
 
 
 def test_a_write_that_ends_with_its_host_has_a_card() -> None:
@@ -359,7 +359,7 @@ def test_a_node_that_has_yet_to_enter_gather_stays_with_its_members() -> None:
 
 def test_the_order_log_marks_an_operation_that_was_rejected() -> None:
     writes = (f"write_in_place node={node} path=nodes/pve{node}/qemu-server/200.conf at={4 + node}s" for node in (1, 2))
-    assert "failed create" in read_cluster(simulate(7, *writes, ha=False))
+    assert "failed write" in read_cluster(simulate(7, *writes, ha=False))
 
 
 def test_a_node_that_joins_a_minority_does_not_lose_peers() -> None:
@@ -394,7 +394,7 @@ def test_the_wait_for_a_lock_is_named_while_pmxcfs_is_still_starting() -> None:
 
 
 def test_a_node_that_connects_slowly_is_distinguished_from_a_network_fault() -> None:
-    assert "corosync on E hasn't connected yet" in read_headline(play(make_varied_run(39058), 185))
+    assert "corosync on E hasn't connected since" in read_headline(play(make_varied_run(39058), 185))
 
 
 def test_a_guest_that_cannot_start_must_be_repaired_first() -> None:
@@ -441,7 +441,7 @@ def test_the_longest_of_several_brief_states_stands_for_their_column() -> None:
 
 
 def test_a_write_that_loses_a_race_does_not_blame_an_existing_guest() -> None:
-    assert "write on A fails: another came first" in list_cards(play(make_varied_run(43058), 58))
+    assert "write on A fails: another write won" in list_cards(play(make_varied_run(43058), 58))
 
 
 def test_a_regained_lock_follows_the_rejoin() -> None:
@@ -473,7 +473,7 @@ def test_pmxcfs_that_cannot_finish_its_exit_is_not_shown_as_running() -> None:
 
 def test_an_action_that_only_shifts_the_rounds_of_ha_is_not_decisive() -> None:
     power_loss, pause = [*find_effects(play(make_random_run(45056), 125), "node_fenced", 2).values()][:2]
-    assert ("only tipped the balance" in power_loss.text, power_loss.is_decisive, pause.is_decisive) == (
+    assert ("only by a few seconds" in power_loss.text, power_loss.is_decisive, pause.is_decisive) == (
         True,
         False,
         True,
@@ -502,7 +502,7 @@ def test_a_flapping_nic_is_named_before_the_split_that_it_prolongs() -> None:
 
 
 def test_a_reset_after_a_clock_jump_is_not_blamed_on_the_lock() -> None:
-    assert "expired when the clock jumped" in explain_last(play(make_random_run(49036), 229), "guest_started")
+    assert "a clock jump made the watchdog expire" in explain_last(play(make_random_run(49036), 229), "guest_started")
 
 
 def test_a_backup_is_not_decisive_just_because_other_packets_are_lost() -> None:
@@ -514,3 +514,24 @@ def test_a_backup_is_not_decisive_just_because_other_packets_are_lost() -> None:
 def test_the_order_log_marks_a_write_that_pmxcfs_has_missed() -> None:
     session = simulate(8, "kill node=2 process=pmxcfs at=5s", "write node=1 at=7s", ha=False)
     assert re.search("on B .*(not applied|pmxcfs missed it)", read_cluster(session))
+
+
+def test_a_guest_that_has_left_the_node_where_it_cannot_start_needs_no_repair() -> None:
+    guest = simulate(62, "crash_guest node=2 can_start=elsewhere at=12s").cursor.state.guests["vm:120"]
+    assert (guest.home, guest.broken_on, guest.is_broken) == (1, (2,), False)
+
+
+def test_a_relocation_is_not_called_a_migration() -> None:
+    commands = "migrate vm:130 pve1' at=12s", "relocate vm:120 pve1' at=13s"
+    headline = read_headline(simulate(20.5, *(f"ha_manager node=1 command='crm-command {each}" for each in commands)))
+    assert "HA has requested the migration of VM 130. HA has requested the relocation of VM 120." in headline
+
+
+def test_each_restarted_service_is_traced_to_its_own_request() -> None:
+    restarts = "process=pve-ha-lrm downtime=10s at=12s", "process=pve-ha-crm at=12.1s"
+    session = simulate(45, *(f"restart_service node=2 {each}" for each in restarts))
+    assert "restart pve-ha-lrm on B" in explain_last(session, "process_started").splitlines()[0]
+
+
+def test_the_wait_for_a_lock_is_announced_before_the_lrm_has_started() -> None:
+    assert "then has to wait for its old HA lock" in read_headline(play(make_varied_run(49041), 174.8))

@@ -281,7 +281,7 @@ def _describe_repetitions(step: ChainStep) -> str:
     reasons = [getattr(drop.body, "reason", "") for drop in step.lost_copies]
     if len(reasons) < 2 or ev.RANDOM_LOSS_REASON not in reasons:
         return " again" if step.is_repeated else ""  # A lasting fault obviously affects every copy of a token.
-    text = f", and so {'is 1 other copy' if len(reasons) == 2 else f'are {len(reasons) - 1} other copies'} of it"
+    text = f", as {'is 1 other copy' if len(reasons) == 2 else f'are {len(reasons) - 1} other copies'} of it"
     is_link_down = ev.KNET_LINK_DOWN_REASON in {*reasons} - {getattr(step.event.body, "reason", "")}
     count = reasons.count(ev.KNET_LINK_DOWN_REASON)
     share = "" if count == len(reasons) - 1 else f"{count} of them "
@@ -331,11 +331,11 @@ def _describe_other_cause(event: ev.Event, cursor: Cursor, state: ClusterState, 
 
 
 def _describe_reset(reset: ev.Event, cursor: Cursor) -> str:
-    """Return a remark about a reset outside a chain. It has the reason if that isn't the usual countdown."""
+    """Return a remark about a reset outside a chain. Include the reason unless it is the usual countdown."""
     state = cursor.fork(cursor.timeline, reset.id - 1).state
     if state.is_simulated and isinstance(cursor.timeline[reset.cause].body, ev.ProcessBlocked):
         return "watchdog-mux couldn't run for 10 s or more"
-    reasons = {"clock": "it expired when the clock jumped ahead", "crash": "an HA daemon had died"}
+    reasons = {"clock": "a clock jump made the watchdog expire", "crash": "an HA daemon had crashed"}
     reason = state.nodes[reset.node].expiry_reason if state.is_simulated else ""
     return reasons.get(reason, "this stops its services and any guests")
 
@@ -432,7 +432,7 @@ def _describe_implicit_wait(before: ev.Event, event: ev.Event, state: ClusterSta
         case ev.GuestStopped(reason="crashed"), ev.GuestStarted() if state.is_simulated:
             return "HA has noticed the crash, so "
         case ev.LinkChanged(), ev.WriteFinished(result=int(result)) if result >= 0 and not is_prompt_write(event):
-            return "having waited for the token, "
+            return "after waiting for the token, "
     return ""
 
 
@@ -448,7 +448,7 @@ def _describe_obstacle(before: ev.Event, nodeid: int, state: ClusterState) -> st
             return f"{processes[0]} is still paused, so "
         return f"HA on {name} waits for {processes[-1]}{where} and can't renew its lock, so "
     if state.is_simulated and isinstance(before.body, totem.StateEntered):
-        return f"HA on {name} has had to wait for a stable membership, so "
+        return f"HA on {name} had to wait for a stable membership, so "
     node = state.nodes[nodeid] if state.is_simulated and isinstance(before.body, ev.LrmStateChanged) else None
     if node is not None and node.quorate and (cause := explain_late_update(node, state.time_ns)) in _OTHER_OBSTACLES:
         return f"{name} has quorum, but {_OTHER_OBSTACLES[cause]}, so "

@@ -183,6 +183,8 @@ def _get_intervention_keys(event: Event, body: ev.Intervened, _timeline: Timelin
     """
     vmid = re.search(r"\b\d{3,}\b", str(body.arguments.get("command") or body.arguments.get("vmid")))
     keys = "", body.action, (body.action, event.node), (body.action, vmid[0] if vmid else "")
+    if process := body.arguments.get("process"):
+        return *keys, (body.action, event.node, process)
     if command := re.search(r"\b(?:dis)?arm-ha\b", str(body.arguments.get("command"))):
         return *keys, command[0]
     return (*keys, guest) if (guest := find_removed_guest(body)) else keys

@@ -131,7 +131,7 @@ def _describe_narrow_escape(rerun: History, nodes: Collection[int | str], fenced
     if not warned or warned != {*nodes} or rerun.end_ns < fenced_ns + 2 * MARGIN_NS:
         return None
     names = rerun.data.format_nodes(warned)
-    return ActionEffect(True, f"this only tipped the balance, because {names} would barely escape fencing without it")
+    return ActionEffect(True, f"without this action, {names} would avoid fencing, but only by a few seconds")
 
 
 def _list_fenced(history: History, until_ns: int) -> set[int]:

@@ -37,7 +37,7 @@ _LATENT_FAULTS: dict[type[Statement], Component] = {
     watchdog.ClocksSetBack: Component.WATCHDOG,
     watchdog.WatchdogsBroken: Component.WATCHDOG,
 }
-"""The component of each statement about a lasting fault that outranks only writes and actions without consequences."""
+"""The component of each statement about a latent fault. These faults outrank only writes and harmless actions."""
 
 
 def find_event_to_explain(history: History, state: ClusterState, picked_id: int = -1) -> int:
@@ -96,7 +96,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
 
 
 def _find_latest(history: History, current: ev.Event, step_ids: list[int]) -> int:
-    """Return the ID of the latest step or intervention, or -1. An old write or futile action is a last resort."""
+    """Return the ID of the latest step or intervention, or -1. Old writes and no-op actions rank last."""
     action_id = history.graph.find_last_intervention(current)
     step = history.data.chain.by_event.get(action_id)
     is_minor = action_id >= 0 and (step is None or history.timeline[action_id].body.has_no_effect)

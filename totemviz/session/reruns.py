@@ -82,7 +82,7 @@ def rerun_without_each_job(
         job = limit_events(_rerun_job(world, topic, action, times_ns), world.timeline, MAX_RERUN_EVENTS)
         effect = yield from _scale_progress(job, index, len(actions))
         # Any action changes which packets are lost later, so a different outcome can be luck.
-        if effect is not None and not (effect.matters and random_faults and action not in random_faults):
+        if effect is not None and not (effect.matters and random_faults not in ([], [action])):
             effects[action.id] = effect
     return effects
 

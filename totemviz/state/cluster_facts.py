@@ -196,8 +196,12 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     voters = [node for node in nodes if node.qdevice_votes or not node.is_starting(now_ns)]
     if not voters:
         return UNKNOWN_FACT
-    if not state.is_simulated:
-        return _read_captured_qdevice(state, voters)
+    return (
+        _read_simulated_qdevice(state, voters, now_ns) if state.is_simulated else _read_captured_qdevice(state, voters)
+    )
+
+
+def _read_simulated_qdevice(state: ClusterState, voters: list[NodeSnapshot], now_ns: int) -> Fact:
     # A node that has already given up on an unreachable QNetd host asks for each membership, but expects no answer.
     connected = state.nodes if state.qdevice is None else state.qdevice.nodes
     expecting_answer = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)

@@ -126,7 +126,7 @@ _POSSIBLY_ROUTINE = _ROUTINE_IF_BRIEF.union(
     _MEMBERSHIP_CHANGES, (Status.UNKNOWN, Status.NO_QUORUM, Status.QUORUM_PENDING, Status.INCOMPLETE, Status.SPLIT)
 )
 _INTERRUPTIBLE = (
-    *(Status.RUNNING, Status.CONNECTING, Status.DISCONNECTED, Status.RESYNCING),
+    *(Status.RUNNING, Status.CONNECTING, Status.DISCONNECTED, Status.RESYNCING, Status.STOPPING),
     *(Status.LINKS_UP, Status.OTHER_LINKS_UP, Status.VOTES_FOR_ALL),
 )
 """The statuses that a lane can keep showing during a brief interruption."""
@@ -246,7 +246,7 @@ class FactLog:
                 node = self.state.nodes[nodeid]
                 self._read_node(node, time_ns, None)
                 can_expire = node.silence is not None or (self.state.is_from_logs and node.qdevice_vote == "silent")
-                if self._ends_troubled_startup(node, time_ns) or "corosync" in node.waits or can_expire:
+                if self._ends_degraded_startup(node, time_ns) or "corosync" in node.waits or can_expire:
                     self._request_cluster_facts(time_ns)
             for key in [key for key, (due_ns, _) in self._pending.items() if due_ns == time_ns]:
                 self._record(self._pending.pop(key)[1])
@@ -258,7 +258,7 @@ class FactLog:
                     self._mark_outdated_quorum(time_ns)
             self._update_due_time()
 
-    def _ends_troubled_startup(self, node: NodeSnapshot, now_ns: int) -> bool:
+    def _ends_degraded_startup(self, node: NodeSnapshot, now_ns: int) -> bool:
         """Return whether a node's startup ends now, and might have excused a missing link, member, or vote."""
         state, membership = self.state, self.get_fact(*MEMBERSHIP_KEY)
         is_undisturbed = state.is_simulated and not (state.qdevice or state.links or state.host_links or self._pending)

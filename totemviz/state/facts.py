@@ -335,7 +335,7 @@ def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
         return Fact(Status.DISCONNECTED if node.has_joined_group else Status.CONNECTING)
     if state.is_simulated and node.dcdb_mode in ("START_SYNC", "UPDATE"):  # A log can omit the end of a resync.
         return Fact(Status.RESYNCING)
-    if node.is_pmxcfs_heard and not (node.pmxcfs_alive or node.state in ("SILENT", "DOWN")):
+    if node.has_pmxcfs_traffic and not (node.pmxcfs_alive or node.state in ("SILENT", "DOWN")):
         return Fact(Status.RUNNING, is_inferred=True)
     return _RUNNING if node.pmxcfs_alive else UNKNOWN_FACT
 

@@ -35,7 +35,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
         is_being_recovered: Whether HA has fenced the guest's node, and the guest hasn't started elsewhere yet.
         is_start_inferred: Whether a log shows only that HA assigned the guest to its node, and not the start.
         is_start_requested: Whether HA is waiting for the start of a simulated guest that was stopped on purpose.
-        is_broken: Whether an injected fault keeps the guest from starting on its node.
+        broken_on: The IDs of the nodes on which an injected fault keeps the guest from starting, with 0 for all.
         has_moved: Whether a log shows that HA has moved the guest to another node since it last started.
         problem: Why a log says that the guest can't run, in a few words, or "". It can contain `{node}`.
         problem_node: The ID of the node on which that problem occurred.
@@ -62,7 +62,7 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     is_being_recovered: bool = False
     is_start_inferred: bool = False
     is_start_requested: bool = False
-    is_broken: bool = False
+    broken_on: tuple[int, ...] = ()
     has_moved: bool = False
     problem: str = ""
     problem_node: int = 0
@@ -75,6 +75,11 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     def get_downtime_ns(self, now_ns: int) -> int:
         """Return the total time that the guest has been down up to `now_ns`, including an ongoing outage."""
         return self.total_downtime_ns + (now_ns - self.down_since_ns if self.down_since_ns >= 0 else 0)
+
+    @property
+    def is_broken(self) -> bool:
+        """Whether an injected fault keeps the guest from starting on the node that has its configuration."""
+        return 0 in self.broken_on or self.home in self.broken_on
 
     @property
     def is_interrupted(self) -> bool:

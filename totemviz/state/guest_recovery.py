@@ -386,10 +386,9 @@ def _find_own_start_wait(
 ) -> GuestWait:
     """Return what keeps a node of the quorate partition from starting its own guest."""
     impairment, free_ns = _find_impairment(home, "pve-ha-lrm", now_ns), _find_lock_expiry_ns(members, home.ha_lock_name)
-    is_new_lrm = home.lrm_state in ("", "wait_for_agent_lock") and home.ha_lock != "held"
+    is_new_lrm = home.lrm_state == "wait_for_agent_lock" and home.ha_lock != "held"
     if impairment:
-        # The wait for the lock outlasts the start of pmxcfs, after which the node with the lowest ID times the locks.
-        is_locked = is_new_lrm and _find_lock_expiry_ns(members[:1], home.ha_lock_name) > now_ns + ROUND_NS
+        is_locked = is_new_lrm and _outlasts_start(home, members, now_ns)
         is_brief = impairment.obstacle is RecoveryObstacle.PMXCFS_START
         return GuestWait(RecoveryObstacle.OWN_LOCK, guest.home) if is_brief and is_locked else impairment
     if home.lrm_state in ("", "stopped"):
@@ -406,6 +405,17 @@ def _find_own_start_wait(
     start = RecoveryObstacle.START_FAILED if guest.failed_start_node == guest.home else RecoveryObstacle.LRM_ROUND
     obstacle = RecoveryObstacle.MIGRATING if guest.state in MIGRATING_STATES else start
     return _find_impairment(master, "pve-ha-crm", now_ns) or GuestWait(obstacle, guest.home)
+
+
+def will_wait_for_own_lock(state: ClusterState, nodeid: int, now_ns: int) -> bool:
+    """Return whether the LRM of a quorate node that is booting will find its old HA lock still valid."""
+    node = state.nodes[nodeid]
+    return not node.lrm_state and _outlasts_start(node, _find_quorate_partition(state, now_ns), now_ns)
+
+
+def _outlasts_start(node: NodeSnapshot, members: list[NodeSnapshot], now_ns: int) -> bool:
+    """Return whether a node's HA lock outlasts the start of pmxcfs, according to the member with the lowest ID."""
+    return _find_lock_expiry_ns(members[:1], node.ha_lock_name) > now_ns + ROUND_NS
 
 
 def _find_failover_wait(

@@ -138,7 +138,7 @@ def on_process_resumed(state: ClusterData, event: ev.Event, body: ev.ProcessResu
     node = state.get_or_add_node(event)
     _end_freeze(state, node, event)
     node.on_process_resumed(event, body)
-    node.is_pmxcfs_heard |= event.inferred and "pmxcfs" in body.processes
+    node.has_pmxcfs_traffic |= event.inferred and "pmxcfs" in body.processes
     if state.is_from_logs and node.state == "SILENT":
         outdated_facts.forget_membership(state, node, event.time_ns)
 
@@ -269,7 +269,8 @@ def _record_guest_fault(state: ClusterData, event: ev.Event, body: ev.Intervened
     for guest in [*state.guests.values()] if is_fault or body.action == "repair_guest" else ():
         is_selected = str(body.arguments.get("vmid", 0)) in ("0", guest.vmid)
         if is_selected and (event.node in guest.runs_on or not is_fault):
-            _update_guest(state, guest.name, is_broken=is_fault)
+            nodeid = event.node if body.arguments.get("can_start") == "elsewhere" else 0
+            _update_guest(state, guest.name, broken_on=(*guest.broken_on, nodeid) if is_fault else ())
 
 
 def _record_guest_creation(state: ClusterData, body: ev.Intervened) -> None:

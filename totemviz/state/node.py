@@ -145,7 +145,7 @@ class NodeSnapshot(msgspec.Struct):
     """
     pmxcfs_alive: bool = False
     is_pmxcfs_stopping: bool = False
-    is_pmxcfs_heard: bool = False
+    has_pmxcfs_traffic: bool = False
     """Whether pmxcfs has sent messages again after an outage, and the node has stayed in sight since then."""
     pmxcfs_exit: str = ""
     """How pmxcfs ended (`killed` or `stopped`), or "" if it is running or hasn't run since the last boot.
@@ -666,7 +666,7 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_pmxcfs_group_changed(self, event: ev.Event, body: ev.PmxcfsGroupChanged) -> None:
         """Record whether pmxcfs is outside its group. A failure that its own log reports is more specific."""
-        self.is_pmxcfs_heard = body.is_member
+        self.has_pmxcfs_traffic = body.is_member
         if self.dcdb_mode == "LEFT" or not (body.is_member or self.dcdb_mode == "ERROR"):
             self.dcdb_mode = "" if body.is_member else "LEFT"
 
@@ -674,6 +674,6 @@ class NodeSnapshot(msgspec.Struct):
         """Set `dcdb_mode` if the event is about the pmxcfs state machine that replicates /etc/pve. Ignore others."""
         is_outdated = self.dcdb_mode == "DISCONNECTED" and body.mode in JOINED_MODES  # pmxcfs was blocked until now.
         if body.machine == "dcdb" and not is_outdated:
-            self.is_pmxcfs_heard |= self.has_joined_group and body.mode == "START" and not self.pmxcfs_alive
+            self.has_pmxcfs_traffic |= self.has_joined_group and body.mode == "START" and not self.pmxcfs_alive
             self.dcdb_mode = body.mode
             self.has_joined_group |= body.mode != "START"

@@ -27,7 +27,7 @@ def forget_membership(state: ClusterData, node: NodeSnapshot, time_ns: int, reas
     """Make a node's Totem state, membership, quorum, and pmxcfs mode unknown. `reason` becomes its `state_text`."""
     node.state, node.state_text, node.state_since_ns = "", reason, time_ns
     node.ring_id, node.members, node.quorate, node.dcdb_mode = None, (), None, ""
-    node.is_pmxcfs_heard, node.shutdown_since_ns = False, -1
+    node.has_pmxcfs_traffic, node.shutdown_since_ns = False, -1
     node.forget_token()
     state.multicasts.remove_node(node.info.nodeid)
 
@@ -62,7 +62,7 @@ def forget_ha(node: NodeSnapshot) -> None:
 
 def mark_pmxcfs_missing(node: NodeSnapshot, *, is_down: bool) -> None:
     """Record a finding that pmxcfs doesn't work. Unless `is_down` is set, the process might be running."""
-    node.pmxcfs_alive, node.is_pmxcfs_heard, node.dcdb_mode = False, False, ""
+    node.pmxcfs_alive, node.has_pmxcfs_traffic, node.dcdb_mode = False, False, ""
     if is_down and not node.pmxcfs_exit:
         node.pmxcfs_exit = "missing"
 
@@ -88,7 +88,7 @@ def forget_host(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
 def apply_logged_silence(state: ClusterData, node: NodeSnapshot, time_ns: int, kind: ev.SilenceKind) -> None:
     """Forget that pmxcfs is running on a silent node, because the whole host might have failed."""
     if kind != "cut off":
-        node.pmxcfs_alive = node.is_pmxcfs_heard = False
+        node.pmxcfs_alive = node.has_pmxcfs_traffic = False
     if kind == ev.STALLED:
         forget_witnessed(state, node, time_ns)
 
@@ -134,7 +134,7 @@ def apply_log_gap(state: ClusterData, event: ev.Event) -> None:
         forget_witnessed(state, node, event.time_ns)
         forget_membership(state, node, event.time_ns)
     node.quorate, node.doubtful_silence = None, node.silence
-    node.pmxcfs_alive = node.is_pmxcfs_heard = False
+    node.pmxcfs_alive = node.has_pmxcfs_traffic = False
     if any(other.members and not other.is_inferred for other in state.nodes.values()):
         return
     # No log would show the return of a node that is silent or fenced.

@@ -343,17 +343,24 @@ def list_rejoins(sample: Sample, words: re.Match[str]) -> list[Report]:
     }
     rejoins = (event for event in merges if event.body.ring_id not in expansions)
     if "majority" in words[0]:
-        rejoins = (event for event in rejoins if sample.world.qnetd or is_majority(sample, {*event.body.members}))
+        device, total = sample.world.conf.quorum.device or 0, count_votes(sample, sample.actual)
+        rejoins = (event for event in rejoins if 2 * count_votes(sample, event.body.members) + device > total)
     return [Report(event.time_ns, returned.get(event.body.ring_id, event.body.members)) for event in rejoins]
 
 
 def list_name_conflicts(sample: Sample, words: re.Match[str]) -> list[Report]:
     """List the writes that failed with EEXIST. Only the configuration of a guest can have a VMID that is in use."""
     paths = {event.body.write: event.body.path for event in sample.list_events(ev.WriteStarted)}
+
+    def has_rival(end: ev.Event) -> bool:
+        own = (each for each in sample.list_events(pmxcfs.ChangeApplied) if each.body.nodeid == each.node == end.node)
+        return any(each.body.result >= 0 and 0 <= end.time_ns - each.time_ns <= end.body.took_ns for each in own)
+
     return [
         Report(event.time_ns, (event.node,))
         for event in sample.list_events(ev.WriteFinished)
         if event.body.result == -Errno.EEXIST
+        if "won" not in words[0] or has_rival(event)
         if not words["vmid"] or paths[event.body.write].endswith(f"/{words['vmid']}.conf")
     ]
 
@@ -516,7 +523,7 @@ REPORTS: dict[str, Reporter] = {
         ev.WriteFinished, lambda body, _: body.write > 0 > (body.result or 0) and body.result != -Errno.EEXIST
     ),
     "write on NODES aborted": reported(ev.WriteFinished, lambda body, _: body.write > 0 and body.result is None),
-    r"write on NODES fails: (?:name in use|VMID (?P<vmid>\d+) in use|another came first)": list_name_conflicts,
+    r"write on NODES fails: (?:name in use|VMID (?P<vmid>\d+) in use|another write won)": list_name_conflicts,
     "NODES (?:replaces its|replace their) files": reported(pmxcfs.ChangeCommitted, lambda body, _: body.rows),
     "write on NODES lost on every node": list_lost_writes,
     "NODES (?:HA lock regained|HA lock was regained)": reported(

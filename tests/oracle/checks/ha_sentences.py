@@ -493,7 +493,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "<guests> <is> running, but in the HA state “error”": lambda claim: claim.hosts and "error" in claim.ha_states,
     "HA doesn't restart or move a guest in that state": is_general,
     "HA has requested the relocation of <guests>": lambda claim: "relocate" in claim.ha_states,
-    "HA has requested the migration of <guests>": lambda claim: claim.ha_states & {"migrate", "relocate"},
+    "HA has requested the migration of <guests>": lambda claim: "migrate" in claim.ha_states,
     "The migration of <guests> failed": has_migration_failed,
     "HA tried to migrate <guests>, but that failed": lambda claim: (
         claim.sample.world.has_ha and has_migration_failed(claim)
@@ -516,7 +516,8 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         lambda claim: "ignored" in claim.ha_states
     ),
     "Repair the guest, and then start it manually": lambda claim: (
-        "ignored" in claim.ha_states and any(guest == claim.guest for guest, _ in claim.sample.world.guests.broken)
+        "ignored" in claim.ha_states
+        and {(claim.guest, 0), (claim.guest, claim.node.nodeid)} & claim.sample.world.guests.broken
     ),
     "Start <nodes>, or move the configuration to a quorate node that can access the disks": lambda claim: (
         not claim.node.is_powered
@@ -563,10 +564,13 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     "HA is waiting for the LRM on <nodes> to start <guests>": lambda claim: (
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
-    "HA won't move <guests>, because <nodes> had announced a restart": has_announced_restart,
+    "HA won't move <guests>, because <nodes> reported that it was restarting": has_announced_restart,
+    "<nodes> is still booting, and then has to wait for its old HA lock to expire": lambda claim: (
+        claim.node.is_powered and claim.is_lock_fresh and not claim.node.holds_ha_lock
+    ),
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) HA locks? expires?"
-    r"(?: \((?:(?P<low>\d+) to )?<seconds> of 2 minutes so far\))?": waits_for_own_lock,
+    r"(?: \((?:(?P<low>\d+) to )?<seconds> of 120 s elapsed\))?": waits_for_own_lock,
     "(?:To start <guests>, )?HA needs a master, but the old master's lock hasn't expired": (
         lambda claim: is_master_missing(claim) and claim.is_manager_lock_fresh
     ),

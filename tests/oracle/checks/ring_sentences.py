@@ -454,7 +454,7 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "@ (?:has|have) no quorum, so /etc/pve is read-only on all nodes": lambda sample, _: all(
         map(is_read_only, sample.actual.values())
     ),
-    "The network works, but corosync on @ hasn't connected yet after its start": lambda sample, named: all(
+    "The network works, but corosync on @ hasn't connected since it started": lambda sample, named: all(
         find_last_event(sample, node, MembershipInstalled).body.joined == (node.nodeid,) for node in named
     ),
     "The QDevice hasn't answered yet": is_vote_pending,

@@ -114,7 +114,7 @@ def test_lock_is_called_lost_only_after_the_lrm_has_reported_it() -> None:
 def test_node_that_is_still_joining_does_not_seem_to_block_the_writes_of_the_others() -> None:
     session = simulate(20, do.CutPower(at=at(6), node=2), do.StartNode(at=at(15), node=2), ha=True)
     assert session.world.hosts[1].pmxcfs.dcdb.mode.name == "SYNCED"
-    assert "corosync on B has just started, and pmxcfs isn't ready yet" in read_narration(session)
+    assert "B must wait until its HA lock expires" in read_narration(session)
 
 
 @pytest.mark.parametrize(

@@ -209,7 +209,7 @@ def test_the_summary_counts_the_outcomes_that_it_leaves_out():
 def test_the_summary_keeps_the_cause_of_a_fencing_instead_of_a_later_split():
     faults = do.CutLinks(at=seconds(7), nodes=(2, 5)), do.FailSwitch(at=seconds(25), duration=seconds(14))
     history = simulate(80, *faults, cluster=ClusterSpec(nodes=5), ha=HaSpec((1, 2, 3, 4, 5)))
-    titles = [draw(history, width=width).splitlines()[0] for width in (60, 80, 100, 200)]
+    titles = [draw(history, width=width).splitlines()[0] for width in (60, 80, 110, 200)]
     assert all("B E removed" in title for title in titles if "splits" in title)
     assert re.search(r"B E removed .* B E fenced .* 1 other event", titles[2])
     assert "splits" in titles[3]

@@ -70,9 +70,8 @@ class HaRules(WatchdogRules):
         """Attribute the start of an HA daemon to the request to restart it, instead of its last write before that."""
         if event.cause < 0 or not isinstance(self.timeline[event.cause].body, ev.WriteFinished):
             return None
-        request = self._find_previous(ev.Intervened, ("restart_service", event.node), self.timeline[event.cause])
-        is_same = request >= 0 and self.timeline[request].body.arguments["process"] == body.process
-        return Cause(request) if is_same else None
+        key = "restart_service", event.node, body.process
+        return Cause(self._find_previous(ev.Intervened, key, self.timeline[event.cause]))
 
     def _get_lock_owner(self, body: pmxcfs.LockExpired) -> int:
         """Return the ID of the node whose HA agent lock has expired, or 0 for any other lock."""

@@ -141,7 +141,7 @@ class WatchdogRules(MembershipRules, WriteRules):
         trigger = self.timeline[event.cause].body if event.cause >= 0 else None
         silent_ns = (body.silent_s + 1) * SECOND
         if isinstance(trigger, ev.ProcessBlocked):
-            # A block that begins during the countdown hasn't started it.
+            # A block that began during the countdown can't be its cause.
             is_late = self.timeline[event.cause].time_ns > event.time_ns - silent_ns + LRM_OVERDUE_NS
             start = self._find_start_of_countdown(event, silent_ns) if self._is_simulated and is_late else None
             block = Cause(event.cause, "so its HA lock is not renewed")

@@ -604,10 +604,10 @@ class StepBuilder:
     def _add_name_conflict(self, end: ev.Event) -> None:
         """Add the step for a write that has failed because of another write, which has no step."""
         graph = self._data.graph
-        start, rival = graph.find_start_of_write(end), graph.timeline[graph.find_causes(end)[0].event_id]
+        start, rival = graph.find_start_of_write(end), graph.trace_back(end.id, 2)[-1][0]
         guest = GUEST_CONFIG_PATTERN.search(graph.timeline[start].body.path) if start >= 0 else None
         is_local = isinstance(rival.body, pmxcfs.ChangeApplied) and rival.body.nodeid == end.node
-        detail = "another came first" if is_local and rival.id > start else f"VMID {guest[2]} in use" if guest else ""
+        detail = "another write won" if is_local and rival.id > start else f"VMID {guest[2]} in use" if guest else ""
         self._chain.add_on_node("name_in_use", end, []).set_detail(end, detail)
 
     def _find_delay_causes(self, event: ev.Event, started_ns: int) -> list[IncidentStep]:

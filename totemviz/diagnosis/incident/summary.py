@@ -166,7 +166,7 @@ def can_share_sentence(source: str, findings: Sequence[Finding]) -> bool:
 def can_share_time(first: Finding, other: Finding) -> bool:
     """Return whether two findings are close enough to be reported with one time.
 
-    A quorum loss must be closer to another loss or a rejoin. So must the findings of a capture, which are precise.
+    The limit is lower between a quorum loss and another loss or a rejoin, and for captures, whose times are precise.
     """
     is_captured = first.first_entry is not None and first.first_entry.channel == CAPTURE_CHANNEL
     is_about_quorum = first.kind == "quorum_lost" and other.kind in ("quorum_lost", "node_joined")

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from totemviz.narration.statements import EventOccurred, Statement
 from totemviz.state.cluster import ClusterState
 from totemviz.state.forecasts import Condition
+from totemviz.state.guest import MIGRATING_STATES
 from totemviz.state.guest_recovery import (
     LOCK_EXPIRY_NS,
     GuestWait,
@@ -21,6 +22,7 @@ from totemviz.state.guest_recovery import (
     measure_fence_delay_ns,
     read_lock_timeout,
     was_master_reelected,
+    will_wait_for_own_lock,
 )
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
@@ -77,7 +79,7 @@ class GuestsWaiting(Statement, frozen=True):
         expires_by_age: Whether those locks expire 2 minutes after their last renewal. A restart of their timeouts or a
             change of the clock can prevent that.
         restarted_ago_ns: How long ago pmxcfs restarted the timeouts of all those locks, or -1.
-        are_locks_valid: Whether none of the HA locks that the master needs after `FENCE_DELAY` has expired yet.
+        are_locks_valid: Whether none of the HA locks needed after `FENCE_DELAY` or `PMXCFS_START` has expired yet.
         is_manager_lock_valid: For `NO_MASTER`, whether the old master's lock hasn't expired yet.
         missing_ns: How much of `FENCE_DELAY` has passed for each node, or () if that isn't known for all of them.
         is_reelected: Whether a former master took over again, which restarted `FENCE_DELAY`.
@@ -175,9 +177,10 @@ def report_migrations(state: ClusterState) -> Iterator[Statement]:
     for target in sorted({guest.copy_target for guest in state.guests.values() if guest.copy_target}):
         copied = tuple(name for name, guest in state.guests.items() if guest.copy_target == target)
         yield MigrationInProgress(copied, target)
-    pending = (guest for guest in state.guests.values() if guest.is_migration_pending)
-    if names := tuple(guest.name for guest in pending if guest.migration_source in guest.runs_on):
-        yield MigrationsRequested(names)
+    for ha_state in sorted(MIGRATING_STATES):
+        pending = (guest for guest in state.guests.values() if guest.is_migration_pending and guest.state == ha_state)
+        if names := tuple(guest.name for guest in pending if guest.migration_source in guest.runs_on):
+            yield MigrationsRequested(names)
 
 
 def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -220,6 +223,9 @@ def _report_waits(state: ClusterState, waits: dict[str, GuestWait], now_ns: int)
             yield _add_lock_timeouts(state, waiting, now_ns)
         elif obstacle is RecoveryObstacle.NO_MASTER:
             yield replace(waiting, is_manager_lock_valid=is_manager_lock_valid(state, now_ns))
+        elif obstacle is RecoveryObstacle.PMXCFS_START:
+            is_home = state.guests[names[0]].home == nodeids[0]
+            yield replace(waiting, are_locks_valid=is_home and will_wait_for_own_lock(state, nodeids[0], now_ns))
         elif obstacle is RecoveryObstacle.NO_QUORUM:
             frozen = (name for name in names if is_known_to_be_frozen(state, state.guests[name]))
             yield replace(waiting, frozen=tuple(frozen))

@@ -151,7 +151,7 @@ class EventBuilder:
         """The (Unix time, node ID) deadlines until which a node counts as forming a membership, in time order."""
         self._last_packets: list[tuple[int, int]] = []
         self._heard_until_ns: dict[int, int] = {}
-        """The Unix time by which each node must be heard again, if no captured token would reveal its failure."""
+        """The deadline (Unix time) for the next packet from each node whose failure no captured token would show."""
         self.pmxcfs = PmxcfsObserver()
         self._scanned_events: list[tuple[int, int, Body]] = []
         """The (Unix time, node, body) of the changes of pmxcfs, reloads, and restarts to be added, in time order."""

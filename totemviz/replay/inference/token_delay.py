@@ -135,7 +135,7 @@ class TokenDelayDetector:
         self._uncommitted_rings_ns: list[int] = []
         """When the token of a new ring first appeared although its commit token wasn't captured."""
         self._overdue_resends_ns: list[int] = []
-        """When a node resent the token after a silence in which a running node would have resent it already."""
+        """The times at which a node resent the token later than a running node would have."""
         self._heard: dict[Viewpoint, int] = {}
         self._asked: dict[Viewpoint, int] = {}
         self._silent_periods: defaultdict[Viewpoint, list[_SilentPeriod]] = defaultdict(list)

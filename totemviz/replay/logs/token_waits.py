@@ -54,7 +54,7 @@ def find_unlogged_gathers(drafts: list[DraftEvent], timeouts_ms: dict[str, int])
     """Yield an inferred gather state for each wait that outlasts the token timeout, unless a log has shown one by then.
 
     A node that receives a join message just before its own timeout expires enters gather without logging it,
-    except at the debug level (`totemsrp.c: memb_state_gather_enter`). A node that stalls no longer shows that the
+    except at the debug level (`totemsrp.c: memb_state_gather_enter`). A stalled node isn't evidence that the
     other nodes are in gather. The arguments are as in `find_unexplained_waits`.
     """
     gathers = [draft for draft in drafts if isinstance(draft.body, StateEntered) and draft.body.state == "GATHER"]
@@ -138,7 +138,7 @@ def _iter_waits(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iterat
 
 
 def _follows_timeout(body: ev.Body, *, is_last_wait: bool) -> bool:
-    """Return whether a membership reports a failed node, or has no other reason than the last wait before it."""
+    """Return whether a membership reports a failed node, or if only the preceding wait can explain it."""
     assert isinstance(body, MembershipInstalled)
     return bool(body.unannounced) or (is_last_wait and not (body.joined or body.left))
 

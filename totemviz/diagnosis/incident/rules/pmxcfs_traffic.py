@@ -12,6 +12,7 @@ from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
     DAY_S,
     HA_ROUND_S,
+    INCIDENT_S,
     REACTION_S,
     RESTART_S,
     SAME_MOMENT_S,
@@ -105,7 +106,10 @@ def _has_left_silently(history: LogHistory, own: HostLog, left_ns: int) -> bool:
     has_logged = any(
         line.template in catalog.PMXCFS_STOPS or (line.process, line.level) == (PMXCFS, "crit") for line in lines
     )
-    return not (has_logged or own.is_stopping(left_ns, after_s=0) or any(detect_unavailable_pmxcfs(history, own)))
+    if has_logged or own.is_stopping(left_ns, after_s=0):
+        return False
+    errors = (entry for outage in detect_unavailable_pmxcfs(history, own) for entry in outage.evidence)
+    return not any(abs(error.time_ns - left_ns) <= INCIDENT_S * SECOND for error in errors)
 
 
 def _is_member(host: HostLog, absence: GroupAbsence) -> bool:

@@ -182,7 +182,7 @@ class _RowPainter:
     def draw(self, height: int) -> int:
         """Draw all rings into `height` rows, and return the first free row."""
         scene, y = self._scene, 0
-        links = (link for link in scene.redundant_links if link.kind != "knet_link")  # A bare name needs its cable.
+        links = (link for link in scene.redundant_links if link.kind != "knet_link")  # Skip name-only labels.
         if notices := fit_labels([*filter(None, (scene.qdevice, *links))], self._right, 3):
             x = _NAME_X
             for label, text in notices:

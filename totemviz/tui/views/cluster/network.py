@@ -127,7 +127,7 @@ def _mark_failed_paths(canvas: Canvas, ring: RingScene, layout: CardLayout, labe
 def _draw_bus_label(
     canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout, label: Label, y: int
 ) -> dict[Region, str]:
-    """Write a label on a stretch of cable that isn't cut. A failure goes on its shortest path, and is returned."""
+    """Draw a label on an uncut cable segment. For a failure, use the shortest failed path and return the label."""
     stretches = [pair for pair in pairwise(ring.nodeids) if pair not in scene.splits]
     paths = (sorted(path) for path in label.failed_paths if path <= {*ring.nodeids})
     routes = ([pair for pair in pairwise(ring.nodeids) if low <= pair[0] < high] for low, high in sorted(paths))

@@ -147,7 +147,7 @@ class NetworkLabels:
         nodes = (state.nodes[nodeid] for nodeid in ring.nodeids)
         if any(node.state == "GATHER" and "corosync" not in node.waits for node in nodes):
             if sum(state.nodes[nodeid].state != "DOWN" for nodeid in ring.nodeids) == 1 < len(ring.nodeids):
-                return create_label("joins", Tone.MEMBERSHIP, "joins get no answer", "no answer")
+                return create_label("joins", Tone.MEMBERSHIP, "no answer to joins", "no answer")
             interval_ms = state.get_timeout_ms(ring.witness, "join")
             wordings = [f"join messages every {interval_ms} ms"] if interval_ms else []
             return create_label("joins", Tone.MEMBERSHIP, *wordings, "join messages", "joins")
@@ -307,7 +307,8 @@ class NetworkLabels:
         ends = "–".join(format_node(state, nodeid) for nodeid in common)
         paths = {frozenset((key, peer)) for key, node in state.nodes.items() for peer in node.members if peer != key}
         if common[1:]:
-            wordings = [f"{name} is down between {format_nodes(state, common)}", f"{name} {ends} down"]
+            between = f"between {format_nodes(state, common)}"
+            wordings = [f"{name} is down {between}", f"{name} {between}", f"{name} {ends} down"]
         elif state.is_simulated and any(path.issuperset(common) for path in paths - pairs):
             wordings = [f"{name} is partly down", f"{name} partly down", f"✕ part of link {link}"]
         elif common:

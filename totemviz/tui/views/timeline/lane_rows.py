@@ -319,7 +319,7 @@ class LaneRows:
             if label and step.time_ns < self._edges_ns[-1] and (affected := sorted(remaining & {*step.nodes})):
                 severity = LaneSeverity.HEALTHY if step.guests else LaneSeverity.INACTIVE  # A guest's node still works.
                 state = LaneState(severity, (f"{label} at {format_seconds(step.time_ns)}",))
-                rows.append(self._create_summary_row(affected, state, step.time_ns))
+                rows.append(self._create_summary_row(affected, state, 0 if step.guests else step.time_ns))
                 remaining -= set(affected)
         return rows
 

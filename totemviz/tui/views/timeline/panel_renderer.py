@@ -41,6 +41,8 @@ from totemviz.units import SECOND
 _READING_NOTICES = "Still reading the events…", "Reading…"
 
 _OVERLAP_NOTICES = "With several faults, the arrows might omit causes", "Arrows might omit causes"
+_MIN_WIDTH_FOR_NOTICE = 80
+"""From this width, the summary of the outcomes leaves room for such a notice."""
 
 _RECORDING_CHIPS = {TimelineSource.CAPTURE: "REAL CAPTURE", TimelineSource.LOG: "REAL LOGS"}
 _EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.QUORUM, Component.WATCHDOG)
@@ -244,7 +246,8 @@ class PanelRenderer:
             titles = [" · ".join(filter(None, (titles[0], incident))), *(titles if surface.run.label else [incident])]
         reserved = cell_len(surface.run.label) + 2  # The label says what is being compared, so it comes first.
         if titles == [""] and surface.scene.explanation is None and might_lack_causes(self._steps):
-            titles, reserved = [*_OVERLAP_NOTICES], len(_OVERLAP_NOTICES[-1]) + 2
+            titles = [*_OVERLAP_NOTICES]
+            reserved += len(titles[-1]) if canvas.width >= _MIN_WIDTH_FOR_NOTICE else 0
         summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
         canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)
         canvas.put(x, y, choose_label(titles, canvas.width - x - cell_len(summary) - 2), Tone.DIM)

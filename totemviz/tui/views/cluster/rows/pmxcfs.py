@@ -77,7 +77,7 @@ def _draw_header(card: Card) -> None:
             if scene.explains_layers or (scene.names_write_path and has_room)
             else memdb._replace(wordings=memdb.wordings[-1:])
         )
-        # Without its extension, a name such as `corosync` wouldn't look like that of a file.
+        # Without its extension, a name such as `corosync` wouldn't look like a file name.
         stem = name.partition(".")[0]
         short_name = f"{stem}…" if stem.isdigit() else min(name, f"{name[:4]}…{name[-5:]}", key=len)
         is_crowded = len(f" pmxcfs {short_name} ") <= card.width < len(f" pmxcfs {name} {state.wordings[-1]} ")
