@@ -535,3 +535,25 @@ def test_each_restarted_service_is_traced_to_its_own_request() -> None:
 
 def test_the_wait_for_a_lock_is_announced_before_the_lrm_has_started() -> None:
     assert "then has to wait for its old HA lock" in read_headline(play(make_varied_run(49041), 174.8))
+
+
+def read_narrow_cluster(session: Simulation) -> str:
+    return get_text(draw_scene(build_scene(RenderContext(session, session.cursor_time_ns)), 80, 19))
+
+
+def test_a_missing_file_is_named_even_if_a_problem_fills_the_header() -> None:
+    session = simulate(20, "fail_switch duration=60s at=5s", "write node=3 at=19s", ha=False)
+    assert read_narrow_cluster(session).count("no 100.conf") == 3
+
+
+def test_a_change_in_the_page_cache_does_not_seem_to_be_on_the_disk() -> None:
+    picture = read_narrow_cluster(simulate(12, "write node=3 at=5s", ha=False))
+    assert len(re.findall("config.db +○ RAM", picture)) == 3
+
+
+def test_a_single_node_has_no_token_to_drop() -> None:
+    assert list_cards(simulate(8, "drop_token at=5s", nodes=1, ha=False)) == ["token drop needs a second node"]
+
+
+def test_a_lost_commit_token_is_not_blamed_on_another_link() -> None:
+    assert "D has no active link" not in read_headline(play(make_random_run(50022), 36.5))

@@ -568,6 +568,12 @@ REPORTS: dict[str, Reporter] = {
         ev.ToolAnswered, has_command_failed
     ),
     r"(?P<action>[a-z ]+?)(?: on NODES)? has no effect": list_actions_without_effect,
+    "token drop needs a second node": lambda sample, _: [
+        Report(event.time_ns, ())
+        for event in sample.list_events(ev.Intervened)
+        if event.body.action == "drop_token"
+        if len(sample.actual) - sum(added.id > event.id for added in sample.list_events(ev.NodeAdded)) == 1
+    ],
     "HA master ignores the command": reported(ev.HaCommandIgnored),
 }
 """For the words of each card about an effect, a function that lists when that happened, and to whom."""

@@ -334,7 +334,8 @@ def _find_actions_unrelated_to_end(end: IncidentStep | None, actions: list[Incid
     """Return the actions on other nodes if `end` is the scheduled end of a fault, or else an empty set."""
     if end is None or end.ends is None or end.ends.kind not in TEMPORARY_FAULTS:
         return set()
-    return {action for action in actions if action.nodes and {*action.nodes}.isdisjoint(end.nodes)}
+    is_local = end.ends.kind in ("pause", "stall_disk")  # No action on the network can change when these end.
+    return {action for action in actions if (action.nodes or is_local) and {*action.nodes}.isdisjoint(end.nodes)}
 
 
 def _are_close(earlier: IncidentStep, later: IncidentStep) -> bool:

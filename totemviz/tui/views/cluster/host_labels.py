@@ -615,7 +615,7 @@ class HostLabels:
             return label._replace(wordings=tuple(wordings), value=change.get_version(self._nodeid))
         if count := node.cached_changes:
             changes = format_count(count, "change")
-            wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed"]
+            wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed", "○ RAM"]
             return create_label("page_cache", Tone.FAINT, *wordings)
         return NO_LABEL
 

@@ -76,7 +76,9 @@ class ValueLabels:
         notice = self._label_difference(nodeid) or self._label_loss(nodeid) or self._label_delay(nodeid)
         tone = self._tones.get(writer, Tone.DATA)
         if presence is not Presence.PRESENT:
-            wordings = _WORDINGS_WITHOUT_LINE[presence]
+            # A narrow card has no other room for the name, so the previous file would seem to have been deleted.
+            named = [f"no {self._watched.file_name}"] if presence is Presence.NO_FILE else []
+            wordings = *named, *_WORDINGS_WITHOUT_LINE[presence]
             text_tone = Tone.PROBLEM if notice.kind == "value_differs" else Tone.DIM
             return NodeValue(create_label("no_value", text_tone, *wordings, value=value), NO_LABEL, notice)
         name, mark = format_node(self._state, writer), "" if self._state.is_simulated else "≈ "

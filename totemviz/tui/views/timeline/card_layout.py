@@ -316,7 +316,13 @@ def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:
         surface.data.source is not TimelineSource.LOG and surface.scene.explanation is None and not panel.is_shared
     )
     has_gone_wrong = kinds & {"token_timeout", "removed", "split", "watchdog_due", "fenced"}
-    if not is_known or "capture_gap" in kinds or not kinds & _TOKEN_THREATS or has_gone_wrong:
+    if (
+        surface.scene.is_behind
+        or not is_known
+        or "capture_gap" in kinds
+        or not kinds & _TOKEN_THREATS
+        or has_gone_wrong
+    ):
         return []
     if surface.data.token_losses.get_count(steps[0].time_ns, surface.edges_ns[-1]):
         return []  # The timeout has no card, or its card belongs to another incident.

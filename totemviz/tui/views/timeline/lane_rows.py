@@ -32,8 +32,8 @@ _HEALTHY_LABELS = {
 
 _LABELS_WITHOUT_LANE = {
     "skew_clock": "its clock was changed",
-    "crash_guest": "a guest crashed here",
-    "guest_start_failed": "a guest failed to start here",
+    "crash_guest": "online, but a guest crashed here",
+    "guest_start_failed": "online, but a guest failed to start here",
     "write_lost": "a write made here was lost",
 }
 _FAULTS_WITHOUT_LANE = tuple(_LABELS_WITHOUT_LANE)

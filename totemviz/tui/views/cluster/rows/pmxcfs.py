@@ -131,7 +131,9 @@ def _draw_disk(card: Card) -> None:
         has_room = card.width - indent >= len(" config.db ○ RAM ")
         names_file = has_room and card.scene.write and not card.scene.is_lesson and state.tone is not Tone.PROBLEM
         name = database.wordings[-1] if names_file else "disk"
-        card.put_header(name, durability if is_quiet and durability.tone is not Tone.FAINT else state, indent)
+        # Next to the name of the file, the type of the disk would seem to say that the changes are stored there.
+        shows_durability = is_quiet and (names_file or durability.tone is not Tone.FAINT)
+        card.put_header(name, durability if shows_durability else state, indent)
 
 
 def _summarize_disk(scene: ClusterScene, node: NodeScene) -> Label:
