@@ -6,7 +6,12 @@ from itertools import islice
 from operator import itemgetter
 
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource, TimeoutChange
-from totemviz.analysis.history.incident_steps import RECURRENCE_WINDOW_NS, SPREAD_WINDOW_NS, IncidentStep
+from totemviz.analysis.history.incident_steps import (
+    RECURRENCE_WINDOW_NS,
+    REPEAT_WINDOW_NS,
+    SPREAD_WINDOW_NS,
+    IncidentStep,
+)
 from totemviz.analysis.history.repeated_multicasts import RepeatedMulticasts
 from totemviz.corosync.effects import DaemonExited
 from totemviz.state.fact_log import FactChange
@@ -196,6 +201,11 @@ class PlotBuilder:
         # Nodes resend the token during every stall. That is a step of the story only if it replaces a lost packet.
         if not (was_dropped or self._was_token_lost_before(event)):
             return  # This saves the search for causes, which is slow.
+        shown = self._data.chain.get_latest("token_resent")
+        is_repeat = shown and shown.root.kind == "loss" and event.time_ns - shown.last_ns < REPEAT_WINDOW_NS
+        if shown and is_repeat and self._was_token_lost_before(event):
+            shown.repeats_ns.append(event.time_ns)  # The card already has its cause.
+            return
         causes = self._data.chain.find_causes(event, can_add=False, max_steps=3)
         kind = causes[0].kind if causes else ""
         if kind == "packets_lost" or (kind in ("drop_token", "drop_packet") and was_dropped):
