@@ -585,3 +585,21 @@ def test_unstable_membership_is_marked_in_its_own_lane() -> None:
 
 def test_merge_outdates_the_lack_of_quorum_on_every_member() -> None:
     assert "no quorum" not in draw_cluster(read_random_run(46149, 4, 10), 69)
+
+
+def test_new_process_with_the_sequence_number_of_its_old_ring_is_no_split() -> None:
+    assert list_cards(read_random_run(50019, 1, 10), "split") == []
+
+
+def test_node_that_rejoins_later_is_no_cause_of_quorum() -> None:
+    assert list_cards(read_random_run(50039, 3, 90), "rejoined") == [[3], [2]]
+
+
+def test_version_is_not_current_after_the_update_was_sent() -> None:
+    text = draw_cluster(read_random_run(50009, 2, 10), 42)
+    assert "node 5 had 161" in text
+    assert "was 161" in text
+
+
+def test_join_messages_are_not_attributed_to_an_unheard_node() -> None:
+    assert "joins from node 1" in draw_cluster(read_random_run(50049, 1, 20), 35)

@@ -65,6 +65,11 @@ class FileSync(NamedTuple):
         """Whether the messages so far show that the trees of the participants weren't equal."""
         return self.update_count > 0 or len({each for each in self.versions.values() if each.version >= 0}) > 1
 
+    def might_have_updated(self, node: NodeSnapshot) -> bool:
+        """Return whether a node was sent a newer tree, but nothing shows whether it has adopted that tree."""
+        own, best = self.versions.get(node.info.nodeid), self.versions.get(self.leader)
+        return self.finished_ns >= 0 and not node.dcdb_mode and own not in (None, best)
+
     def find_role(self, node: NodeSnapshot, *, is_simulated: bool) -> SyncRole | None:
         """Return the role of a node that has announced its version, or None if the leader's version isn't known."""
         best = self.versions.get(self.leader)

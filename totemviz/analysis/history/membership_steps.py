@@ -87,6 +87,11 @@ class MembershipSteps:
         if nodes[1:] and 2 * count_votes(state, others) > count_votes(state, state.nodes):
             report = msgspec.structs.replace(event, node=min(others))  # The first report can be from any member.
             groups = self._chain.group_by_causes(report, *groups[0])
+        if self._data.source is TimelineSource.CAPTURE and self._rejoin and self._rejoin[0] != body.ring_id:
+            earlier, quorum = self._rejoin[1], self._chain.get_latest("quorum_regained")
+            is_later = event.time_ns - earlier.time_ns > SECOND and not {*nodes} <= {*earlier.nodes}
+            if is_later and quorum is not None and earlier in quorum.causes:
+                self._chain.close("rejoined")  # These nodes didn't contribute to that quorum.
         for group, found in groups:
             causes = list(filter(can_cause_recovery, found))
             removal = find_recurring_fault(self._data, "removed", causes)

@@ -589,6 +589,10 @@ class NodeObserver:
             and ring != self._installed
             and self._facts.was_operational_alone(ring)
         ):
+            if self._installed is not None and ring.seq == self._installed.seq:  # A process never reuses a number.
+                self._reset()
+                self._has_started = True
+                self._add_before(event, ProcessStarted("corosync", UNKNOWN))
             self._mark_operational(ring, event, SINGLE_NODE_RING_REASON)
 
     def _handle_commit_sent(self, commit: wire.CommitToken, event: PendingEvent) -> None:

@@ -148,6 +148,9 @@ class NetworkLabels:
         if any(node.state == "GATHER" and "corosync" not in node.waits for node in nodes):
             if sum(state.nodes[nodeid].state != "DOWN" for nodeid in ring.nodeids) == 1 < len(ring.nodeids):
                 return create_label("joins", Tone.MEMBERSHIP, "no answer to joins", "no answer")
+            senders = [nodeid for nodeid in ring.nodeids if state.nodes[nodeid].state == "GATHER"]
+            if not (state.is_simulated or state.is_from_logs) and len(senders) == 1 < len(ring.nodeids):
+                return create_label("joins", Tone.MEMBERSHIP, f"joins from {format_node(state, senders[0])}", "joins")
             interval_ms = state.get_timeout_ms(ring.witness, "join")
             wordings = [f"join messages every {interval_ms} ms"] if interval_ms else []
             return create_label("joins", Tone.MEMBERSHIP, *wordings, "join messages", "joins")

@@ -29,7 +29,9 @@ def _describe_versions(state: ClusterState, sync: FileSync) -> list[str]:
         if tree.version >= 0:
             holders.setdefault(tree.version, []).append(nodeid)
     groups = sorted(holders.items(), reverse=True)
-    sentences = (f"{format_nodes(state, ids)} {'has' if len(ids) == 1 else 'have'} {number}." for number, ids in groups)
+    is_past = not state.is_simulated and any(map(sync.might_have_updated, state.nodes.values()))
+    has, have = ("had", "had") if is_past else ("has", "have")
+    sentences = (f"{format_nodes(state, ids)} {has if len(ids) == 1 else have} {number}." for number, ids in groups)
     return [" ".join(sentences), ", ".join(f"{number} ({format_count(len(ids), 'node')})" for number, ids in groups)]
 
 

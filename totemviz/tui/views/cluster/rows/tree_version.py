@@ -24,6 +24,8 @@ def _find_sync(scene: ClusterScene, nodeid: int) -> FileSync | None:
 def _describe(scene: ClusterScene, sync: FileSync, nodeid: int) -> tuple[str, str, Tone]:
     """Return a node's version, its role in a synchronization, and the tone of that role."""
     role = sync.find_role(scene.state.nodes[nodeid], is_simulated=scene.state.is_simulated)
+    if not scene.state.is_simulated and sync.might_have_updated(scene.state.nodes[nodeid]):
+        return f"was {sync.versions[nodeid].version}", "", Tone.DIM
     update = f" → {sync.versions[sync.leader].version}" if role is SyncRole.UPDATED else ""
     return f"{sync.versions[nodeid].version}{update}", role or "", _TONES.get(role, Tone.DIM)
 
@@ -36,7 +38,7 @@ def _draw(card: Card) -> None:
     version, role, tone = _describe(card.scene, sync, nodeid)
     if len(version) + len(role) + 4 > card.width:
         role = ""
-    name = choose_label(("version ", "v"), card.width - len(version) - len(role) - 4)
+    name = choose_label(("version ", "v" if version[0].isdigit() else ""), card.width - len(version) - len(role) - 4)
     canvas.put_line(card.x + 1, card.y, [(name, Tone.DIM), (version, Tone.HEAD)], card.right)
     if role == SyncRole.LEADER:
         canvas.put_chip(card.right - len(role) - 2, card.y, role, Tone.TEXT)
