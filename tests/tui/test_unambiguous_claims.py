@@ -411,7 +411,9 @@ def test_a_lossy_link_that_fails_again_does_not_seem_to_have_stayed_down() -> No
 
 
 def test_the_loss_on_a_link_does_not_overlap_the_name_of_the_link() -> None:
-    assert not re.search(r"packet loss\w", read_cluster(play(make_varied_run(39018), 127.1)))
+    session = play(make_varied_run(39018), 127.1)
+    scene = build_scene(RenderContext(session, session.cursor_time_ns))
+    assert not any(re.search(r"packet loss\w", get_text(draw_scene(scene, 120, height))) for height in range(20, 32))
 
 
 def test_the_links_of_a_frozen_node_return_because_corosync_resumes() -> None:
@@ -432,7 +434,8 @@ def test_a_vote_that_could_not_have_kept_quorum_is_not_a_cause() -> None:
 def test_a_lane_does_not_say_running_while_the_headline_reports_a_brief_block() -> None:
     session = play(make_random_run(43046), 22)
     assert "waits for the disk" in read_headline(session)
-    assert "now: running" not in read_timeline(session)
+    scene = replace(show(index_world(session.world)), can_grow=True)
+    assert not re.search("(now:|◂) running", get_text(draw_timeline(scene, 120, 35).canvas))
 
 
 def test_the_longest_of_several_brief_states_stands_for_their_column() -> None:
