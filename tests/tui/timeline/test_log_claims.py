@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.diagnosis.incident.test_timeline_events import open_files
+from tests.replay.exported_runs import choose_options, export_run
 from tests.replay.recordings import TRACES, needs_lab_recordings
 from tests.tui.timeline.situations import read_files, show
 from tests.tui.timeline.test_pictures import get_text
@@ -190,3 +193,55 @@ def test_node_whose_log_breaks_off_has_a_lane_of_its_own() -> None:
 def test_ruler_with_one_row_has_two_times_between_its_compressed_waits() -> None:
     picture = draw(read_recording("a-cut-off", "pve3"), 80, 18)
     assert picture.count("╵01:0") >= 2, picture
+
+
+LONG_PAUSE = (
+    "10:00:55 pve1 corosync[5]:   [MAIN  ] Corosync main process was not scheduled (@1) for {}.0000 ms"
+    " (threshold is 2700.0000 ms). Consider token timeout increase."
+)
+
+
+def read_random_run(seed: int) -> History:
+    run = export_run(choose_options(seed), after_s=20)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    return history
+
+
+def test_wait_is_not_the_longest_if_a_stalled_node_logs_a_longer_one(tmp_path: Path) -> None:
+    warning = "10:00:55 pve1 corosync[5]:   [TOTEM ] Token has not been received in 76000 ms"
+    assert "this wait: 61.2 s" in draw(read_lines(tmp_path, *SLOW_REMOVAL, LONG_PAUSE.format(76000), warning))
+
+
+@pytest.mark.parametrize(("pause_ms", "causes"), [(12000, ["node_stalled"]), (4000, [])])
+def test_stall_that_outlasts_the_watchdog_device_causes_the_reset(
+    tmp_path: Path, pause_ms: int, causes: list[str]
+) -> None:
+    history = read_lines(
+        tmp_path, LONG_PAUSE.format(pause_ms), "10:00:55 pve1 kernel: softdog: Initiating system reboot"
+    )
+    assert [cause.kind for step in history.steps if step.kind == "fenced" for cause in step.causes] == causes
+
+
+def test_watchdog_is_not_shown_as_healthy_after_a_missed_update(tmp_path: Path) -> None:
+    history = read_lines(
+        tmp_path,
+        "10:00:00 pve1 pve-ha-lrm[7]: status change wait_for_agent_lock => active",
+        "10:00:47 pve1 pve-ha-lrm[7]: status change active => lost_agent_lock",
+        "10:01:13 pve1 watchdog-mux[4]: client (PID 7) watchdog is about to expire",
+    )
+    (node,) = history.data.names
+    states = [get_state(history, node, Component.WATCHDOG, time_s * SECOND) for time_s in (20, 40, 60)]
+    assert [state.is_line for state in states] == [True, False, False]
+    assert states[-1].is_problem
+
+
+@pytest.mark.slow
+def test_stall_during_a_membership_change_causes_the_removal() -> None:
+    (removal,) = (step for step in read_random_run(50043).steps if step.kind == "removed")
+    assert "node_stalled" in [cause.kind for cause in removal.causes]
+
+
+@pytest.mark.slow
+def test_boot_is_shown_although_a_flapping_link_hides_the_absence() -> None:
+    assert any(step.kind == "booted" and step.nodes == [2] for step in read_random_run(50003).steps)

@@ -89,6 +89,8 @@ class HistoryData:
         self.chain = StepChain(graph, is_recording=not self.is_simulation)
         # A recording can end, or lose sight of a node, during a wait.
         self.token_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)
+        self.omitted_waits = PeakSeries()
+        """The logged waits that `token_waits` lacks because the node might have been paused, in nanoseconds."""
         self.token_captured_nodes: set[int] = set()
         """The IDs of the nodes at which a capture shows the token arriving. `token_waits` lacks the other nodes."""
         self.fsync_waits = LongestWaitSeries(includes_open_waits=self.is_simulation)

@@ -175,6 +175,8 @@ class PlotBuilder:
             self._data.token_waits.add_wait(event.time_ns - waited_ns, event.time_ns)
             if body.does_wait_continue:
                 self._data.token_waits.open_waits[event.node] = event.time_ns - waited_ns
+        else:
+            self._data.omitted_waits.add(event.time_ns, waited_ns)
 
     def _on_packet_captured(self, event: ev.Event, body: ev.DatagramSent) -> None:
         if body.kind == "mcast":  # If the sender's token visits are captured, they list its retransmits.

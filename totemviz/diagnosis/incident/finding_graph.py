@@ -18,6 +18,7 @@ from totemviz.diagnosis.incident.time_windows import (
     get_membership_change_s,
     get_window_s,
 )
+from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.node_history import LogHistory, TimeRelativeToEntry
@@ -101,7 +102,8 @@ class FindingGraph:
             return abs(finding.time_ns - absence.time_ns) > REACTION_S * SECOND
         if isinstance(update, TimeRelativeToEntry):
             if absence.began_ns - update.time_ns > 2 * HA_ROUND_S * SECOND:
-                return True  # The watchdog had already missed two updates for another reason.
+                # Otherwise, the watchdog had already missed two updates for another reason.
+                return not _is_reset_by_pause(finding, absence)
             return sign.time_ns < update.time_ns and bool(self._history.find_full_ring(update.time_ns, sign.time_ns))
         return self._history.find_full_ring(finding.time_ns, sign.time_ns) is not None
 
@@ -222,6 +224,12 @@ class FindingGraph:
 
     def _resolve(self, nodes: Iterable[str]) -> frozenset[str]:
         return self._history.resolve_names(nodes)
+
+
+def _is_reset_by_pause(reset: Finding, pause: Finding) -> bool:
+    """Return whether the watchdog device fired, without an expiry in watchdog-mux, as a long enough pause ended."""
+    is_long = pause.kind == "process_not_scheduled" and pause.earlier_ms >= 1000 * DEVICE_TIMEOUT_S
+    return is_long and not reset.values.get("has_expired") and abs(reset.time_ns - pause.time_ns) <= SECOND
 
 
 def _is_in_effect(cause: Finding, effect: Finding) -> bool:

@@ -409,6 +409,7 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
     since_ns = logged_ns - round(finding.earlier_ms * MS) - episodes.change_ns
     onsets = _find_onsets(episodes, finding, nodes, since_ns, logged_ns)
     causes = [onset for onset in dict.fromkeys(onsets.values()) if onset is not None]
+    causes += _find_pauses(episodes, memberships[0], since_ns) if memberships and not nodes else []
     # A node that gives up on a message leaves on its own. It still has the token, so it isn't silent or isolated.
     gave_up = {
         episodes.events.node_ids[host.name]
@@ -448,6 +449,13 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         is_shown = episodes.find_departure(episodes.events.find_node_id(finding.writer), since_ns, logged_ns - SECOND)
         cards = episodes.create_cards(finding) if finding.case == "rejoined_immediately" and not is_shown else []
         episodes.add_episode(finding, [timeout, *cards, *memberships])
+
+
+def _find_pauses(episodes: EpisodeBuilder, removal: DraftEvent, since_ns: int) -> list[DraftEvent]:
+    """Return the pauses of the nodes that a membership removed, if all of these nodes were still paused."""
+    onsets = {episodes.find_onset(node, since_ns, removal.time_ns) for node in get_membership_event_body(removal).left}
+    pauses = [each for each in episodes.by_kind["process_not_scheduled"] if not is_over_before(each, removal.time_ns)]
+    return [each for each in pauses if each in onsets] if onsets <= {*pauses} else []
 
 
 def _find_onsets(
@@ -607,10 +615,23 @@ def _add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
         if any(each.case == "clock_jumped" and not episodes.diagnosis.graph.find_causes(each) for each in during):
             for expiry in (step for step in countdown if isinstance(step.body, ev.WatchdogExpired)):
                 expiry.cause = episodes.events.add_at(expiry.time_ns, expiry.position - 0.25, node, _CLOCK_JUMPED)
+        if isinstance(first.body, ev.LrmStateChanged) and all(each.case != "clock_jumped" for each in during):
+            _add_earlier_missed_update(episodes, countdown)
         # A node that only loses its lock has no finding, but the loss has the same causes as a reset.
         line = host.entries.find_first_since(first.time_ns) or host.entries[-1]
         for finding in during or [Finding((host.name,), [line], kind="fenced_by_watchdog")]:
             episodes.add_episode(finding, countdown)
+
+
+def _add_earlier_missed_update(episodes: EpisodeBuilder, countdown: list[DraftEvent]) -> None:
+    """Make a watchdog's state unknown if its updates had stopped more than a round before the lock was lost."""
+    for step in countdown[1:2]:
+        if isinstance(step.body, ev.WatchdogWarned | ev.WatchdogExpired):
+            missed_ns = step.time_ns - round((step.body.silent_s - HA_ROUND_S) * SECOND)
+            logs = episodes.select_hosts([step.node])
+            was_active = any(host.select(*catalog.HA_STATUS).find_last_before(missed_ns) for host in logs)
+            if was_active and countdown[0].time_ns - missed_ns > HA_ROUND_S * SECOND:
+                episodes.events.add_at(missed_ns, step.position, step.node, ev.WatchdogChanged("unknown"))
 
 
 def _check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:

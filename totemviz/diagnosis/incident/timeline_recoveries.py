@@ -60,6 +60,7 @@ class _RecoveryTracker:
         self._absences: dict[int, DraftEvent] = {}
         """The event with which each node dropped out, until the node boots or rejoins."""
         self._offline: dict[int, DraftEvent] = {}
+        self._booted_ns: dict[int, int] = {}
         self._hung_nics: defaultdict[int, set[str]] = defaultdict(set)
         self._recoveries: dict[int, tuple[DraftEvent, int]] = {}
         """The latest boot or repair of each node, and the time until which it explains a rejoin."""
@@ -94,6 +95,7 @@ class _RecoveryTracker:
             self._add_missing_boot(line.node, line)
 
     def _note_boot(self, boot: DraftEvent) -> None:
+        self._booted_ns[boot.node] = boot.time_ns
         reset = self._offline.pop(boot.node, None)
         if (
             reset is not None
@@ -136,10 +138,16 @@ class _RecoveryTracker:
             self._note_boot(self._events.add_at(evidence.time_ns, evidence.position - 0.75, node, ev.NodeBooted()))
 
     def _has_rebooted(self, node: int, time_ns: int) -> bool:
-        """Return whether the log of an absent node shows a shutdown of the host, or a start of watchdog-mux."""
+        """Return whether the log of a node shows a shutdown of the host, or a start of watchdog-mux."""
         absence, host = self._absences.get(node), self._hosts.get(node)
-        if absence is None or host is None:
+        if host is None:
             return False
+        if absence is None:  # Another fault can hide the absence, but then all daemons start together.
+            ring = host.rings.find_last_before(time_ns)
+            starts = host.starts, host.select(*catalog.WATCHDOG_STARTS)
+            is_new = ring is not None and ring.time_ns > self._booted_ns.get(node, 0) + _JOIN_S * SECOND
+            is_logged = host.select(*BOOT_TEMPLATES).has_any_within(time_ns, BOOT_S, BOOT_S)
+            return is_new and not is_logged and all(each.has_any_within(time_ns, 0, REACTION_S) for each in starts)
         absent_s = (time_ns - absence.time_ns) / SECOND
         is_shut_down = host.select(*_HOST_SHUTDOWNS).has_any_within(time_ns, absent_s, 0)
         exits_later = host.select(*catalog.EXITS_NORMALLY).has_any_within(time_ns, 0, BOOT_S)

@@ -14,6 +14,7 @@ from totemviz.analysis.history.state_lanes import Lane, LaneSeverity
 from totemviz.analysis.history.time_series import CountSeries, PeakSeries
 from totemviz.narration.formatting import format_duration
 from totemviz.state.cluster_facts import MEMBERSHIP_KEY
+from totemviz.state.fact_log import NEVER_NS
 from totemviz.state.facts import Status
 from totemviz.tui.drawing.palette import Blend, Paint, Tone
 from totemviz.tui.drawing.text import choose_label
@@ -362,6 +363,8 @@ class TokenPlot:
         duration = format_duration(round(peak_ns, -8) if peak_ns >= SECOND else peak_ns)
         duration, brief = self._attribute_wait(duration, column)
         label = f" longest wait {'seen ' * (surface.data.source is TimelineSource.CAPTURE)}{duration} "
+        if surface.data.omitted_waits.get_peak(surface.edges_ns[0], NEVER_NS) > peak_ns:
+            label = f" this wait: {duration} "
         short = f" at least {duration} " if is_warning else f" {brief} "
         label = f" the wait lasted{short}" if is_warning else label
         text, start = choose_label((label, short), room), column + 1
