@@ -560,3 +560,8 @@ def test_a_single_node_has_no_token_to_drop() -> None:
 
 def test_a_lost_commit_token_is_not_blamed_on_another_link() -> None:
     assert "D has no active link" not in read_headline(play(make_random_run(50022), 36.5))
+
+
+def test_files_are_not_compared_without_the_replicas_that_matter() -> None:
+    assert "not in sync" not in read_cluster(play(make_varied_run(51055), 44))
+    assert "same files" not in read_cluster(play(make_random_run(51036), 140.9))

@@ -7,6 +7,7 @@ a normal delay never counts as broken. The checks rely only on events, and use a
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from enum import StrEnum, auto
 from itertools import combinations
 from typing import TYPE_CHECKING, NamedTuple
@@ -76,6 +77,16 @@ def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
         Guarantee.NOTHING_LOST: _check_writes(state) if state.is_simulated else _UNKNOWN,
         Guarantee.ONE_OWNER: _check_guests(state),
     }
+
+
+def can_compare_files(state: ClusterData, verdicts: Mapping[Guarantee, Verdict]) -> bool:
+    """Return whether the verdict on `SAME_FILES` is meaningful. It ignores offline nodes, which can have more."""
+    status, replicas = verdicts[Guarantee.SAME_FILES].status, state.files.replicas
+    if status is not Status.HOLDING:
+        return status is not Status.PENDING or bool(replicas)
+    newest = max((state.nodes[nodeid].version for nodeid in replicas), default=0)
+    is_behind = bool(replicas) and any(node.is_powered_off and node.version > newest for node in state.nodes.values())
+    return not is_behind and verdicts[Guarantee.NOTHING_LOST].status is not Status.PENDING
 
 
 def _check_order(state: ClusterData) -> Verdict:
