@@ -78,7 +78,9 @@ class TemplateEngine:
         names = [name for tree in trees for name in tree.find_all(nodes.Name)]
         assigned = {name.name for name in names if name.ctx != "load"}
         variables = frozenset(name.name for name in names).difference(assigned, self.globals)
-        return CompiledTemplate(self._environment.from_string(trees[0]), variables)
+        template = self._environment.from_string(trees[0])
+        template.globals = dict(template.globals)  # Each rendering copies them, which is slow for Jinja's `ChainMap`.
+        return CompiledTemplate(template, variables)
 
     def _parse_with_includes(self, source: str) -> list[nodes.Template]:
         """Return the syntax tree of the template `source`, followed by those of the templates that it includes."""

@@ -478,10 +478,9 @@ def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | N
         node: The ID of the event's node, or 0 for any node.
         until: The ID of the last event to consider, or None for the end of the timeline.
     """
-    for event_id in range(len(timeline) - 1 if until is None else until, -1, -1):
-        event = timeline[event_id]
+    for event in timeline.iter_before(len(timeline) if until is None else until + 1):
         if node in (0, event.node) and ev.get_event_kind(event.body) == kind:
-            return event_id
+            return event.id
     return None
 
 

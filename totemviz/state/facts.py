@@ -263,7 +263,7 @@ def read_watchdog_fact(state: ClusterState, node: NodeSnapshot, now_ns: int) -> 
         can_last |= watchdog.reset_ns == node.overdue_reset_ns  # A repair doesn't update the watchdog.
         if can_last or any(read_watchdog(peer, now_ns).cause in PASSING_CAUSES for peer in state.nodes.values()):
             return Fact(Status.UPDATE_OVERDUE)
-    if watchdog.state is WatchdogState.ARMED and now_ns < node.clock_catches_up_ns:
+    if now_ns < node.clock_catches_up_ns and watchdog.state is WatchdogState.ARMED:
         return Fact(Status.CLOCK_SET_BACK)
     if watchdog.state is WatchdogState.EXPIRED and node.expiry_reason in ("timeout", "clock"):
         return Fact(Status.EXPIRED)  # If a daemon has died, the reset is just as certain, but nothing has expired.

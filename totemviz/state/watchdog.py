@@ -156,7 +156,7 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
         return Watchdog(WatchdogState.ARMED, is_inferred=True, risk=FenceCause.UNKNOWN)
     if report is None or (is_inferred and 0 <= report.reset_ns < now_ns - LATE_RESET_NS):
         return Watchdog(WatchdogState.UNKNOWN)
-    if report.state == WatchdogState.EXPIRED:
+    if report.state == "expired":
         return Watchdog(WatchdogState.EXPIRED, report.reset_ns, FenceCause.EXPIRED, is_inferred)
     if report.state == "paused":
         # The HA daemons have no waits of their own after a freeze, but they resume a moment after corosync.
@@ -168,21 +168,21 @@ def read_watchdog(node: NodeSnapshot, now_ns: int) -> Watchdog:
     reset_ns = get_reset_without_locks_ns(node, report, now_ns) if cause in _LASTING_CAUSES else report.reset_ns
     if reset_ns < 0:
         return Watchdog(WatchdogState.ARMED)
-    is_prevented = cause in (*_LASTING_CAUSES, FenceCause.HUNG_DISK) and _is_update_missed(reset_ns, now_ns)
+    is_missed = _is_update_missed(reset_ns, now_ns)
+    is_prevented = is_missed and cause in (*_LASTING_CAUSES, FenceCause.HUNG_DISK)
     is_urgent = report.reset_ns - now_ns < URGENT_NS
     has_begun = reset_ns <= node.announced_reset_ns
     is_ready = node.quorate and node.dcdb_mode == "SYNCED" and not (is_inferred or node.disk_fault)
     has_lost_lock = node.lrm_state == "lost_agent_lock" and report.lrm_reset_ns >= 0
-    is_healthy = is_ready and cause in (FenceCause.UNKNOWN, FenceCause.NO_MEMBERSHIP)
-    if is_healthy and has_lost_lock and node.fence_requested_by in node.members:
+    is_fence_requested = has_lost_lock and node.fence_requested_by in node.members
+    if is_fence_requested and is_ready and cause in (FenceCause.UNKNOWN, FenceCause.NO_MEMBERSHIP):
         return Watchdog(WatchdogState.COUNTING, reset_ns, FenceCause.FENCE_REQUESTED)
-    if cause is FenceCause.UNKNOWN and is_ready and has_begun:
+    if has_begun and is_ready and cause is FenceCause.UNKNOWN:
         cause = FenceCause.NEXT_ROUND
     if is_urgent or is_prevented or has_begun or is_waiting_for_hung_disk(node, now_ns):
         return Watchdog(WatchdogState.COUNTING, reset_ns, _refine_cause(node, report, cause, now_ns), is_inferred)
-    is_pmxcfs_paused = cause is FenceCause.PAUSED and "pmxcfs" in node.waits and not node.waits["pmxcfs"].is_for_disk
-    is_sync_late = cause is FenceCause.SYNCING and now_ns >= node.state_since_ns + MAX_SYNC_NS
-    is_sync_stuck = is_sync_late and _is_update_missed(reset_ns, now_ns)
+    is_pmxcfs_paused = "pmxcfs" in node.waits and cause is FenceCause.PAUSED and not node.waits["pmxcfs"].is_for_disk
+    is_sync_stuck = is_missed and cause is FenceCause.SYNCING and now_ns >= node.state_since_ns + MAX_SYNC_NS
     cannot_renew = cause in _LASTING_CAUSES or node.dcdb_mode in UNJOINED_MODES or is_sync_stuck
     is_at_risk = (cannot_renew or has_lost_lock or is_pmxcfs_paused) and not is_inferred
     return Watchdog(WatchdogState.ARMED, reset_ns, None, is_inferred, cause if is_at_risk else None)
@@ -316,7 +316,7 @@ def _classify_stall(node: NodeSnapshot, now_ns: int) -> FenceCause | None:
 
 def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
     stall = _classify_stall(node, now_ns) if node.waits else None
-    if stall is FenceCause.PAUSED and node.dcdb_mode == "ERROR":  # The end of the pause won't help.
+    if node.dcdb_mode == "ERROR" and stall is FenceCause.PAUSED:  # The end of the pause won't help.
         return FenceCause.NO_PMXCFS
     if stall is not None and stall is not FenceCause.SLOW_DISK:
         return stall

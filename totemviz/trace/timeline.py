@@ -93,6 +93,11 @@ class Timeline(Sequence[Event]):
         # `islice` walks through the earlier events, and a slice copies the requested ones.
         return islice(self._events, min(end, len(self._events))) if first == 0 else iter(self._events[first:end])
 
+    def iter_before(self, end: int) -> Iterator[Event]:
+        """Iterate backward over the events whose IDs are less than `end`."""
+        events = self._events if len(self._events) == len(self) else self  # A list is faster, if it has all events.
+        return map(events.__getitem__, reversed(range(end)))
+
     def iter_stored(self) -> Iterator[Event | CompactTokenRun]:
         """Iterate over the whole timeline in order. A subclass may yield uneventful token visits in compact form."""
         return iter(self._events)

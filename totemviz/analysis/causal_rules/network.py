@@ -261,7 +261,7 @@ class NetworkRules(CausalIndex):
         ):
             return drop_id
         send, copies = self.timeline[drop.sent], set()
-        for event in map(self.timeline.__getitem__, reversed(range(send.id))):
+        for event in self.timeline.iter_before(send.id):
             if event.node != send.node:
                 continue
             if type(event.body) is ev.DatagramSent and event.body == send.body:

@@ -38,7 +38,9 @@ class PlotBuilder:
     def __init__(self, data: HistoryData) -> None:
         self._data = data
         self._submitted: dict[int, int] = {}
-        self._queued: dict[int, int] = {}
+        """The number of each node's latest message."""
+        self._ordered: dict[int, int] = {}
+        """The number of the latest message that has left each node's send queue."""
         self._total_queued = 0
         self._timed_out_ns: dict[int, int] = {}
         self._cycle_ns = 0
@@ -124,9 +126,9 @@ class PlotBuilder:
 
     def _on_token_visit(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
         """Record a simulated token visit. Each has one retransmit check, at the time at which the token is received."""
-        data = self._data
-        data.token_waits.restart(event.node, event.time_ns)
+        self._data.token_waits.restart(event.node, event.time_ns)
         if body.resent:
+            data = self._data
             data.messages_resent.add(event.time_ns, len(body.resent))
             if event.time_ns >= STARTUP_NS or data.chain.steps:
                 data.chain.add("messages_resent", event).repeats_ns += [event.time_ns] * (len(body.resent) - 1)
@@ -250,18 +252,16 @@ class PlotBuilder:
 
     def _on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
         self._submitted[event.node] = body.number
-        self._set_queue_depth(event, self._queued.get(event.node, 0) + 1)
+        self._total_queued += 1
+        self._data.queue_depth.add(event.time_ns, self._total_queued)
 
     def _on_message_ordered(self, event: ev.Event, body: totem.MessageOrdered) -> None:
         if self._data.is_simulation:
             self._data.messages_sent.add(event.time_ns)
         if body.numbers and event.node in self._submitted:
-            self._set_queue_depth(event, self._submitted[event.node] - body.numbers[-1])
-
-    def _set_queue_depth(self, event: ev.Event, depth: int) -> None:
-        self._total_queued += depth - self._queued.get(event.node, 0)
-        self._queued[event.node] = depth
-        self._data.queue_depth.add(event.time_ns, self._total_queued)
+            self._total_queued -= body.numbers[-1] - self._ordered.get(event.node, 0)
+            self._ordered[event.node] = body.numbers[-1]
+            self._data.queue_depth.add(event.time_ns, self._total_queued)
 
     def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
         data = self._data
@@ -412,5 +412,6 @@ class PlotBuilder:
             if isinstance(body, DaemonExited) and body.undated_ns > SECOND:
                 self._data.token_waits.open_waits.pop(event.node, None)
             self._data.token_waits.stop(event.node, event.time_ns)
-            self._set_queue_depth(event, 0)
+            self._total_queued -= self._submitted.pop(event.node, 0) - self._ordered.pop(event.node, 0)
+            self._data.queue_depth.add(event.time_ns, self._total_queued)
             self._update_timeouts(event.time_ns)

@@ -108,10 +108,8 @@ class LongestWaitSeries(PeakSeries):
         """Begin a wait for the node with the ID `node` at the virtual time `time_ns`, and end its previous wait."""
         start_ns = self.open_waits.get(node)
         self.open_waits[node] = time_ns
-        if start_ns is None:
-            return
         # This runs for every token visit. On a busy ring, most waits are too short to change the latest sample.
-        if time_ns >= self._sample_end_ns or time_ns - start_ns > self._negligible_ns:
+        if start_ns is not None and (time_ns >= self._sample_end_ns or time_ns - start_ns > self._negligible_ns):
             self.add_wait(start_ns, time_ns, node)
 
     def stop(self, node: int, time_ns: int) -> None:
