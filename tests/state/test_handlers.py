@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from totemviz.state import data_event_handlers, host_event_handlers, ring_event_handlers
+from totemviz.state import data_event_handlers, ha_event_handlers, host_event_handlers, ring_event_handlers
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.watched_line import select_line
 from totemviz.state.writes import WriteTracker
@@ -14,7 +14,8 @@ from totemviz.trace.events import BODY_BY_KIND
 
 
 @pytest.mark.parametrize(
-    "owner", [ring_event_handlers, host_event_handlers, data_event_handlers, NodeSnapshot, WriteTracker]
+    "owner",
+    [ring_event_handlers, ha_event_handlers, host_event_handlers, data_event_handlers, NodeSnapshot, WriteTracker],
 )
 def test_every_handler_is_named_after_an_event(owner: object) -> None:
     """If an event class is renamed and its handler isn't, the state silently ignores that event."""

@@ -5,8 +5,8 @@ work the same way. Numbers that a recording doesn't show stay `UNKNOWN`. Use `to
 the state at any point in a timeline.
 
 Event handlers are found by the class name of the event's body. For example, a `DiskChanged` event goes to the first
-`on_disk_changed` that exists in `ring_event_handlers`, `host_event_handlers`, `NodeSnapshot`, or `WriteTracker`.
-After that, it also goes to the handler of that name in `data_event_handlers`, if there is one.
+`on_disk_changed` that exists in `ring_event_handlers`, `ha_event_handlers`, `host_event_handlers`, `NodeSnapshot`, or
+`WriteTracker`. After that, it also goes to the handler of that name in `data_event_handlers`, if there is one.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import Any, cast
 
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.pmxcfs.effects import DfsmModeChanged
-from totemviz.state import data_event_handlers, host_event_handlers, ring_event_handlers
+from totemviz.state import data_event_handlers, ha_event_handlers, host_event_handlers, ring_event_handlers
 from totemviz.state.cluster_data import ClusterData
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import NodeSnapshot
@@ -77,8 +77,9 @@ def _keep_countdown(state: ClusterState, event: ev.Event, body: object) -> None:
 
 
 def _find_handler(name: str) -> EventHandler | None:
-    if cluster_handler := getattr(ring_event_handlers, name, None) or getattr(host_event_handlers, name, None):
-        return cast("EventHandler", cluster_handler)
+    for module in ring_event_handlers, ha_event_handlers, host_event_handlers:
+        if cluster_handler := getattr(module, name, None):
+            return cast("EventHandler", cluster_handler)
     if node_handler := getattr(NodeSnapshot, name, None):
         return lambda state, event, body: node_handler(state.get_or_add_node(event), event, body)
     if write_handler := getattr(WriteTracker, name, None):
