@@ -83,8 +83,8 @@ STORIES = {
         B services start requested > B rejoined
         edit of totem.token in corosync.conf on A > B corosync exits
         B corosync exits > B left""",
-    7: """C clock 70 s ahead
-        C clock 70 s ahead > C watchdog warns
+    7: """clock on C 70 s ahead
+        clock on C 70 s ahead > C watchdog warns
         C watchdog warns > C watchdog expires
         C watchdog expires > C fenced
         C fenced > token lost

@@ -48,7 +48,7 @@ def test_a_second_instance_is_explained_instead_of_the_pending_reset_of_a_frozen
 def test_a_clock_that_was_set_back_is_a_cause_of_a_second_instance():
     setback = do.SkewClock(at=seconds(9), node=3, offset=seconds(-300))
     history = simulate(175, setback, do.CutLinks(at=seconds(11), nodes=(3,)), ha=HA)
-    assert "C clock 5 min behind > VM 130 started twice" in list_arrows(history)
+    assert "clock on C 5 min behind > VM 130 started twice" in list_arrows(history)
     assert "setting its clock back has delayed its watchdog" in list_lines(history, 175)[-2]
 
 

@@ -130,7 +130,7 @@ async def test_explain_why_shows_the_needed_faults_and_clears_the_others():
         assert user.text.count("(without this action, “C watchdog") == 2
         assert "Causes of “" in user.text
         assert "might have contributed" not in user.text
-        assert "C clock" not in user.text
+        assert "clock on C" not in user.text
 
 
 def test_an_earlier_outage_of_a_guest_does_not_clear_the_cause_of_a_later_one():

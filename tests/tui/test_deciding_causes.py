@@ -471,7 +471,7 @@ def test_a_removed_node_is_not_said_to_have_quorum() -> None:
 
 def test_a_lock_that_a_clock_jump_expires_is_not_said_to_have_expired_earlier() -> None:
     arrows = list_arrows(index_world(simulate(30, "skew_clock node=1 offset=3min at=25s", nodes=4, seed=8513).world))
-    assert "A clock 3 min ahead > A HA lock expires after clock jump" in arrows
+    assert "clock on A 3 min ahead > A HA lock expires after clock jump" in arrows
 
 
 def test_a_request_is_no_longer_reported_once_the_ha_master_has_read_it() -> None:

@@ -128,6 +128,8 @@ def _describe_narrow_escape(rerun: History, nodes: Collection[int | str], fenced
     warnings = (step for step in rerun.steps if step.kind == "watchdog_warned")
     close = (step for step in warnings if 0 <= fenced_ns - step.last_ns <= 3 * MARGIN_NS)
     warned = {node for step in close for node in step.nodes if node in nodes}
+    # A watchdog that is broken, or is still counting down, hasn't been updated at the last moment.
+    warned = {node for node in warned if rerun.data.facts.get_fact(node, Component.WATCHDOG).status is Status.ARMED}
     if not warned or warned != {*nodes} or rerun.end_ns < fenced_ns + 2 * MARGIN_NS:
         return None
     names = rerun.data.format_nodes(warned)

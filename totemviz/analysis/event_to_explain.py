@@ -64,7 +64,7 @@ def find_event_to_explain(history: History, state: ClusterState, picked_id: int 
     current = timeline[current_id]
     if isinstance(current.body, ev.Intervened):
         return current_id
-    earlier = [step for step in history.steps if step.event_id <= current_id and not step.type.has_no_effect]
+    earlier = [step for step in history.steps if step.event_id <= current_id and not step.has_no_effect]
     if loss := _find_recent_loss(earlier, current.time_ns):
         return loss.event_id
     steps = [step.event_id for step in earlier if not (history.data.is_simulation and _is_side_effect(step))]
@@ -99,7 +99,9 @@ def _find_latest(history: History, current: ev.Event, step_ids: list[int]) -> in
     """Return the ID of the latest step or intervention, or -1. Old writes and no-op actions rank last."""
     action_id = history.graph.find_last_intervention(current)
     step = history.data.chain.by_event.get(action_id)
-    is_minor = action_id >= 0 and (step is None or history.timeline[action_id].body.has_no_effect)
+    is_minor = action_id >= 0 and (
+        step is None or step.is_ineffective or history.timeline[action_id].body.has_no_effect
+    )
     is_outdated = is_minor and current.time_ns - history.timeline[action_id].time_ns > NEWS_NS
     return max({*step_ids} - {action_id}, default=action_id) if is_outdated else max([action_id, *step_ids])
 

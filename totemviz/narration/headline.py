@@ -274,7 +274,7 @@ def _list_bad_links(state: ClusterState, now_ns: int, problem: Statement) -> lis
     if not all(isinstance(each, ring.LinksDegraded) for each in faults):
         return faults
     if isinstance(problem, _MEMBERSHIP_STATEMENTS):
-        # A commit token can be lost on another link than the join messages.
+        # The link that loses the join messages might not be the one that lost a commit token.
         return [*faults, *nodes.report_lost_joins(state)] if isinstance(problem, ring.NodeGathering) else faults
     return [*faults, *nodes.report_dropped_resends(state)]
 

@@ -70,7 +70,7 @@ def rerun_without_each_job(
     scenario, conf, effects = session.to_scenario(), session.conf, {}
     actions_so_far = (session.timeline[applied.intervention.after_event + 1] for applied in session.world.applied)
     random_faults = [action for action in actions_so_far if _is_random(action) and action.id <= actions[-1].id]
-    # Packet loss and jitter add much more chance than the load on a disk.
+    # Packet loss and jitter make a run vary much more than the load on a disk does.
     random_faults = [action for action in random_faults if action.body.action != "disk_load"] or random_faults
     end_id = _find_end_id(session, topic, event_id)
     later_ns = [int(one.at) for one in scenario.interventions if not 0 <= one.after_event < end_id]

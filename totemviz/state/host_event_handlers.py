@@ -400,9 +400,10 @@ def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -
     previous = state.links.get((body.source, body.target))
     if body.cut != (previous is not None and previous.cut):
         state.links_changed_ns = event.time_ns
-        state.cut_lengths_ns[body.source, body.target] = state.outage_lengths_ns.get(event.cause, 0)
         if body.source and body.target and not body.cut:
             state.link_restored_ns = event.time_ns
+    if body.cut and (previous is None or not previous.cut or previous == body):  # Another fault can continue a cut.
+        state.cut_lengths_ns[body.source, body.target] = state.outage_lengths_ns.get(event.cause, 0)
     state.links[body.source, body.target] = body
 
 

@@ -259,3 +259,9 @@ def is_cut_off(state: ClusterState, nodeid: int) -> bool:
     peers = (*state.nodes, *([] if state.qdevice is None else [ev.WORLD]))
     pairs = (pair for peer in peers if peer != nodeid for pair in ((nodeid, peer), (peer, nodeid)))
     return all(pair in state.links and state.links[pair].cut for pair in pairs)
+
+
+def is_cut_off_permanently(state: ClusterState, nodeid: int) -> bool:
+    """Return whether a node is cut off by a fault without a scheduled end, so a flapping NIC makes no difference."""
+    lengths_ns = (length_ns for pair, length_ns in state.cut_lengths_ns.items() if nodeid in pair)
+    return is_cut_off(state, nodeid) and not any(lengths_ns)

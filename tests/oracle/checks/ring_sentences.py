@@ -577,7 +577,7 @@ CHECKED_ELSEWHERE = (
     "Commit: @ accepts a new membership.*|Recovery: @ (?:resends|checks) .*",
     "@ forms a single-node membership|@ is now in a new membership of .*",
     "The token was lost (?:on its way from @ to @|when corosync on @ stopped)",
-    "The token keeps circulating|At the moment, the token is circulating",
+    "The token is circulating|At the moment, the token is circulating",
     "@ has the token, so only @ can send|@ holds the token between laps",
     "@ (?:has|have) something to send, so @ will release the token",
     "The token (?:has reached @, but corosync hasn't read it yet|reaches @|is on its way from @ to @)",

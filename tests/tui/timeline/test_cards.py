@@ -297,7 +297,7 @@ def test_a_process_that_blocks_again_at_the_instant_of_resuming_has_not_recovere
 def test_a_clock_is_corrected_only_if_it_was_wrong():
     offsets = (SignedDuration(seconds(offset_s)) for offset_s in (0, 1, 0))
     history = simulate(5, *(do.SkewClock(at=seconds(2 + n), node=1, offset=each) for n, each in enumerate(offsets)))
-    assert list_arrows(history)[::2] == ["A clock already correct", "A clock corrected"]
+    assert list_arrows(history)[::2] == ["clock on A already correct", "clock on A corrected"]
 
 
 def test_labels_of_the_token_plot_keep_their_distance():

@@ -414,6 +414,14 @@ class MembershipRules(NetworkRules):
             missing = self._votes.keys() - body.members
             decisive = {node for node in missing if body.votes + self._votes[node] >= body.quorum}
             yield from sorted(self._find_earlier_departures(event, decisive))
+            yield self._find_raised_expected_votes(event, body)
+
+    def _find_raised_expected_votes(self, loss: Event, body: corosync.QuorumChanged) -> int:
+        """Return the ID of the `pvecm expected` that has left a majority of the nodes without quorum, or -1."""
+        command = self._find_previous(ev.Intervened, "expected_votes", loss)
+        is_in_effect = command >= 0 and self.timeline[command].body.arguments.get("votes") == body.expected_votes
+        has_qdevice = self._find_vote(loss, body) >= 0
+        return command if is_in_effect and 2 * body.votes > sum(self._votes.values()) + has_qdevice else -1
 
     def _find_earlier_departures(self, event: Event, nodes: set[int]) -> Iterator[int]:
         """Yield the ID of the last departure of each node that left before the latest membership.
@@ -483,7 +491,10 @@ class MembershipRules(NetworkRules):
         verdict = self._find_previous(corosync.QuorumChanged, node, before)
         if verdict < 0 or self.timeline[verdict].body.quorate:
             return []
-        absences = self._find_absent_majority(node, before)
+        # If enough peers have left in one membership change, those that were already missing make no difference.
+        installed = self._find_previous(totem.MembershipInstalled, node, self.timeline[verdict])
+        left = self.timeline[installed].body.left if installed >= 0 else ()
+        absences = self._find_absent_majority(node, before, left) or self._find_absent_majority(node, before)
         # Even if the peers were already absent, a fault that cuts all links also takes away the QDevice's vote.
         outages = [self._find_outage((node, peer), before) for peer in (ev.WORLD, *self._votes.keys() - {node})]
         is_one_fault = min(outages) >= 0 and len({self.timeline[outage].cause for outage in outages}) == 1
@@ -497,12 +508,13 @@ class MembershipRules(NetworkRules):
         earlier = self.timeline[max(0, self.timeline.position_at(self.timeline[change].time_ns - 1))]
         return self._find_absent_majority(node, earlier) or self._find_absent_majority(node, before)
 
-    def _find_absent_majority(self, node: int, before: Event) -> list[int]:
+    def _find_absent_majority(self, node: int, before: Event, peers: Collection[int] = ()) -> list[int]:
         """Return the IDs of the oldest absences of peers that have at least half of the votes, in time order.
 
         If one fault has separated enough peers at once, the peers that were already absent make no difference.
+        If `peers` has node IDs, only these count.
         """
-        starts = sorted((self._find_absence(node, peer, before), peer) for peer in self._votes.keys() - {node})
+        starts = sorted((self._find_absence(node, peer, before), peer) for peer in {*(peers or self._votes)} - {node})
         absences = [(start, self._votes[peer]) for start, peer in starts if start >= 0]
         needed, earlier = sum(self._votes.values()) / 2, dict[int, int]()
         for _, group in groupby(absences, lambda absence: self.timeline[absence[0]].time_ns):

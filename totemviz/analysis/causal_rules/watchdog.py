@@ -142,12 +142,18 @@ class WatchdogRules(MembershipRules, WriteRules):
         silent_ns = (body.silent_s + 1) * SECOND
         if isinstance(trigger, ev.ProcessBlocked):
             # A block that began during the countdown can't be its cause.
-            is_late = self.timeline[event.cause].time_ns > event.time_ns - silent_ns + LRM_OVERDUE_NS
+            began = self.timeline[self._find_hang_during_pause(self.timeline[event.cause])]
+            is_late = began.time_ns > event.time_ns - silent_ns + LRM_OVERDUE_NS
             start = self._find_start_of_countdown(event, silent_ns) if self._is_simulated and is_late else None
             block = Cause(event.cause, "so its HA lock is not renewed")
             return start if start and start.event_id < event.cause else block
         is_unexplained = self._is_simulated and isinstance(trigger, _HA_ROUTINE)
         return self._find_start_of_countdown(event, silent_ns) if is_unexplained else None
+
+    def _find_hang_during_pause(self, block: Event) -> int:
+        """Return the ID of the disk hang behind a block that a pause has only postponed, or else the block's ID."""
+        follows_pause = self._find_latest(ev.ProcessResumed, [("stall", block.node)], block, SECOND) >= 0
+        return hang if follows_pause and (hang := self._find_hang(block)) >= 0 else block.id
 
     def _find_start_of_countdown(self, event: Event, silent_ns: int) -> Cause | None:
         """Find what stopped the updates of a simulated watchdog, which has had none for `silent_ns`."""

@@ -116,7 +116,7 @@ class HaSteps:
         if event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.ClockSet):
             return "expires after clock jump"
         is_late = body.age_s * SECOND > MAX_LOCK_EXPIRY_NS  # Nobody asked for the lock when it expired.
-        return "had already expired" if is_late else ""
+        return "found to be expired" if is_late else ""
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if body.subject == "stack":

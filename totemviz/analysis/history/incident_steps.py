@@ -175,6 +175,7 @@ class IncidentStep:
         spread_ns: The time from `time_ns` until the step has reached the last of its nodes.
         confirmed_ns: The virtual time at which the loss of a write became certain, or -1 for other steps.
         ends_fault: Whether the step is an intervention whose value ends a fault, such as 0% packet loss.
+        is_ineffective: Whether the step is a command that was refused, or a repair that found nothing to fix.
         can_restore_quorum: Whether the step is a `pvecm expected` command that doesn't raise the expected votes.
         restored_links: The number of cut links that a `heal` intervention restored, by the ID of each end.
         causes: The earlier steps that led to this one.
@@ -194,6 +195,7 @@ class IncidentStep:
     spread_ns: int = 0
     confirmed_ns: int = -1
     ends_fault: bool = False
+    is_ineffective: bool = False
     can_restore_quorum: bool = False
     restored_links: Counter[int] = field(default_factory=Counter, repr=False)
     causes: list[IncidentStep] = field(default_factory=list, repr=False)
@@ -230,6 +232,11 @@ class IncidentStep:
     def is_problem(self) -> bool:
         """Whether the step is a failure, a warning, or a removed node. An injected fault alone isn't one."""
         return self.type.role in (StepRole.PROBLEM, StepRole.WARNING, StepRole.MEMBERSHIP)
+
+    @property
+    def has_no_effect(self) -> bool:
+        """Whether the step changes nothing, so that it can't be the cause of a problem."""
+        return self.is_ineffective or self.type.has_no_effect
 
     @property
     def is_recovery(self) -> bool:

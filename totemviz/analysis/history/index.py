@@ -226,7 +226,7 @@ class History(IncrementalIndex):
         of quorum on the same node. For a reset, they include every action after the watchdog had expired. For a
         corosync problem, they include all actions on guests. For the scheduled end of a fault, they include the actions
         on other nodes. For any other event, they are the disk repairs on other nodes that were fenced afterward.
-        The result omits the known causes, including those in `cause_ids`.
+        An action without an effect is always unrelated. The result omits the known causes, including `cause_ids`.
         """
         steps, explanation = self.data.chain.by_event, self.explain(event_id, "")
         # If the event has no step of its own, use the step that caused it.
@@ -252,7 +252,7 @@ class History(IncrementalIndex):
         if step is not None and step.kind == "fenced":
             expiry = self.graph.find_expiry(self.timeline[event_id])
             unrelated |= {one for one in actions if one.event_id > expiry >= 0}
-        unrelated -= known
+        unrelated = unrelated.union(one for one in actions if one.has_no_effect) - known
         return {action_id for action_id, one in steps.items() if one in unrelated}
 
     def _is_independent_of_guests(self, step: IncidentStep | None, event_id: int) -> bool:
@@ -275,8 +275,8 @@ class History(IncrementalIndex):
         if last.event_id >= 0 and is_prompt_write(self.timeline[last.event_id]):
             return steps
         body = self.timeline[last.event_id].body if last.event_id >= 0 else None
-        is_harm = last.is_problem or last.guests or isinstance(body, WriteFinished | GuestStopped)
-        incident = self.find_incident(last.time_ns) if is_harm else ()
+        can_have_other_causes = last.is_problem or last.guests or isinstance(body, WriteFinished | GuestStopped)
+        incident = self.find_incident(last.time_ns) if can_have_other_causes else ()
         event_ids = (*(step.event_id for step in incident), *(event.id for event in others))
         return self.add_actions(steps, (event_id for event_id in event_ids if event_id not in unrelated_ids))
 

@@ -291,14 +291,13 @@ class StepBuilder:
         is_described = bool(body.arguments) or "{{" not in style.process + style.detail
         lines = (template and ENGINE.render(template, variables) for template in (style.process, style.detail))
         process, detail = lines if is_described else split_description(body.text, ("action", body.action))
+        is_unneeded = self._is_repair_unneeded(event, body)
         if body.action == "restart" and facts.get_fact(event.node, Component.HOST).status not in OFFLINE_STATUSES:
             process, detail = "services", "start requested"  # They might all be running already.
-        elif body.action == "repair_disk" and not facts.state.nodes[event.node].has_disk_fault(event.time_ns):
-            detail = "needs no repair"
+        elif is_unneeded:
+            process, detail = ("no cut links", "to restore") if body.action == "heal" else (process, "needs no repair")
         elif body.action == "partition" and is_described:
             process = self._data.format_nodes([node if node != "qnetd" else 0 for node in body.arguments["nodes"]])
-        elif body.action == "heal" and not self._cut_links and event.time_ns >= self._switch_back_ns:
-            process, detail = "no cut links", "to restore"
         elif body.action in _LINK_SETTINGS and is_described:
             process = self._name_links(body)
         ends = (event.node, *body.arguments.get("nodes", ()), *map(body.arguments.get, ("source", "target")))
@@ -306,7 +305,7 @@ class StepBuilder:
         step = self._chain.add_action(body.action, event, nodes, process, detail)
         if not is_described:
             step.custom_type = msgspec.structs.replace(style, subject="{process}", verb="{detail}")
-        step.ends_fault = _ends_fault(body)
+        step.ends_fault, step.is_ineffective = _ends_fault(body), is_unneeded
         if body.action == "restart_service":
             self._restarts[process, event.node] = step
         elif body.action == "expected_votes" and is_described:
@@ -315,6 +314,11 @@ class StepBuilder:
             self._switch_back_ns = max(self._switch_back_ns, event.time_ns + body.arguments.get("duration", 0))
         elif body.action == "heal" and not nodes:
             self._switch_back_ns = 0
+
+    def _is_repair_unneeded(self, event: ev.Event, body: ev.Intervened) -> bool:
+        if body.action == "repair_disk":
+            return not self._data.facts.state.nodes[event.node].has_disk_fault(event.time_ns)
+        return body.action == "heal" and not self._cut_links and event.time_ns >= self._switch_back_ns
 
     def _name_links(self, body: ev.Intervened) -> str:
         """Return the first line of the card of an intervention that selects links, such as `links from C`."""
@@ -350,6 +354,8 @@ class StepBuilder:
                 self._chain.close("command_failed")
             step = self._chain.add_on_node("command_failed", event)
             step.process, step.detail = body.command, verb
+            if action is not None and action.kind == "expected_votes":
+                action.is_ineffective = action.nodes == step.nodes
         elif action is not None and action.kind == "expected_votes":
             self._forced_quorums = dict.fromkeys(self._data.names, action)
 
@@ -611,10 +617,11 @@ class StepBuilder:
         self._chain.add_on_node("name_in_use", end, []).set_detail(end, detail)
 
     def _find_delay_causes(self, event: ev.Event, started_ns: int) -> list[IncidentStep]:
-        """Return the causes of a slow write, excluding repairs made during the write, which only ended the wait."""
+        """Return the causes of a slow write, without the repairs and rejoins that only ended the wait."""
         found = self._chain.find_causes(event)
         causes = [cause for cause in found if cause.kind not in REPAIR_ACTIONS or cause.time_ns <= started_ns]
-        return causes if causes or not found else self._chain.find_recent(["token_timeout"], started_ns)
+        timeouts = self._chain.find_recent(["token_timeout"], started_ns)
+        return (timeouts or causes) if found and all(cause.is_recovery for cause in causes) else causes
 
     def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
         if not body.rows:

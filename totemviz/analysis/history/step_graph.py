@@ -60,7 +60,7 @@ def might_lack_causes(steps: list[IncidentStep]) -> bool:
     The causes of a step show what triggered it. Only a rerun can show that another fault played no part.
     """
     actions = (step for step in steps if step.type.role is StepRole.ACTION)
-    faults = [step for step in actions if not (step.is_recovery or step.type.has_no_effect)]
+    faults = [step for step in actions if not (step.is_recovery or step.has_no_effect)]
     for problem in (step for step in steps if faults[1:] and step.is_problem and step.order > faults[1].order):
         if {fault for fault in faults if fault.order < problem.order} - collect_origins([problem]):
             return True

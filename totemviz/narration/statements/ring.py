@@ -24,7 +24,7 @@ from totemviz.state.stall_detection import (
     measure_token_wait_ns,
 )
 from totemviz.state.token import TokenPosition
-from totemviz.state.votes import find_unreachable_peers
+from totemviz.state.votes import find_unreachable_peers, is_cut_off_permanently
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -581,7 +581,8 @@ def report_network_faults(state: ClusterState, now_ns: int) -> Iterator[Statemen
         is_redundant = any(state.best_links.values()) or any(number for _, _, number in state.host_links)
         is_cut = any(link.cut for pair, link in state.links.items() if state.nodes.keys() >= {*pair})
         yield SwitchFailed(() if 0 in ports else tuple(ports), is_redundant and not is_cut)
-    if flapping := sorted(nodeid for nodeid, end_ns in state.flapping_until_ns.items() if now_ns < end_ns):
+    flapping = sorted(nodeid for nodeid, end_ns in state.flapping_until_ns.items() if now_ns < end_ns)
+    if flapping := [nodeid for nodeid in flapping if not is_cut_off_permanently(state, nodeid)]:
         yield NicsFlapping(tuple(flapping))
     degraded = [*_report_degraded_links(state)]
     # The screen might have room for only one of them, which must be the one that the token has run into.

@@ -180,7 +180,7 @@ class NodesFenced(Statement, frozen=True):
 def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) -> Iterator[Statement]:
     """Yield statements about guests that run on two nodes, nodes that will be fenced, and nodes that were just fenced.
 
-    All nodes that can still be saved share one statement, so that none of them is left out for lack of space. Fenced
+    The running nodes that can still be saved share one statement, so that none is left out for lack of space. Fenced
     nodes are reported only while one of them is still in another node's membership. `now_ns` is the current virtual
     time. With `has_ring_problem`, a forecast without a known cause is brief, because that problem explains more.
     """
@@ -191,7 +191,11 @@ def report_fencing(state: ClusterState, now_ns: int, *, has_ring_problem: bool) 
     savable = tuple(each for each in forecasts if each.unless not in final)
     # Three warnings fit in two lines only without details, and if the longest one has the first line.
     is_crowded = all((*groups, savable))
-    for group in filter(None, (savable, *groups) if is_crowded else (*groups, savable)):
+    groups = [savable, *groups] if is_crowded else [*groups, savable]
+    frozen = tuple(each for each in savable if state.nodes[each.node].is_frozen)
+    if 0 < len(frozen) < len(savable) == len(forecasts):  # A frozen node has much less time than the others.
+        groups, is_crowded = [frozen, tuple(each for each in savable if each not in frozen)], True
+    for group in filter(None, groups):
         by_cause: dict[FenceCause, tuple[int, ...]] = {}
         for forecast in group:
             cause = explain_late_update(state.nodes[forecast.node], now_ns) or FenceCause.UNKNOWN

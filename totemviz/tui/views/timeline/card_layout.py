@@ -57,6 +57,11 @@ _BEFORE_FENCING = frozenset({"watchdog_warned", "watchdog_expired"})
 _COMMANDS = frozenset({"expected_votes", "ha_manager", "reload_conf"})
 """The actions that run a command, which can fail."""
 
+_HARMLESS_ACTIONS = frozenset(
+    {"ha_manager", "migrate_guest", "repair_guest", "duplicate", "drop_message", "drop_token", "reload_conf"}
+)
+"""The actions that are unlikely to cause a problem. Without a known effect, they give way to the other cards."""
+
 _UNNUMBERED_BADGES = {"no_timeout": "✓", "watchdog_due": "?"}
 """The badges of cards that aren't steps of the run, by kind. Any other such card gets a bullet."""
 
@@ -216,6 +221,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     # The other causes stay open first, or else the root cause would appear to be the only one.
     roots = (*_list_further_causes(worst, cards), *roots)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
+    actions = [card for card in actions if effect_counts[card.step] or card.step.kind not in _HARMLESS_ACTIONS]
     # Without the action on its own node, a predicted reset would seem to follow from another fault.
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
     own_actions = [card for card in actions if threatened.intersection(card.step.nodes)]
@@ -224,7 +230,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     before_ending = worst[-1:] if cards[-1].step.type.is_outcome else worst
     endings = (cards[-1], *worst) if is_ending_first else (*before_ending, cards[-1], *worst)
     anchors = [*(cards[index] for index in selected), *forecast, *roots, *endings, cards[0], *neighbors, *actions]
-    essential = list(dict.fromkeys(anchors))
+    essential = [card for card in dict.fromkeys(anchors) if card.is_selected or not card.step.is_ineffective]
     matched = {*scene.matches, *scene.matches.values()}
     fences = (card.step for card in worst if card.step.kind == "fenced")
     reasons = {step for fence in fences for step in trace_ancestors(fence) if step.kind in _REASONS_FOR_FENCING}
@@ -233,7 +239,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         step, weight = card.step, card.step.type.weight
         if len(scene.runs) > 1 and step not in matched:  # A comparison is about the differences.
             return weight * 2
-        if any(_ends_immediately(other.step, step) for other in cards):
+        if card.is_action or any(_ends_immediately(other.step, step) for other in cards):
             return 0
         is_despite_repair = step.kind == "watchdog_expired" and any(
             other.step.is_recovery and other.step.order < step.order for other in cards
@@ -464,7 +470,8 @@ def _link_cards(
 
     If an arrow has no room or comes from the shared panel, an open card names the cause, and a folded one omits it.
     A folded warning or expiry names its cause too, because the fencing that follows would otherwise have none.
-    A card that names one cause names all of them, because the list would otherwise seem complete.
+    A card that names one cause names all of them, because the list would otherwise seem complete. It gets no
+    arrows above the cards, because these would seem to point out its main cause.
     """
     positions = {part.step: index for index, card in enumerate(row) for part in card.folded or [card]}
     originals = shared | {part.step: part for card in row for part in card.folded or [card]}
@@ -489,6 +496,8 @@ def _link_cards(
             card.causes = []  # The remaining arrows would seem to be the whole explanation.
         if card.named_causes:  # For a problem, `_bypass_fold` replaces causes instead of leaving them out.
             card.named_causes = [originals[each] for each in (causes if card.step.is_problem else nearest)]
+            card.causes = [cause for cause in card.causes if cause is row[index - 1]]
+        arrows = [(start, end) for start, end in arrows if end < index or row[start] in card.causes]
 
 
 def _explains_all(causes: set[IncidentStep], card: StepCard, panel: Panel) -> bool:

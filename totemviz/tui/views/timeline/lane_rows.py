@@ -215,7 +215,11 @@ class LaneRows:
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows, {})
 
     def put_threatened_first(self) -> None:
-        """Move the nodes that are about to be fenced to the top, where they stay visible if not all rows fit."""
+        """Move the nodes that are about to be fenced to the top, where they stay visible if not all rows fit.
+
+        They are followed by the nodes that still have a problem.
+        """
+        self._node_groups.sort(key=lambda group: not any(row.spans[-1].state.is_problem for row in group.rows.values()))
         self._node_groups.sort(key=lambda group: self._threatened_nodes.isdisjoint(group.owners))
 
     def find_shared_lanes(self, other: LaneRows) -> set[FactKey]:

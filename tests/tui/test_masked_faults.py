@@ -1,0 +1,62 @@
+"""Tests that an action that makes no difference isn't blamed, and doesn't hide the one that does."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.analysis.histories import index_world
+from tests.oracle.runs import make_random_run, make_varied_run
+from tests.tui.test_combined_faults import explain_last, read_headline, read_timeline, simulate
+from tests.tui.test_deciding_causes import list_known_causes
+from tests.tui.test_unambiguous_claims import play
+from totemviz.analysis.event_to_explain import find_event_to_explain
+from totemviz.trace import events as ev
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_pause_is_not_blamed_for_the_hung_disk_that_it_hides() -> None:
+    faults = "disk_fault node=3 fault=stuck at=16s", "pause node=3 process=pmxcfs duration=16s at=16s"
+    causes = list_known_causes(simulate(70, *faults), "watchdog_warned")
+    assert causes == ["C disk hangs", "C pmxcfs blocked", "C watchdog warns"]
+
+
+def test_a_missing_node_is_not_blamed_if_a_majority_leaves_later() -> None:
+    assert "C corosync exits" not in list_known_causes(play(make_random_run(52006), 152), "fenced")
+
+
+def test_raised_expected_votes_are_a_cause_of_a_later_loss_of_quorum() -> None:
+    session = simulate(20, "expected_votes node=1 votes=5 at=5s", "power_loss node=1 at=7s", ha=False)
+    assert "pvecm expected 5 run on A" in list_known_causes(session, "quorum_lost")
+
+
+def test_a_rejoin_is_not_blamed_for_a_slow_write() -> None:
+    assert list_known_causes(play(make_varied_run(51048), 30), "write_slow")[-2] == "token timeout"
+
+
+def test_a_refused_command_is_not_a_possible_cause() -> None:
+    session = simulate(20, "power_loss node=2 at=5s", "expected_votes node=1 votes=1 at=6s", nodes=4, ha=False)
+    assert "might have contributed" not in explain_last(session, "membership_installed")
+    assert "might omit causes" not in read_timeline(session)
+
+
+def test_an_unneeded_repair_does_not_replace_the_incident_as_the_topic() -> None:
+    session = simulate(50, "partition nodes=3 at=5s", "heal at=20s", "heal at=30s", ha=False)
+    topic = session.timeline[find_event_to_explain(index_world(session.world), session.cursor.state)]
+    assert not isinstance(topic.body, ev.Intervened)
+
+
+def test_a_flapping_nic_does_not_explain_an_isolated_node() -> None:
+    session = play(make_random_run(52026), 45)
+    assert "flapping" not in read_headline(session)
+    assert "3,4 ▶  removed" in read_timeline(session)
+
+
+def test_a_frozen_node_has_its_own_deadline() -> None:
+    assert "fence A in 52 s unless the pause ends" in read_headline(play(make_random_run(52032), 35.2))
+
+
+def test_a_changed_token_timeout_mentions_the_coefficient() -> None:
+    timeline = read_timeline(simulate(30, "set_timeout key=token value=1000 at=5s", ha=False))
+    assert "set to 1000 ms" in timeline
+    assert "token timeout 1.125 s, including token_coefficient" in timeline
