@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from tests.analysis.histories import index_world
@@ -9,8 +11,11 @@ from tests.oracle.runs import make_random_run, make_varied_run
 from tests.tui.test_combined_faults import explain_last, read_headline, read_timeline, simulate
 from tests.tui.test_deciding_causes import list_known_causes
 from tests.tui.test_unambiguous_claims import play
+from tests.tui.timeline.situations import show
+from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.trace import events as ev
+from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 
 pytestmark = pytest.mark.slow
 
@@ -60,3 +65,13 @@ def test_a_changed_token_timeout_mentions_the_coefficient() -> None:
     timeline = read_timeline(simulate(30, "set_timeout key=token value=1000 at=5s", ha=False))
     assert "set to 1000 ms" in timeline
     assert "token timeout 1.125 s, including token_coefficient" in timeline
+
+
+def test_a_forecast_leaves_room_for_the_second_fault() -> None:
+    scene = replace(show(index_world(play(make_varied_run(52041), 71.9).world)), is_compact=True)
+    assert "switch fails" in get_text(draw_timeline(scene, 120, 7).canvas)
+
+
+def test_a_fencing_does_not_seem_to_follow_from_the_card_of_another_node() -> None:
+    history = index_world(play(make_random_run(52012), 161).world)
+    assert "1 ▶  fenced" in get_text(draw_timeline(show(history), 120, 33).canvas).replace("11 ▶", "")

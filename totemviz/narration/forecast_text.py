@@ -66,6 +66,11 @@ def format_condition(state: ClusterState, condition: Condition, nodeids: Sequenc
     )
 
 
+def format_recovery(state: ClusterState, nodeids: Sequence[int], when: str = _IN_TIME) -> str:
+    """Return the most general condition of a reset, such as `unless C recovers in time`."""
+    return f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
+
+
 def format_unless(
     state: ClusterState, forecasts: Sequence[Forecast], now_ns: int | None = None, *, is_brief: bool = False
 ) -> str:
@@ -80,7 +85,7 @@ def format_unless(
     condition = conditions[0] if len(conditions) == 1 else _COMMON_CONDITIONS[forecasts[0].outcome]
     nodeids = [forecast.node for forecast in forecasts]
     when = _IN_TIME if now_ns is None else _format_time_to_act(forecasts, now_ns)
-    recovery = f"unless {'they recover' if nodeids[1:] else format_nodes(state, nodeids) + ' recovers'} {when}"
+    recovery = format_recovery(state, nodeids, when)
     # The end of the fault isn't in doubt if it is scheduled. What remains open is how long the recovery takes.
     is_scheduled = any(forecast.repair_ns >= 0 and not forecast.is_repair_late for forecast in forecasts)
     if len(forecasts) == 1 and forecasts[0].needs_network and not (is_brief or now_ns is None):

@@ -170,6 +170,7 @@ class IncidentStep:
         guests: The service IDs of the affected guests, such as `vm:130`.
         process: The name of the affected process, or "".
         detail: The text for `{detail}` in the step's description, or "" for the default.
+        short_detail: A less precise `detail` for a forecast in a crowded row of cards, or "" if there is none.
         repeats_ns: The virtual times of the later repetitions.
         reports_ns: The virtual times of all reports, by node ID. Only nodes with a merged report are included.
         spread_ns: The time from `time_ns` until the step has reached the last of its nodes.
@@ -190,6 +191,7 @@ class IncidentStep:
     guests: list[str] = field(default_factory=list)
     process: str = ""
     detail: str = ""
+    short_detail: str = ""
     repeats_ns: list[int] = field(default_factory=list)
     reports_ns: dict[int, list[int]] = field(default_factory=dict, repr=False)
     spread_ns: int = 0

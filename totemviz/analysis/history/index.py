@@ -17,7 +17,7 @@ from totemviz.analysis.history.state_lanes import LaneState
 from totemviz.analysis.history.step_builder import TEMPORARY_FAULTS, StepBuilder, split_description
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.event_text import get_event_style
-from totemviz.narration.forecast_text import format_unless
+from totemviz.narration.forecast_text import format_recovery, format_unless
 from totemviz.narration.formatting import format_guest, join_with_and
 from totemviz.state.fact_log import SLOW_EVENTS, FactChange
 from totemviz.state.facts import Component, Fact, Status
@@ -171,11 +171,11 @@ class History(IncrementalIndex):
         forecasts = [forecast for forecast in forecasts if forecast.unless is None] or expired or forecasts
         nodes = [forecast.node for forecast in forecasts]
         unless = format_unless(state, forecasts, now_ns, is_brief=True)
-        step_type = STEP_TYPES["watchdog_due_unless"] if unless else None
         due_ns, spread_ns = forecasts[0].due_ns, max(each.latest_ns for each in forecasts) - forecasts[0].due_ns
-        return IncidentStep(
-            "watchdog_due", due_ns, nodes=nodes, detail=unless, spread_ns=spread_ns, custom_type=step_type
-        )
+        step = IncidentStep("watchdog_due", due_ns, nodes=nodes, detail=unless, spread_ns=spread_ns)
+        step.custom_type = STEP_TYPES["watchdog_due_unless"] if unless else None
+        step.short_detail = format_recovery(state, nodes) if unless and not expired else ""
+        return step
 
     def find_incident(self, time_ns: int) -> list[IncidentStep]:
         """Return the steps of the incident at the virtual time `time_ns`, in time order.

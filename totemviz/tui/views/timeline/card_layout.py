@@ -12,7 +12,13 @@ from statistics import fmean
 from rich.cells import cell_len
 
 from totemviz.analysis.history.history_data import TimelineSource
-from totemviz.analysis.history.incident_steps import FULLY_COUNTED_KINDS, STEP_TYPES, IncidentStep, StepRole
+from totemviz.analysis.history.incident_steps import (
+    FULLY_COUNTED_KINDS,
+    STEP_TYPES,
+    IncidentStep,
+    StepRole,
+    collect_origins,
+)
 from totemviz.analysis.history.state_lanes import LaneSeverity
 from totemviz.analysis.history.step_graph import trace_ancestors
 from totemviz.narration.forecast_text import format_seconds_range
@@ -146,6 +152,9 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
 
     opened, merges = set(cards), False
     if not lay_out(opened, NARROW_GAP, merges=False)[2]:
+        if sum(card.is_action for card in cards) > 1 and cards[-1].step.short_detail:
+            # The headline has the full condition of a forecast, which would hide the faults here.
+            cards[-1] = _make_card(surface, panel, replace(cards[-1].step, detail=cards[-1].step.short_detail), height)
         essential, others = _rank_cards(surface, cards)
         further_causes = _list_further_causes(_list_worst_outcomes(cards), cards)
         outcomes = (card for card in others if card.step.type.is_outcome)
@@ -222,10 +231,13 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     roots = (*_list_further_causes(worst, cards), *roots)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     actions = [card for card in actions if effect_counts[card.step] or card.step.kind not in _HARMLESS_ACTIONS]
-    # Without the action on its own node, a predicted reset would seem to follow from another fault.
+    # Without the actions that affect its own node, a predicted reset would seem to follow from another fault.
     threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
-    own_actions = [card for card in actions if threatened.intersection(card.step.nodes)]
-    forecast = (cards[-1], *own_actions) if own_actions and roots[0] not in own_actions else ()
+    losses = (card.step for card in cards if card.step.kind == "quorum_lost" and threatened & {*card.step.nodes})
+    origins = collect_origins(losses)
+    own_actions = [card for card in actions if card.step in origins or threatened.intersection(card.step.nodes)]
+    own_actions.sort(key=lambda card: card.step not in origins)
+    forecast = (cards[-1], *own_actions) if {*own_actions} - {roots[0]} else ()
     is_ending_first = not surface.data.is_simulation or cards[-1].step.kind == "watchdog_due"
     before_ending = worst[-1:] if cards[-1].step.type.is_outcome else worst
     endings = (cards[-1], *worst) if is_ending_first else (*before_ending, cards[-1], *worst)
@@ -522,15 +534,15 @@ def _collect_ancestors(step: IncidentStep, panel: Panel) -> set[IncidentStep]:
 def _has_other_chain(row: list[StepCard], index: int, panel: Panel) -> bool:
     """Return whether an arrow from a fold to the following card `row[index]` would suggest a false cause.
 
-    That is the case if the fold also has steps of another chain, or if an unrelated action seems to lead through the
+    That is the case if the fold also has steps of another chain, or if an unrelated card seems to lead through the
     fold to one of the worst outcomes.
     """
     fold, effect = row[index - 1], row[index].step
     if len(fold.folded) <= 1:
         return False
     ancestors = _collect_ancestors(effect, panel)
-    follows_other_action = index > 1 and row[index - 2].is_action and row[index - 2].step not in ancestors
-    return (follows_other_action and effect.kind in _WORST_OUTCOMES) or not _explains_all(ancestors, fold, panel)
+    follows_other_chain = index > 1 and row[index - 2].step not in ancestors
+    return (follows_other_chain and effect.kind in _WORST_OUTCOMES) or not _explains_all(ancestors, fold, panel)
 
 
 def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
