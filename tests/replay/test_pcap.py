@@ -13,6 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.replay.capture_files import build_udp_packet, write_frames
+from totemviz.export.pcapng import encode_packet_block, write_capture
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError
 
 MAC = b"\x02\0\0\0\0\1"
@@ -220,3 +221,10 @@ def test_ip_fragments_are_reassembled_in_any_order(
     ]
     path = write_frames(tmp_path_factory.getbasetemp() / "parts", [(0.0, frame) for frame in frames])
     assert read_payloads(path) == [payload]
+
+
+@pytest.mark.parametrize("size", [65507, 65508, 65536])
+def test_largest_totem_messages_survive_an_export(tmp_path: Path, size: int) -> None:
+    path, data = tmp_path / "large.pcapng", b"x" * size
+    write_capture(path, [encode_packet_block(1, "10.0.0.1", "10.0.0.2", (5405, 5405), data, "")])
+    assert [datagram.payload for datagram in Capture(path).iter_datagrams()] == [data]

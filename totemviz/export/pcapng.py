@@ -64,10 +64,12 @@ def encode_packet_block(
         comment: The packet comment, which Wireshark shows. It is truncated to `MAX_COMMENT_LENGTH` characters.
     """
     addresses, size = _pack_address(source) + _pack_address(target), 8 + len(data)
+    # knet would split the largest messages. As with segmentation offload, a length that doesn't fit is written as 0.
+    size, ip_size = (length if length <= 0xFFFF else 0 for length in (size, 20 + size))
     udp = struct.pack(">HHH", *ports, size)
     udp += _compute_checksum(addresses + struct.pack(">HH", _UDP, size) + udp + data) + data
     if len(addresses) == 8:
-        ip = struct.pack(">HHIBB", 0x4500, 20 + size, 0x4000, _TTL, _UDP)
+        ip = struct.pack(">HHIBB", 0x4500, ip_size, 0x4000, _TTL, _UDP)
         ip += _compute_checksum(ip + addresses) + addresses + udp
     else:
         ip = struct.pack(">IHBB", 6 << 28, size, _UDP, _TTL) + addresses + udp
