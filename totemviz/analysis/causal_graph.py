@@ -12,7 +12,6 @@ from functools import cache
 from itertools import islice
 from typing import Any
 
-from totemviz.analysis.causal_index import TOKEN_KEY
 from totemviz.analysis.causal_rules.cause import BECAUSE, Cause
 from totemviz.analysis.causal_rules.ha import HaRules
 from totemviz.corosync.effects import QuorumChanged
@@ -144,12 +143,7 @@ class CausalGraph(HaRules):
     def list_lost_copies(self, loss: Event, before: Event) -> list[Event]:
         """If `loss` is a simulated token drop, return the drops of all copies of that token that precede `before`."""
         self._catch_up()
-        drop_ids = self._event_ids.get((ev.DatagramDropped, TOKEN_KEY), [])
-        if not self._is_simulated or loss.id not in drop_ids:
-            return []
-        drops = (self.timeline[one] for one in drop_ids if one < before.id)
-        sent = self.timeline[getattr(loss.body, "sent", -1)].body
-        return [drop for drop in drops if drop.node == loss.node and self.timeline[drop.body.sent].body == sent]
+        return [self.timeline[lost] for lost in sorted(self._find_copies(loss, before).values()) if lost >= 0]
 
     def is_repeated_failure(self, event: Event, since: Event) -> bool:
         """Return whether an event is a reset or a failed start that has already happened on its node after `since`."""

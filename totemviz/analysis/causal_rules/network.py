@@ -253,30 +253,35 @@ class NetworkRules(CausalIndex):
 
         Return -1 if an earlier copy was still intact when the timer expired.
         """
-        drop = self.timeline[drop_id].body
-        if (
-            not self._is_simulated
-            or drop.kind not in ("orf_token", "memb_commit_token")
-            or not 0 <= drop.sent < drop_id
-        ):
-            return drop_id
-        send, copies = self.timeline[drop.sent], set()
-        for event in self.timeline.iter_before(send.id):
+        drop = self.timeline[drop_id]
+        losses = [lost for sent, lost in self._find_copies(drop, expiry).items() if sent < drop.body.sent]
+        return -1 if -1 in losses else max([drop_id, *losses])
+
+    def _find_copies(self, loss: Event, before: Event) -> dict[int, int]:
+        """If `loss` is a simulated token drop, find the earlier copies of that token, and all of its lost copies.
+
+        Returns:
+            For the ID of each copy's sending event, the ID of its drop, or -1 if it was still intact at `before`.
+        """
+        drop = self.timeline[loss.id].body
+        is_token = type(drop) is ev.DatagramDropped and drop.kind in ("orf_token", "memb_commit_token")
+        if not (self._is_simulated and is_token and 0 <= drop.sent < loss.id):
+            return {}
+        send, copies = self.timeline[drop.sent], {}
+        for event in self.timeline.iter_before(send.id + 1):
             if event.node != send.node:
                 continue
             if type(event.body) is ev.DatagramSent and event.body == send.body:
-                copies.add(event.id)
+                copies[event.id] = -1
             elif type(event.body) is totem.TokenPassed or (
                 type(event.body) is totem.StateEntered and event.body.state == "GATHER"
             ):
                 break  # All copies follow this event.
-        later, last = expiry, drop_id
-        while copies and (lost := self._find_previous(ev.DatagramDropped, TOKEN_KEY, later)) > min(copies):
-            later = self.timeline[lost]
-            if later.body.sent in copies:
-                copies.remove(later.body.sent)
-                last = max(last, lost)
-        return -1 if copies else last
+        drop_ids = self._event_ids.get((ev.DatagramDropped, TOKEN_KEY), [])
+        for lost in drop_ids[bisect_left(drop_ids, min(copies, default=send.id)) : bisect_left(drop_ids, before.id)]:
+            if self.timeline[sent := self.timeline[lost].body.sent].body == send.body:
+                copies[sent] = lost
+        return copies
 
     def _find_block_at_deadline(self, event: Event, body: ev.TimerExpired) -> Cause:
         """Find the block that kept corosync from reading the token until its timer was overdue."""
