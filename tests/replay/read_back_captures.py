@@ -270,6 +270,7 @@ CARDS: dict[str, Check] = {
     "left": _all("leaves"),
     "joined": _all("joins"),
     "rejoined": _all("joins"),
+    "missing": _all("is absent"),
     "formed_again": lambda judge, step: judge.any("installs"),
     "node_vanished": _all("quorum no_quorum", DETECTION_S),
     "capture_gap": lambda judge, step: judge.any(f"{UNREACHABLE}, {PAUSED}", 1),

@@ -603,3 +603,34 @@ def test_version_is_not_current_after_the_update_was_sent() -> None:
 
 def test_join_messages_are_not_attributed_to_an_unheard_node() -> None:
     assert "joins from node 1" in draw_cluster(read_random_run(50049, 1, 20), 35)
+
+
+def test_node_behind_a_slow_link_is_not_called_silent() -> None:
+    assert list_cards(read_random_run(50059, 2, -104), "node_silent") == [[7]]
+
+
+def test_node_that_fails_while_the_capturing_node_restarts_has_a_card() -> None:
+    timeline = read_random_run(50049, 1, 20)
+    assert [list_cards(timeline, kind) for kind in ("formed_again", "rejoined", "missing")] == [[], [[1, 3]], [[2]]]
+    assert "by 22:14:03" in draw_lanes(timeline)
+
+
+def test_split_that_ends_before_the_qdevice_poll_is_no_loss_of_quorum() -> None:
+    assert list_cards(read_random_run(46249, 2, 20), "quorum_lost") == []
+
+
+def test_loss_of_a_vote_long_after_a_gap_has_an_exact_time() -> None:
+    faults = "pause node=2 duration=12s at=4s", "qdevice_power at=35s"
+    run = capture_run(ClusterOptions(nodes=4, qdevice=True, ha=False, fault=faults, seed=1), 25)
+    inputs = run.open(Viewpoint((2,), 2, run.end_s, has_knet=False))
+    assert inputs is not None
+    lanes = draw_lanes(inputs.timeline)
+    assert re.search("captured for.*QDevice lost", lanes)
+    assert "by 22:14" not in lanes
+
+
+@pytest.mark.parametrize(("seed", "after_s", "kind"), [(54189, 6, "node_isolated"), (54149, 95, "node_stalled")])
+def test_silence_leads_to_a_removal_even_without_a_proven_timeout(seed: int, after_s: float, kind: str) -> None:
+    history = History(read_random_run(seed, 5, after_s))
+    history.update()
+    assert [cause.kind for step in history.steps if step.kind == "removed" for cause in step.causes] == [kind]

@@ -24,6 +24,7 @@ from totemviz.trace.events import (
     Intervened,
     NodeAdded,
     ProcessBlocked,
+    QdeviceVoted,
     RunStarted,
     WatchdogChanged,
     WriteStarted,
@@ -36,6 +37,7 @@ OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
     *((Intervened, "arguments"), (QuorumChanged, "is_undated"), (MembershipInstalled, "is_undated")),
+    (QdeviceVoted, "is_undated"),
     *((Intervened, "has_no_effect"), (WatchdogChanged, "timeout_ns")),
 }
 """The (body type, field) pairs that transcripts omit.

@@ -117,7 +117,7 @@ def test_isolation_is_outdated_when_the_nic_returns(tmp_path: Path) -> None:
 def test_removal_during_a_gap_is_not_dated_by_the_next_membership() -> None:
     history = read_files(TRACES.with_name("replay").glob("replaced.*"))
     cards = [" ".join(history.describe(step)) for step in history.steps]
-    assert cards == ["no packets captured for 32.0 s", "node 4 joined"]
+    assert cards == ["no packets captured for 32.0 s", "node 4 joined", "node 3 missing"]
 
 
 @needs_lab_recordings

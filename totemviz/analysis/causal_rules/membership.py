@@ -335,6 +335,10 @@ class MembershipRules(NetworkRules):
         if timeout > installed and not self._is_resolved(self.timeline[timeout], event):
             yield timeout
             return
+        for key in product(("cut off", ev.STALLED), sorted(failed) if event.inferred else ()):
+            silence = self._find_previous(ev.NodeSilent, key, event)  # A capture doesn't always prove the timeout.
+            if silence > installed and self.timeline[silence].body.is_ongoing_at(event.time_ns):
+                yield silence
         # A node that gives up after FAILED TO RECEIVE is removed immediately, without a token timeout.
         keys = [(kind, node) for kind in ("cut off", "failed_to_receive") for node in (*failed, *body.members)]
         isolation = self._find_latest((ev.NodeSilent, ev.ProblemReported), keys, event, SECOND)

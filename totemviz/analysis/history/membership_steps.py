@@ -7,6 +7,7 @@ import msgspec
 from totemviz.analysis.history.departure_steps import DepartureSteps
 from totemviz.analysis.history.history_data import HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
+    EXIT_KINDS,
     RECURRENCE_WINDOW_NS,
     STEP_TYPES,
     IncidentStep,
@@ -41,8 +42,10 @@ class MembershipSteps:
         """The event of each node's current membership, if the members are the same as in the previous one."""
         self._member_since_ns: dict[int, int] = {}
         """When the current corosync process of each recorded node was first seen in a membership with others."""
-        self._captured_rings: dict[tuple[int, ...], totem.RingId] = {}
-        """The first ring that a capture has shown for each set of members."""
+        self._first_rings: dict[int, totem.RingId] = {}
+        """The first ring in which a capture has shown each node with peers, or has shown that the node is missing."""
+        self._absences_known_ns = 0
+        """When a capture last showed a majority or a departure."""
         self._logged_members: dict[int, tuple[int, ...]] = {}
         """The members of the latest membership in each node's log."""
         self._unstable_ns = -RECURRENCE_WINDOW_NS - 1
@@ -114,33 +117,32 @@ class MembershipSteps:
         return (event.node,) if source is TimelineSource.LOG and has_stalled and were_apart and not is_shown else ()
 
     def _find_captured_rejoin(self, event: ev.Event, body: totem.MembershipInstalled) -> tuple[int, ...]:
-        """Return the nodes that rejoin. If the capture has missed their removal, they are the smaller side."""
-        rejoined, count = self._data.facts.membership_change.rejoined, len(self._data.facts.state.nodes)
-        if not body.joined or (self._rejoin is not None and self._rejoin[0] == body.ring_id):
-            return rejoined
-        joined, stayed = set(body.joined), set(body.members) - set(body.joined)
-        if stayed == {event.node}:
-            were_apart = joined == set(body.left)
-            if self._follows_capture_gap(event) and (len(joined) > 1 or (were_apart and count > 2)):
-                return (event.node,)  # Any other absent node might have returned during the gap.
-            if were_apart and len(joined) > 1:
-                return rejoined or (event.node,)
-        if rejoined or 2 * len(body.members) <= count:
-            return rejoined
-        smaller, larger = sorted((joined, stayed), key=len)
-        earlier = (members for members, ring_id in self._captured_rings.items() if ring_id != body.ring_id)
-        former = {node for members in earlier if larger.intersection(members) for node in members}
-        if len(smaller) == len(larger):
-            return body.members if smaller <= former and self._chain.get_latest("capture_gap") else ()
-        return tuple(sorted(smaller & former.difference(body.left)))
+        """Return the nodes that rejoin.
 
-    def _follows_capture_gap(self, event: ev.Event) -> bool:
-        """Return whether a gap in the capture ended shortly before an event, and no node has rejoined since."""
-        gap = self._chain.get_latest("capture_gap")
-        if gap is None or self._chain.find_recent(["rejoined"], gap.time_ns):
-            return False
-        body = self._data.graph.timeline[gap.event_id].body
-        return isinstance(body, ev.CaptureGap) and event.time_ns < gap.time_ns + body.lasted_ns + RECURRENCE_WINDOW_NS
+        If the capture might have missed who was absent, they are the former members on the smaller side of the merge.
+        Equal sides say nothing about that, so both count unless an earlier removal is known.
+        """
+        change, was_interrupted = self._data.facts.membership_change, self._was_interrupted(event)
+        is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
+        if is_shown or not (body.joined and self._is_majority(body)) or (change.rejoined and not was_interrupted):
+            return change.rejoined
+        smaller, larger = sorted(({*body.joined}, {*body.members} - {*body.joined}), key=len)
+        if len(smaller) == len(larger):
+            smaller = {*(change.rejoined or body.members)} if was_interrupted else set()
+        return tuple(sorted(smaller & self._find_former_members(event, body) - {*body.left, *change.joined}))
+
+    def _is_majority(self, body: totem.MembershipInstalled) -> bool:
+        return 2 * len(body.members) > len(self._data.facts.state.nodes)
+
+    def _was_interrupted(self, event: ev.Event) -> bool:
+        """Return whether the capture has had a gap, or its node has stopped, since it last showed who is absent."""
+        find_recent, since_ns = self._chain.find_recent, self._absences_known_ns
+        return bool(find_recent(["capture_gap"], since_ns) or find_recent(EXIT_KINDS, since_ns, [event.node]))
+
+    def _find_former_members(self, event: ev.Event, body: totem.MembershipInstalled) -> set[int]:
+        """Return the nodes that had peers before a membership. If an interruption hides them, return all nodes."""
+        former = {node for node, ring_id in self._first_rings.items() if ring_id != body.ring_id}
+        return {*self._data.facts.state.nodes} if not former and self._was_interrupted(event) else former
 
     def _add_repeated_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add a step if a node has formed a membership with the same peers twice in a row, at different times."""
@@ -180,9 +182,20 @@ class MembershipSteps:
         return self._unstable_ns == event.time_ns
 
     def _note_captured_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        if not self._data.facts.state.nodes[event.node].is_ring_inherited:
+        if body.members[1:] and not self._data.facts.state.nodes[event.node].is_ring_inherited:
             self._add_unchanged_membership(event, body)
-        self._captured_rings.setdefault(body.members, body.ring_id)
+        missing: set[int] = set()
+        if self._is_majority(body) and self._was_interrupted(event):
+            missing = self._find_former_members(event, body) - {*body.members} - self._data.facts.departed
+        if missing:
+            rejoin = self._chain.by_event.get(event.id)
+            step = self._chain.add("missing", event, sorted(missing), causes=[])
+            self._chain.by_event[event.id] = rejoin or step  # The rejoin is what leads to quorum.
+            self._chain.close("rejoined")
+        if self._is_majority(body) or {*body.left} - {*body.members}:
+            self._absences_known_ns = event.time_ns
+        for node in (*body.members, *missing) if body.members[1:] else ():
+            self._first_rings.setdefault(node, body.ring_id)
         for node in set(body.left) - set(body.members):
             self._member_since_ns.pop(node, None)
         for node in body.members if body.members[1:] else ():

@@ -149,9 +149,12 @@ class QuorumObserver:
         is_first = announcement is self._announcements[node][0]
         if is_first and not has_vote and self._facts.predates_capture(announcement.ring_id):
             self._have_qdevice_vote.add(node)  # Within a membership, a node announces its flags only if they change.
+        is_entering = announcement is self._first_announcements[node, announcement.ring_id]
+        is_undated = is_entering and not (is_first and self._facts.predates_capture(announcement.ring_id))
+        missing = QdeviceVoted("missing", 0, is_undated)
         if not has_vote and self._joins_without_vote(announcement):
             self._have_qdevice_vote.discard(node)
-            return self._pending.add(time_ns, node, QdeviceVoted("missing", 0), inferred=True)
+            return self._pending.add(time_ns, node, missing, inferred=True)
         if has_vote == (node in self._have_qdevice_vote):
             return None
         self._have_qdevice_vote ^= {node}
@@ -159,9 +162,9 @@ class QuorumObserver:
             return None  # corosync was restarted, or corosync-qdevice was stopped on purpose.
         membership = self._memberships.get(node)
         is_returning = membership is not None and bool(membership.joined)
-        if is_returning and not has_vote and announcement is self._first_announcements[node, announcement.ring_id]:
+        if is_returning and not has_vote and is_entering:
             return None  # The node lost the vote at an unknown time while it was away.
-        body = QdeviceVoted("granted", self._qdevice_votes or 1) if has_vote else QdeviceVoted("missing", 0)
+        body = QdeviceVoted("granted", self._qdevice_votes or 1) if has_vote else missing
         return self._pending.add(time_ns, node, body, inferred=True)
 
     def _joins_without_vote(self, first: _Announcement) -> bool:
@@ -217,7 +220,9 @@ class QuorumObserver:
         if returned is None or returned.flags & NodeFlag.QUORATE:
             return
         own_ring = self._facts.get_previous_rings(returned.ring_id).get(node)
-        if own_ring is not None and own_ring.seq == ring_id.seq:
+        if own_ring is None or own_ring.seq != ring_id.seq:
+            return
+        if not (self._qdevice_votes and self._is_brief(node, own_ring, installed.time_ns)):
             self._report(node, MembershipInstalled(own_ring, (), (), (), ()), installed, is_quorate=False)
 
     def _report(
@@ -283,7 +288,7 @@ class QuorumObserver:
 
     def _is_brief(self, node: int, ring_id: RingId, installed_ns: int) -> bool:
         """Return whether a membership might have ended before its votes were counted, which a QDevice can delay."""
-        is_alone = self._memberships[node].members == (node,)
+        is_alone = node in self._memberships and self._memberships[node].members == (node,)
         if is_alone and not self._qdevice_votes and (node, ring_id) in self._first_announcements:
             return False  # A single node has all announcements as soon as it has sent its own.
         counting_ns = 2 * QDEVICE_POLL_NS if self._qdevice_votes else MAX_UNSYNCHRONIZED_RING_NS

@@ -224,6 +224,8 @@ class TokenDelayDetector:
             self._check_for_resume(time_ns, route.source, ring_id.seq)
             if ring_id.seq > self._highest_ring_seq and ring_id not in self._committed_members:
                 self._uncommitted_rings_ns.append(time_ns)
+            elif ring_id.seq > self._highest_ring_seq and not self._last_knet_seqs:
+                self._forget_slow_replies(ring_id, time_ns)
             self._highest_ring_seq = max(self._highest_ring_seq, ring_id.seq)
         else:
             hops = token_seq - last.token_seq & 0xFFFFFFFF
@@ -254,6 +256,19 @@ class TokenDelayDetector:
                     )
                 )
         self._last_hops[ring] = hop
+
+    def _forget_slow_replies(self, ring_id: RingId, first_token_ns: int) -> None:
+        """Forget the recent silences of a new ring's members that were shorter than the laps of its commit token.
+
+        Without pings, only those laps show that the network is slow enough to explain a late reply.
+        """
+        committed_ns = self._committed_ns[ring_id]
+        since_ns, laps_ns = committed_ns - 2 * self._token_ns, first_token_ns - committed_ns
+        for (node, _), periods in self._silent_periods.items():
+            if node in self._committed_members[ring_id] and laps_ns > MAX_PONG_DELAY_NS:
+                periods[:] = (
+                    one for one in periods if one.until_ns < since_ns or one.until_ns - one.asked_ns > laps_ns
+                )
 
     def _expect_reply(self, time_ns: int, route: FlowRoute) -> None:
         self._asked.setdefault((route.target, route.captured_at_target), time_ns)

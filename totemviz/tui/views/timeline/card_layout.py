@@ -454,8 +454,10 @@ def is_undated(surface: RunCanvas, step: IncidentStep) -> bool:
 
 def is_time_latest(surface: RunCanvas, step: IncidentStep) -> bool:
     """Return whether a recording shows only that a step had happened by its time."""
-    if step.kind == "qdevice_lost" and any(end_ns <= step.time_ns for end_ns in surface.data.gap_ends_ns):
-        return True  # A node doesn't announce the loss again until its next membership.
+    if step.kind == "qdevice_lost" and getattr(surface.run.history.timeline[step.event_id].body, "is_undated", False):
+        return True
+    if step.kind == "missing":
+        return True
     if step.kind in _DATED_BY_A_LATER_SIGN:
         return is_time_inferred(surface, step)
     return step.event_id >= 0 and might_be_older(surface.run.history.timeline[step.event_id].body)
