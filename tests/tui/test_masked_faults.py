@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -74,4 +75,4 @@ def test_a_forecast_leaves_room_for_the_second_fault() -> None:
 
 def test_a_fencing_does_not_seem_to_follow_from_the_card_of_another_node() -> None:
     history = index_world(play(make_random_run(52012), 161).world)
-    assert "1 ▶  fenced" in get_text(draw_timeline(show(history), 120, 33).canvas).replace("11 ▶", "")
+    assert not re.search("fails +▸ fenced", get_text(draw_timeline(show(history), 120, 33).canvas))
