@@ -12,7 +12,7 @@ from totemviz.narration.headline import render_headline
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import CutPower, WriteFile
+from totemviz.sim.interventions import CutPower, InjectDiskFault, WriteFile
 from totemviz.sim.scenario import Scenario, resolve_scenario
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
@@ -118,3 +118,11 @@ def test_a_simulation_stops_where_a_search_of_its_finished_timeline_does(size: S
     replay = Session(session.timeline)
     replay.cursor.move_to(start)
     assert walk(replay, size, 60) == stops
+
+
+def test_stage_does_not_wait_for_a_flush_on_a_node_whose_pmxcfs_has_failed():
+    fault = InjectDiskFault(at=Duration(6 * SECOND), node=3, fault="full")
+    session = simulate(42, fault, WriteFile(at=Duration(25 * SECOND), node=1), ha=True)
+    assert session.cursor.state.writes[1].changes[-1].durable.keys() == {1, 2}
+    session.step(StepSize.STAGE)
+    assert session.cursor_time_ns < 43 * SECOND

@@ -14,6 +14,7 @@ from totemviz.debugger.conditions import Condition
 from totemviz.debugger.delivery_index import CompletedDeliveryIndex
 from totemviz.state.cluster import ClusterState
 from totemviz.state.file_sync import is_state_transfer
+from totemviz.state.write_checklist import Mark, mark_message
 from totemviz.state.writes import WriteProgress
 from totemviz.totem import effects as totem
 from totemviz.totem.effects import RETRANSMIT_TIMEOUT
@@ -262,7 +263,8 @@ def _find_followed_write(state: ClusterState, time_ns: int) -> WriteProgress | N
         return None
     change = write.changes[-1]
     members = (state.nodes[nodeid] for nodeid in state.nodes[write.node].members if nodeid not in change.lost)
-    is_awaited = any(node.pmxcfs_alive and node.info.nodeid not in change.durable for node in members)
+    marks = (mark_message(state, write, change, node.info.nodeid) for node in members if node.pmxcfs_alive)
+    is_awaited = any(each.durable is Mark.PENDING for each in marks)
     return write if is_awaited or time_ns < max(change.durable.values(), default=0) else None
 
 
