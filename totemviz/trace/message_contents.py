@@ -23,7 +23,7 @@ MAX_KEPT_BYTES = 4096
 
 _MAX_MESSAGE_BYTES = 2 << 20
 
-_HA_LOCK_PATH = re.compile(r"priv/lock/ha_")
+_HA_LOCK_PATH = re.compile(r"priv/lock/(ha_|domain-ha$)")
 _HA_STATUS_PATH = re.compile(r"ha/(?:manager_status|crm_commands)|nodes/[^/]+/lrm_status")
 _TEMPORARY_SUFFIX = re.compile(r"\.tmp\.\d+$")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from functools import cache
+from itertools import pairwise
 from xml.etree import ElementTree
 
 import pytest
@@ -337,3 +338,22 @@ def test_events_of_a_node_that_is_added_later_are_not_attributed_to_the_first_no
     timeline = run.open_logs(run.nodes).timeline
     lines = read_lines(draw(Session(timeline), timeline.position_at(10 * SECOND), (120, 30)))
     assert any("new node: corosync starts" in line for line in lines)
+
+
+def test_hidden_messages_precede_the_laps_that_count_them_and_include_all_ha_locks():
+    builder = RowBuilder(ClusterState())
+    builder.add_events(simulate(25, ha=True).timeline)
+    rows = fold_rows(builder.rows, Detail.ESSENTIAL)
+    folds = [first.text for first, second in pairwise(rows) if first.event is second.event]
+    assert folds and all("hidden" in text for text in folds)
+    assert not any(row.text.endswith("  lock") for row in rows)
+
+
+@pytest.mark.parametrize("is_hung", [False, True])
+def test_an_fsync_is_red_only_if_it_stalls(is_hung: bool):
+    faults = [do.InjectDiskFault(at=at(2.9), node=2, fault="stuck")] * is_hung
+    session = simulate(3.5, *faults, do.WriteFile(at=at(3), node=1))
+    canvas = draw(session, len(session.timeline) - 1, (120, 60))
+    cells = (canvas.get_cell(x, y) for x in range(120) for y in range(60))
+    colors = {cell[1].tint for cell in cells if cell[0] == "▒"}
+    assert colors and (Tone.PROBLEM in colors) == is_hung

@@ -116,7 +116,7 @@ class SequenceDiagramFigure:
             return ""
         path = f'<path d="M{self.columns[nodeid]} {y}v{ROW_HEIGHT_PX}" stroke='
         band = "#f8dedb" if lifeline.lacks_message else "#e7def7" if lifeline.state in FORMING_STATES else ""
-        line = f'{path}"{RED if lifeline.is_blocked else "#9a9a9a"}"/>'
+        line = f'{path}"{RED if lifeline.is_blocked and lifeline.is_stalled else "#9a9a9a"}"/>'
         return f'{path}"{band}" stroke-width="16"/>{line}' if band else line
 
     def _render_arrow(self, row: Row, target: int, y: int) -> str:

@@ -63,8 +63,12 @@ def _is_one_ring(tokens: list[Row]) -> bool:
 
 
 def _summarize(rows: list[Row]) -> Iterator[Row]:
-    """Yield a line for each kind of packet among hidden rows."""
+    """Yield a line for each kind of packet among hidden rows. Messages precede the tokens that count them."""
     texts = []
+    if seqs := [row.seq for row in rows if row.kind is RowKind.MESSAGE]:
+        kind = "is a hidden HA or status message" if len(seqs) == 1 else "are hidden HA or status messages"
+        are_distinct = len({*seqs}) == len(seqs)  # Each ring has its own sequence numbers.
+        texts.append(f"{format_seqs(seqs)} {kind}" if are_distinct else f"{len(seqs)} hidden HA or status messages")
     if tokens := [row for row in rows if row.kind is RowKind.TOKEN]:
         hops = Counter(row.event.node for row in tokens if not row.is_resent)
         laps = min(hops[row.event.node] for row in tokens) if _is_one_ring(tokens) else 0
@@ -75,13 +79,12 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
         texts.append(f"{text} with {', '.join(fields.pop())}" if len(fields) == 1 else text)
     if joins := sum(row.kind is RowKind.JOIN for row in rows):
         texts.append(f"{format_count(joins, 'more join message')} with unchanged sets")
-    if seqs := [row.seq for row in rows if row.kind is RowKind.MESSAGE]:
-        kind = "is a hidden HA or status message" if len(seqs) == 1 else "are hidden HA or status messages"
-        are_distinct = len({*seqs}) == len(seqs)  # Each ring has its own sequence numbers.
-        texts.append(f"{format_seqs(seqs)} {kind}" if are_distinct else f"{len(seqs)} hidden HA or status messages")
     # A brief wait that ends within the fold must not seem to last for all of its laps.
     lifelines = {
-        nodeid: line._replace(is_blocked=line.is_blocked and all(row.lifelines[nodeid].is_blocked for row in rows))
+        nodeid: line._replace(
+            is_blocked=line.is_blocked and all(row.lifelines[nodeid].is_blocked for row in rows),
+            is_stalled=rows[-1].lifelines[nodeid].is_stalled,
+        )
         for nodeid, line in rows[0].lifelines.items()
     }
     for text in texts:

@@ -102,7 +102,8 @@ class SequencePainter:
             if lifeline is None or lifeline.state == "DOWN":
                 continue
             if lifeline.is_blocked or lifeline.lacks_message:
-                glyph, tone = "▒" if lifeline.is_blocked else "┃", Tone.PROBLEM
+                glyph = "▒" if lifeline.is_blocked else "┃"
+                tone = Tone.PROBLEM if lifeline.is_stalled or lifeline.lacks_message else Tone.DIM
             elif lifeline.state in FORMING_GLYPHS:
                 glyph, tone = FORMING_GLYPHS[lifeline.state], Tone.MEMBERSHIP
             else:

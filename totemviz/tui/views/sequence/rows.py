@@ -24,6 +24,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
 from totemviz.state.kept_copies import find_message_at_stake
 from totemviz.state.multicasts import NO_ARU
+from totemviz.state.stall_detection import STALL_NS, find_process_stall
 from totemviz.state.token import is_duplicate_token
 from totemviz.state.watched_line import read_watched_value
 from totemviz.totem import effects as totem
@@ -78,11 +79,13 @@ class Lifeline(NamedTuple):
     Attributes:
         state: `DOWN`, `STARTING`, one of the four Totem states, or "" if it is unknown.
         is_blocked: Whether a process on the node is blocked, or waits for an fsync of any length.
+        is_stalled: Whether that wait is a problem, unlike a brief wait for a working disk.
         lacks_message: Whether the node has missed a message that it still needs.
     """
 
     state: str
     is_blocked: bool
+    is_stalled: bool
     lacks_message: bool
 
 
@@ -199,7 +202,12 @@ class RowBuilder:
     def _read_lifelines(self) -> dict[int, Lifeline]:
         lacking = self._state.multicasts.list_lacking_nodes()
         lifelines = {
-            nodeid: Lifeline(node.state, node.is_blocked or node.fsync_since_ns >= 0, nodeid in lacking)
+            nodeid: Lifeline(
+                node.state,
+                node.is_blocked or node.fsync_since_ns >= 0,
+                _is_stalled(self._state, nodeid),
+                nodeid in lacking,
+            )
             for nodeid, node in self._state.nodes.items()
         }
         if lifelines != self._lifelines:  # Most rows can share one dictionary.
@@ -414,6 +422,12 @@ def _label_token(token: wire.Token, previous: wire.Token) -> list[tuple[str, Emp
     ]
 
 
+def _is_stalled(state: ClusterState, nodeid: int) -> bool:
+    node = state.nodes[nodeid]
+    waits = node.waits.items()
+    return any(not wait.is_for_disk or find_process_stall(node, process, state.time_ns) for process, wait in waits)
+
+
 def _name_processes(processes: tuple[str, ...]) -> str:
     """Name the blocked processes. It matters which they are, because a blocked pmxcfs doesn't stop the token."""
     return " and ".join(processes) if len(processes) <= 2 else f"{len(processes)} processes"
@@ -431,7 +445,10 @@ def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
         return f"{waiting} for fsync of {body.file}", Tone.TEXT
     if body.disk and state.nodes[event.node].fsync_since_ns == event.time_ns:
         return None
-    return f"{_name_processes(body.processes)} blocked: {body.reason}", Tone.PROBLEM
+    return (
+        f"{_name_processes(body.processes)} blocked: {body.reason}",
+        Tone.TEXT if body.disk == "works" else Tone.PROBLEM,
+    )
 
 
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
@@ -488,7 +505,9 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
         else None
     ),
     ev.FsyncFinished: lambda body: (
-        (f"fsync took {format_duration(body.took_ns)}", Tone.PROBLEM) if body.took_ns > SLOW_FSYNC_NS else None
+        (f"fsync took {format_duration(body.took_ns)}", Tone.PROBLEM if body.took_ns > STALL_NS else Tone.TEXT)
+        if body.took_ns > SLOW_FSYNC_NS
+        else None
     ),
     ev.TimerExpired: lambda body: (
         (f"{body.timer} timeout", Tone.PROBLEM) if body.timer in ("token loss", "consensus") else None
