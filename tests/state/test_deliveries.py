@@ -11,7 +11,7 @@ from tests.tui.cluster.situations import TESTS, open_files
 from totemviz.lessons.recordings import find_recording
 from totemviz.narration.message_text import describe_message, label_message
 from totemviz.sim import interventions as do
-from totemviz.sim.scenario import HaSpec, WatchSpec
+from totemviz.sim.scenario import ClusterSpec, HaSpec, WatchSpec
 from totemviz.state.cluster import ClusterState
 from totemviz.state.deliveries import Message
 from totemviz.state.guarantees import Guarantee, Status, Verdict, check_guarantees
@@ -188,3 +188,23 @@ def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write()
     assert check_guarantees(Run(4, kill, write).state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
     state = Run(4, kill, write, do.CutPower(at=at(3.5), node=3)).state
     assert check_guarantees(state)[Guarantee.SAME_FILES].status is Status.HOLDING
+
+
+def test_same_files_holds_if_pmxcfs_has_stopped_everywhere_with_the_same_version():
+    kills = (do.KillProcess(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (1, 2, 3))
+    assert Run(4, *kills).verdicts[Guarantee.SAME_FILES].status is Status.HOLDING
+
+
+def test_same_files_is_pending_if_only_offline_nodes_have_the_newest_files():
+    cuts = (do.CutPower(at=at(50), node=nodeid) for nodeid in (1, 2))
+    run = Run(51, do.CutLinks(at=at(3), nodes=(3,)), write(13, 1, 4096), *cuts)
+    assert run.verdicts[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (1, 2))
+
+
+def test_a_write_that_half_of_the_votes_have_is_not_at_risk():
+    cuts = do.CutPower(at=at(3), node=4), do.CutPower(at=at(16), node=3)
+    run = Run(
+        30, do.KillProcess(at=at(3), node=3, process="pmxcfs"), write(15, 1, 4096), *cuts, cluster=ClusterSpec(nodes=4)
+    )
+    assert run.state.writes[2].changes[-1].applied.keys() == {1, 2} and not run.state.nodes[1].quorate
+    assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.HOLDING

@@ -516,7 +516,7 @@ def test_a_backup_is_not_decisive_just_because_other_packets_are_lost() -> None:
 
 def test_the_order_log_marks_a_write_that_pmxcfs_has_missed() -> None:
     session = simulate(8, "kill node=2 process=pmxcfs at=5s", "write node=1 at=7s", ha=False)
-    assert re.search("on B .*(not applied|pmxcfs missed it)", read_cluster(session))
+    assert re.search("on B .*not applied", read_cluster(session))
 
 
 def test_a_guest_that_has_left_the_node_where_it_cannot_start_needs_no_repair() -> None:
@@ -562,6 +562,6 @@ def test_a_lost_commit_token_is_not_blamed_on_another_link() -> None:
     assert "D has no active link" not in read_headline(play(make_random_run(50022), 36.5))
 
 
-def test_files_are_not_compared_without_the_replicas_that_matter() -> None:
-    assert "not in sync" not in read_cluster(play(make_varied_run(51055), 44))
-    assert "same files" not in read_cluster(play(make_random_run(51036), 140.9))
+def test_the_verdict_on_the_files_includes_the_nodes_without_pmxcfs() -> None:
+    assert "✓ same files" in read_cluster(play(make_varied_run(51055), 44))
+    assert "files not in sync" in read_cluster(play(make_random_run(51036), 140.9))

@@ -7,7 +7,6 @@ a normal delay never counts as broken. The checks rely only on events, and use a
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
 from enum import StrEnum, auto
 from itertools import combinations
 from typing import TYPE_CHECKING, NamedTuple
@@ -28,8 +27,8 @@ class Guarantee(StrEnum):
             it stays broken.
         SAME_FILES: All nodes on which pmxcfs is running have the same files. It is broken if members of one group
             differ and have nothing left to deliver or apply, or if two partitions differ and both have quorum. It
-            holds again after a repair. It is pending if only the metadata differs, or if pmxcfs has exited on a node
-            that is still online.
+            holds again after a repair. It is pending if only the metadata differs, if an online node without pmxcfs has
+            other files, or if an offline node has changes that the others lack.
         NOTHING_LOST: Every write for which the user got an OK is part of the files, or was overwritten by a later
             write. It is pending while a node lacks the write, and only offline or inquorate nodes have it.
         ONE_OWNER: No guest runs on two nodes. It is pending while HA takes a guest from a failed node, and while two
@@ -79,16 +78,6 @@ def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
     }
 
 
-def can_compare_files(state: ClusterData, verdicts: Mapping[Guarantee, Verdict]) -> bool:
-    """Return whether the verdict on `SAME_FILES` is meaningful. It ignores offline nodes, which can have more."""
-    status, replicas = verdicts[Guarantee.SAME_FILES].status, state.files.replicas
-    if status is not Status.HOLDING:
-        return status is not Status.PENDING or bool(replicas)
-    newest = max((state.nodes[nodeid].version for nodeid in replicas), default=0)
-    is_behind = bool(replicas) and any(node.is_powered_off and node.version > newest for node in state.nodes.values())
-    return not is_behind and verdicts[Guarantee.NOTHING_LOST].status is not Status.PENDING
-
-
 def _check_order(state: ClusterData) -> Verdict:
     conflict = state.deliveries.conflict
     return _HOLDING if conflict is None else Verdict(Status.BROKEN, tuple(sorted((conflict.node, conflict.other_node))))
@@ -99,15 +88,31 @@ def _check_files(state: ClusterData) -> Verdict:
     outliers = _find_outliers(state, sorted(replicas))
     if not outliers:  # A node that is behind can have the same contents, but in older versions.
         behind = _find_outliers(state, sorted(replicas), is_exact=True)
-        stopped = (node for node in state.nodes.values() if node.pmxcfs_exit and not node.is_powered_off)
-        versions = {state.nodes[nodeid].version for nodeid in replicas}
-        behind += tuple(node.info.nodeid for node in stopped if versions != {node.version})
+        behind += _find_differing_databases(state)
         return Verdict(Status.PENDING, behind) if behind else _HOLDING
     if diverged := [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]:
         return Verdict(Status.BROKEN, tuple(diverged))
     pairs = _list_quorate_pairs(state)
     is_split = any(replicas[one].fingerprint != replicas[other].fingerprint for one, other in pairs)
     return Verdict(Status.BROKEN if is_split else Status.PENDING, outliers)
+
+
+def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
+    """Return the nodes without pmxcfs whose `config.db` differs from the files of the online nodes.
+
+    An offline node that is merely behind doesn't count, unless all nodes are offline.
+    """
+    nodes, running = state.nodes, state.files.replicas.keys()
+    stopped = {nodeid: node.version for nodeid, node in nodes.items() if node.pmxcfs_exit and not node.is_powered_off}
+    offline = {nodeid: node.durable_version for nodeid, node in nodes.items() if node.is_powered_off}
+    compared = stopped if running or stopped else offline
+    newest = max([nodes[nodeid].version for nodeid in running] or compared.values(), default=0)
+    differing = {nodeid for nodeid, version in compared.items() if version != newest}
+    differing |= {nodeid for nodeid, version in offline.items() if version > newest}
+    for write in state.files.stored.values():  # The running nodes can reach a higher version without a write.
+        if running and running.isdisjoint(write.holders):
+            differing |= write.holders
+    return tuple(sorted(differing))
 
 
 def _list_quorate_pairs(state: ClusterData) -> list[tuple[int, int]]:
@@ -155,13 +160,15 @@ def _check_writes(state: ClusterData) -> Verdict:
 
 
 def _outlasts_any_merge(state: ClusterData, write: StoredWrite) -> bool:
-    """Return whether the nodes that have a write hold most of the votes, and have newer versions than the others."""
+    """Return whether the nodes that have a write are part of every quorum, and have newer versions than the others."""
     holders = [node for nodeid, node in state.nodes.items() if nodeid in write.holders]
     others = [node for nodeid, node in state.nodes.items() if nodeid not in write.holders]
     if others and state.qdevice is not None:
         return False  # With the QDevice's votes, even a single node can have quorum.
-    is_majority = sum(node.info.votes for node in holders) > sum(node.info.votes for node in others)
-    return is_majority and all(other.version < holder.version for other in others for holder in holders)
+    lead = sum(node.info.votes for node in holders) - sum(node.info.votes for node in others)
+    can_half_win = len(state.nodes) == 2 or state.run is None or "auto_tie_breaker" in state.run.quorum_options
+    are_needed = lead > 0 or (lead == 0 and not can_half_win)
+    return are_needed and all(other.version < holder.version for other in others for holder in holders)
 
 
 def _check_guests(state: ClusterData) -> Verdict:

@@ -24,7 +24,7 @@ _Place: TypeAlias = tuple[int, float, int]
 
 
 class Absence(Enum):
-    """Why a node hasn't delivered a message or a configuration.
+    """Why a node hasn't delivered a message or a configuration, or why its pmxcfs hasn't applied the message.
 
     Attributes:
         NOT_A_MEMBER: The item wasn't meant for the node.
@@ -34,6 +34,9 @@ class Absence(Enum):
         HELD_BACK: The node has the message, but lacks an earlier one.
         NEVER: The node left the message's membership without delivering it.
         UNKNOWN: A capture doesn't show whether the node has the message.
+        NOT_APPLIED: Totem delivered the write, but pmxcfs wasn't in its group or has discarded the message.
+        COPIED: Like `NOT_APPLIED`, but a resync has copied the result since then.
+        OVERWRITTEN: Like `NOT_APPLIED`, but the node now has a later write to the same file.
     """
 
     NOT_A_MEMBER = auto()
@@ -43,6 +46,9 @@ class Absence(Enum):
     HELD_BACK = auto()
     NEVER = auto()
     UNKNOWN = auto()
+    NOT_APPLIED = auto()
+    COPIED = auto()
+    OVERWRITTEN = auto()
 
 
 class OrderBlock(NamedTuple):
@@ -87,6 +93,7 @@ def summarize_order_inputs(state: ClusterData) -> object:
         [(nodeid, received.ring_id, received.aru) for nodeid, received in multicasts.receive_states.items()],
         dict(multicasts.safe),
         find_rejected_packets(state),
+        find_unapplied_packets(state),
     )
 
 
@@ -101,10 +108,23 @@ def find_rejected_packets(state: ClusterData) -> set[tuple[RingId | None, int]]:
     return {packet for packet in packets if all(change.result in errors for _, change in find_changes(*packet))}
 
 
-def find_ignored_packets(state: ClusterData) -> set[tuple[RingId | None, int, int]]:
-    """Return (ring ID, sequence number, node ID) for each write that Totem delivered while pmxcfs wasn't listening."""
-    changes = (change for write in state.writes.values() for change in write.changes)
-    return {(change.ring_id, change.seq, nodeid) for change in changes for nodeid in change.skipped}
+def find_unapplied_packets(state: ClusterData) -> dict[tuple[RingId | None, int, int], Absence]:
+    """Return what became of each write that Totem delivered on a node, but that pmxcfs didn't apply there.
+
+    The keys are (ring ID, sequence number, node ID).
+    """
+    outcomes = {}
+    newer: dict[str, set[int]] = {}
+    for write in reversed(state.writes.values()):
+        holders = newer.setdefault(write.path, set())
+        for change in write.changes:
+            is_discarded = write.failed and change.version < 0  # pmxcfs does that if it has lost quorum.
+            for nodeid in change.skipped | change.delivered if is_discarded else change.skipped:
+                outcome = Absence.OVERWRITTEN if nodeid in holders and not write.failed else Absence.NOT_APPLIED
+                outcomes[change.ring_id, change.seq, nodeid] = Absence.COPIED if nodeid in change.copied else outcome
+        if write.changes and write.finished_ns >= 0 and not write.failed:
+            holders.update(write.changes[-1].applied)
+    return outcomes
 
 
 def _is_notable(item: Item) -> bool:

@@ -18,14 +18,12 @@ class Mark(Enum):
     Attributes:
         DONE: The message has reached the stage.
         COPIED: The node got the change through a state transfer, instead of applying the message.
-        IGNORED: Totem delivered the message, but pmxcfs wasn't in its group.
         PENDING: The node is waiting for the stage.
         ABSENT: The message hasn't reached the stage, and can't unless a fault is repaired.
     """
 
     DONE = auto()
     COPIED = auto()
-    IGNORED = auto()
     PENDING = auto()
     ABSENT = auto()
 
@@ -101,7 +99,7 @@ def mark_message(state: ClusterData, write: WriteProgress, change: FileOperation
     will_store = is_cached or (node.replicates_files and (is_applied or will_apply))
     return MessageMarks(
         change.seq,
-        Mark.IGNORED if nodeid in change.skipped else _choose_mark(is_delivered, is_coming and not is_applied),
+        _choose_mark(is_delivered, is_coming and not is_applied),
         Mark.COPIED if is_applied and nodeid in change.copied else _choose_mark(is_applied, will_apply),
         _choose_mark(nodeid in change.durable, will_store),
     )

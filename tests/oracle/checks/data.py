@@ -12,7 +12,7 @@ from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.pmxcfs.tree_entry import TreeEntry
 from totemviz.state.deliveries import Message
 from totemviz.state.guarantees import Guarantee, Status
-from totemviz.state.order_table import Absence, OrderTable, list_order_blocks
+from totemviz.state.order_table import Absence, OrderTable, find_unapplied_packets, list_order_blocks
 from totemviz.state.watched_line import Presence, WatchedValue
 from totemviz.state.write_checklist import Mark
 from totemviz.totem.effects import MembershipInstalled, PacketDelivered
@@ -53,8 +53,8 @@ def have_same_files(sample: Sample, read: Callable[[TreeEntry], object] = lambda
     return len({frozenset((path, read(entry)) for path, entry in each.memdb.walk()) for each in running}) < 2
 
 
-def is_stopped_pmxcfs_behind(sample: Sample) -> bool:
-    """Return whether pmxcfs has exited on a node with power, and the running ones don't all have its last version."""
+def has_differing_database(sample: Sample) -> bool:
+    """Return whether an online node without pmxcfs has another version, or an offline disk has more than the others."""
     events = sample.list_events(ev.NodeBooted, ev.ProcessStarted)
     latest = {event.node: event.body for event in events if getattr(event.body, "process", "pmxcfs") == "pmxcfs"}
     started = (sample.actual[nodeid] for nodeid, body in latest.items() if isinstance(body, ev.ProcessStarted))
@@ -62,7 +62,14 @@ def is_stopped_pmxcfs_behind(sample: Sample) -> bool:
     changes = sample.list_events(TreeLoaded, ChangeApplied, ChangeCommitted) if stopped else ()
     last_versions = {event.node: event.body.version for event in changes}
     versions = {node.host.pmxcfs.memdb.version for node in sample.actual.values() if node.host.pmxcfs is not None}
-    return any(versions != {last_versions.get(nodeid)} for nodeid in stopped)
+    has_stranded_write = bool(versions) and any(
+        write.holders and all(sample.actual[nodeid].host.pmxcfs is None for nodeid in write.holders)
+        for write in sample.state.files.stored.values()
+    )
+    versions |= {last_versions.get(nodeid, -1) for nodeid in stopped}
+    on_disks = {node.durable_version for node in sample.actual.values() if not node.is_powered}
+    has_newer_disk = bool(on_disks) and max(on_disks) > min(versions or on_disks)
+    return (bool(stopped) and len(versions) > 1) or has_newer_disk or has_stranded_write
 
 
 def has_skipped_recovery(sample: Sample) -> bool:
@@ -119,7 +126,7 @@ def find_guests_started_twice(sample: Sample) -> set[str]:
 def check_guarantees_are_true(sample: Sample) -> Iterator[str]:
     statuses = {guarantee: verdict.status for guarantee, verdict in sample.scene.guarantees.items()}
     is_blocked = any(node.is_blocked("pmxcfs") for node in sample.actual.values())
-    is_holding = have_same_files(sample) and not is_stopped_pmxcfs_behind(sample)
+    is_holding = have_same_files(sample) and not has_differing_database(sample)
     if not is_blocked and (statuses[Guarantee.SAME_FILES] is Status.HOLDING) != is_holding:
         yield f"“same files” is {statuses[Guarantee.SAME_FILES]}"
     quorate = {node.ring.ring_id for node in sample.actual.values() if node.ring and True in node.quorum_verdicts}
@@ -168,6 +175,23 @@ def check_order_log(sample: Sample) -> Iterator[str]:
                     is_queued = bool(node.host.processes.threads["corosync"].inbox)
                     if cell is Absence.ON_ITS_WAY and not (is_queued or sample.is_in_flight("mcast", 0, node.nodeid)):
                         yield f"message {column.seq} is shown on its way to {node.nodeid}"
+
+
+@sometimes(0.3)
+def check_unapplied_writes(sample: Sample) -> Iterator[str]:
+    """Compare "not applied", "copied later", and "overwritten" in the order log with the file on the node."""
+    outcomes = find_unapplied_packets(sample.state)
+    for write in sample.state.writes.values():
+        for change in write.changes[-1:] if write.result is not None and not write.failed else ():
+            for node in (sample.actual[nodeid] for nodeid in change.skipped):
+                if node.pmxcfs_mode != "SYNCED" or node.is_blocked("pmxcfs") or change.operation != "write":
+                    continue
+                outcome = outcomes[change.ring_id, change.seq, node.nodeid]
+                entry = node.host.pmxcfs.memdb.lookup(node.host.pmxcfs.resolve_path(write.path))
+                has_write = entry is not None and (entry.version, entry.writer) == (change.version, write.node)
+                is_older = entry is not None and entry.version < change.version and node.nodeid not in change.lost
+                if (has_write and outcome is not Absence.COPIED) or (is_older and outcome is not Absence.NOT_APPLIED):
+                    yield f"message {change.seq} is shown as {outcome.name} on {node.nodeid}"
 
 
 def has_guest(sample: Sample, nodeid: int, vmid: str, owners: list[Actual] | None) -> bool:

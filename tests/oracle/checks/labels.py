@@ -236,7 +236,8 @@ def awaits_lock(shown: Shown) -> bool:
 def names_own_write(shown: Shown) -> bool:
     """Return whether the label has the file name, or a line of the content, of the node's write."""
     write = find_client_write(shown)
-    return write.path.endswith(shown.text) or shown.text.encode() in write.content
+    has_value = all(shown.text.endswith(text.removeprefix("→ ")) for text in shown.label.wordings[1:])
+    return has_value and (write.path.endswith(shown.text) or shown.text.encode() in write.content)
 
 
 def names_no_other_file(shown: Shown) -> bool:
@@ -604,8 +605,10 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "knet_active": lambda shown: all(list_heartbeats(shown, shown.value)) and is_link_in_use(shown),
     "qdevice": lambda shown: shown.nodes[0].host.qdevice._server.powered and shown.numbers == [1],
     "qdevice_offline": lambda shown: not shown.nodes[0].host.qdevice._server.powered,
+    "qdevice_unused": lambda shown: shown.node.ring is None and shown.node.is_powered != ("offline" in shown.text),
     "qdevice_unreachable": lambda shown: (
-        not (is_connected_to_qnetd(shown.node) and can_reach(shown.node, 0))
+        shown.node.ring is not None
+        and not (is_connected_to_qnetd(shown.node) and can_reach(shown.node, 0))
         and ("still counts" not in shown.text or is_qdevice_vote_counted(shown.node))
     ),
     "qdevice_granted": lambda shown: has_qdevice_vote(shown.node) and can_reach(shown.node, 0),

@@ -627,11 +627,44 @@ def test_sequence_number_in_the_page_cache_does_not_read_as_a_count() -> None:
     assert not re.search(r"○ \d+ only", draw(seek(start_write(), ev.WriteFinished), 200, 50))
 
 
-def test_message_that_was_delivered_without_pmxcfs_is_marked_as_ignored() -> None:
+def test_message_that_was_delivered_without_pmxcfs_is_marked_as_copied_after_a_resync() -> None:
     actions = do.RestartService(at=at(3), node=2, downtime=at(4)), do.WriteFile(at=at(6), node=1)
-    assert re.search("B ignored +✓ copied", draw(simulate(15, *actions), 200, 50))
+    picture = draw(simulate(15, *actions), 200, 50)
+    assert re.search("on B .*copied later.* B – +✓ copied", picture) and "not applied" not in picture
+    picture = draw(simulate(15, *actions, do.WriteFile(at=at(6.5), node=1)), 200, 50)
+    assert re.search("on B .*overwritten.*copied later", picture) and "not applied" not in picture
+
+
+def test_node_that_has_not_applied_a_write_has_its_own_line_in_the_order_log() -> None:
+    actions = do.KillProcess(at=at(3), node=2, process="pmxcfs"), do.WriteFile(at=at(4), node=1)
+    assert re.search("on B .*not applied", draw(simulate(5, *actions, nodes=12), 120, 26))
+
+
+def test_offline_node_has_no_broken_link_to_the_qdevice() -> None:
+    picture = draw(simulate(4, *cut_power(2), **QDEVICE))
+    assert "– node offline" in picture and "not connected" not in picture
+
+
+def test_table_and_card_agree_that_the_token_is_leaving() -> None:
+    session = simulate(3, nodes=8)
+    session.intervene(do.WriteFile(node=1))
+    while "delivers" not in (picture := draw(session)):
+        session.step_forward(StepUnit.WRITE_STAGE)
+    assert "◆↓ A" in picture and "◆ ▶" in picture
+
+
+def test_narrow_card_neither_numbers_the_client_nor_caches_an_unsent_write() -> None:
+    first, second = (do.WriteFile(at=at(time_s), node=1, content=f"cores: {time_s}\n") for time_s in (2, 4))
+    picture = draw(simulate(5, first, *cut_power(3), second), 80, 20)
+    assert re.search("client +→ 4", picture)
+    assert "config.db" in picture and "○ RAM" not in picture
 
 
 def test_lowered_expected_votes_are_attributed_to_corosync() -> None:
     session = simulate(13, *cut_power(2, 3), do.SetExpectedVotes(at=at(12), node=1, votes=1))
     assert "1 of 3 votes (corosync expects 1)" in draw(session, 200, 50)
+
+
+def test_write_that_pmxcfs_discarded_without_quorum_is_marked_in_the_order_log() -> None:
+    session = simulate(12, do.CutLinks(at=at(3), nodes=(2,)), do.WriteFile(at=at(4), node=2))
+    assert re.search("on B .*not applied", draw(session, 200, 50))

@@ -161,6 +161,8 @@ def _draw_focus_card(
         draw_token(canvas, scene, token, column, y)
         if LayoutRow.TAGS in plan.rows:
             draw_token_labels(canvas, token, column, plan.rows[LayoutRow.TAGS], x, right)
+    elif token and token.node == node.nodeid and token.motion in (TokenMotion.IN_FLIGHT, TokenMotion.LOST):
+        draw_token(canvas, scene, token, right - 1, y)
 
 
 def _is_filled(width: int, labels: Iterable[Label]) -> bool:
@@ -311,6 +313,8 @@ class _RowPainter:
         if token and index is not None:
             text = "✕" if token.motion is TokenMotion.LOST else "◆"
             canvas.put_chip(max(0, path[index].x - 1), path[index].y, text, token.tone)
+            if token.motion is TokenMotion.IN_FLIGHT:  # The token has left the node, but no row lies between two nodes.
+                canvas.put(path[index].x + 1, path[index].y, "↓", Tone.INK, token.tone)
             x = draw_token_labels(canvas, token, 0, bottom, x, self._right) + 1
         x = self._draw_packet_label(ring, x, bottom)
         draw_captions(canvas, fit_labels(ring.captions, self._right - x + 2, 4), x, bottom)

@@ -160,6 +160,12 @@ def _label_leaving_guest(guest: GuestSnapshot, others: list[GuestSnapshot]) -> L
     return create_label("guest_leaves", Tone.DATA, *wordings, value=guest.name)
 
 
+def _list_written_wordings(line: str) -> list[str]:
+    """Return the wordings of the line that a client writes. A short value needs its arrow, or it numbers the client."""
+    _, *values = list_line_wordings(line)
+    return [line, *(f"→ {value}" for value in values), *(value for value in values if len(value) > 2)]
+
+
 def _label_queue(writes: list[WriteProgress], now_ns: int) -> Label:
     """Return the label for several waiting writes, of which the first is the oldest."""
     count, longest = len(writes), format_countdown(now_ns - writes[0].started_ns)
@@ -430,7 +436,7 @@ class HostLabels:
             return LayerLabels()
         name, watched = write.path.rpartition("/")[2], self._watched
         line = watched.select(write.content) if watched and watched.matches(write.path) else ""
-        file = create_label("client_file", Tone.TEXT, *(list_line_wordings(line) if line else (name,)))
+        file = create_label("client_file", Tone.TEXT, *_list_written_wordings(line) if line else (name,))
         if write.finished_ns < 0:
             waited = format_countdown(self._now_ns - write.started_ns)
             wordings = [f"waiting for {waited}", f"waits {waited}", "waits"]
@@ -615,7 +621,9 @@ class HostLabels:
             return label._replace(wordings=tuple(wordings), value=change.get_version(self._nodeid))
         if count := node.cached_changes:
             changes = format_count(count, "change")
-            wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed", "○ RAM"]
+            # The circle is also the mark of the displayed write, which might not be among these changes.
+            mark = "○ RAM" if change is not None and self._nodeid not in change.durable else ""
+            wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed", mark]
             return create_label("page_cache", Tone.FAINT, *wordings)
         return NO_LABEL
 

@@ -210,7 +210,7 @@ def draw_qdevice(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> Non
     middle = (min(stems.values()) + max(stems.values())) // 2
     votes = {nodeid: node.qdevice for nodeid, node in scene.nodes.items()}
     # The nodes share the line, so the connections that work are drawn last.
-    unreachable = {nodeid for nodeid, vote in votes.items() if vote.kind == "qdevice_unreachable"}
+    unreachable = {nodeid for nodeid, vote in votes.items() if vote.kind in ("qdevice_unreachable", "qdevice_unused")}
     for nodeid in sorted(votes, key=lambda each: (each not in unreachable, votes[each].tone is Tone.SUCCESS)):
         left, right = sorted((stems[nodeid], middle))
         canvas.put(left, y, ("┄" if nodeid in unreachable else "─") * (right - left), votes[nodeid].tone)

@@ -334,7 +334,11 @@ class NetworkLabels:
         """Return the label that says whether a node has the QDevice's vote. Without a QDevice, return `NO_LABEL`."""
         if self._state.qdevice is None:
             return NO_LABEL
-        if not (node.corosync_alive and is_connected_to_qdevice(self._state, node.info.nodeid)):
+        if node.is_powered_off:
+            return create_label("qdevice_unused", Tone.FAINT, "– node offline", "– node off", "–")
+        if not node.corosync_alive:
+            return create_label("qdevice_unused", Tone.FAINT, "– no corosync", "–")
+        if not is_connected_to_qdevice(self._state, node.info.nodeid):
             # votequorum counts the last vote until it expires or is withdrawn.
             is_counted = relies_on_last_qdevice_vote(self._state, node, self._now_ns)
             wordings = _OLD_VOTE_WORDINGS if is_counted else ("✕ not connected",)

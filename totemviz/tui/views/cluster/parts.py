@@ -140,7 +140,7 @@ class Card:
         canvas, x, y, width = self.canvas, self.x + indent, self.y, self.width - indent
         room = width - len(name) - 1
         # Drop the margins if the label doesn't fit between them.
-        margin = 1 if choose_label(state.wordings, room - 2) or not state else 0
+        margin = 1 if choose_label(state.wordings, room - 2) or not state.wordings[-1] else 0
         text = state.fit(room - 2 * margin)
         if state.solid:
             line = name + text.rjust(width - len(name) - 2 * margin)

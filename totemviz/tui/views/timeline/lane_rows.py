@@ -45,7 +45,7 @@ _BEFORE_COUNTDOWN = (LANE_TEMPLATES[Status.UPDATE_OVERDUE], LANE_TEMPLATES[Statu
 _ROUND_NS = ROUND_S * SECOND
 _WAITING_STATUSES = BLOCKED_STATUSES - {Status.PAUSED}
 
-_PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("differs by node",), SpecialLaneState.MIXED)
+_PARTLY_USED = LaneState(LaneSeverity.INACTIVE, ("active on some nodes", "some active"), SpecialLaneState.MIXED)
 """The state of a shared row while only some of its nodes use the component. A gap would mean that none does."""
 
 _PARTLY_COUNTING = LaneState(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from textual.geometry import Region
 
-from totemviz.state.guarantees import Guarantee, Status, can_compare_files
+from totemviz.state.guarantees import Guarantee, Status
 from totemviz.tui.drawing.canvas import Canvas
 from totemviz.tui.drawing.palette import Tone
 from totemviz.tui.views.cluster.parts import Panel, Space
@@ -53,8 +53,6 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     statuses = {guarantee: verdict.status for guarantee, verdict in scene.guarantees.items()}
     if scene.state.is_simulated and not scene.state.guests:
         del statuses[Guarantee.ONE_OWNER]
-    if not can_compare_files(scene.state, scene.guarantees):
-        del statuses[Guarantee.SAME_FILES]
     if scene.state.has_stranded_write:  # Only the client knows whether that write was acknowledged.
         del statuses[Guarantee.NOTHING_LOST]
     broken = [guarantee for guarantee, status in statuses.items() if status is Status.BROKEN]

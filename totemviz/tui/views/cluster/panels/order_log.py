@@ -21,8 +21,8 @@ from totemviz.state.order_table import (
     Item,
     OrderBlock,
     OrderTable,
-    find_ignored_packets,
     find_rejected_packets,
+    find_unapplied_packets,
     summarize_order_inputs,
 )
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
@@ -49,6 +49,9 @@ _ABSENCES = {
     Absence.HELD_BACK: (Tone.DATA, ("◌ held back",)),
     Absence.NEVER: (Tone.PROBLEM, ("✕ not delivered", "✕ missed")),
     Absence.UNKNOWN: (Tone.FAINT, ("? unconfirmed", "? unknown")),
+    Absence.NOT_APPLIED: (Tone.DIM, ("not applied",)),
+    Absence.COPIED: (Tone.DIM, ("copied later",)),
+    Absence.OVERWRITTEN: (Tone.DIM, ("overwritten",)),
 }
 
 
@@ -105,7 +108,7 @@ class _BlockPainter:
         self._has_footer, self._line_count = has_footer, region.height - 1 - has_footer
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
-        self._ignored_packets = find_ignored_packets(scene.state)
+        self._unapplied_packets = find_unapplied_packets(scene.state)
         self._rejected_packets = find_rejected_packets(scene.state)
         lost = find_displayed_loss(scene.state)
         self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
@@ -118,7 +121,7 @@ class _BlockPainter:
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
         name_width = min(12, max(len(_TITLE), longest_name + 3 if self._line_count >= len(nodeids) else 12))
         columns = self._place_columns(region.x + name_width + 2)
-        cells = {nodeid: tuple(self._table.get_cell(nodeid, each.item) for each in columns) for nodeid in nodeids}
+        cells = {nodeid: tuple(self._get_cell(nodeid, each.item) for each in columns) for nodeid in nodeids}
         contents = {nodeid: (cells[nodeid], self._scene.nodes[nodeid].is_offline) for nodeid in nodeids}
         lines = group_nodes(contents, self._line_count)
         draw_node_names(canvas, self._scene, lines, Region(region.x + 1, region.y + 1, name_width, len(lines)), "on ")
@@ -137,11 +140,17 @@ class _BlockPainter:
                 self._label_earlier_absence(columns, cells[line.nodeids[0]], line.nodeids, y)
         self._draw_notes(columns, self._draw_aru(columns, len(lines)))
 
+    def _get_cell(self, nodeid: int, column: Item) -> Item | Absence:
+        cell = self._table.get_cell(nodeid, column)
+        if isinstance(cell, Message):
+            return self._unapplied_packets.get((cell.membership.ring_id, cell.seq, nodeid), cell)
+        return cell
+
     def _label_earlier_absence(
         self, columns: list[_Column], cells: tuple[Item | Absence, ...], nodeids: Sequence[int], y: int
     ) -> None:
         """Say why a line that continues later is empty below the messages of an earlier membership."""
-        for column, cell in zip(columns, cells, strict=True) if cells and not isinstance(cells[-1], Absence) else ():
+        for column, cell in zip(columns, cells, strict=True) if cells and cells[-1] is not Absence.NOT_A_MEMBER else ():
             members = column.item.membership.members if column.item.membership else ()
             is_outsider = cell is Absence.NOT_A_MEMBER and members and {*members}.isdisjoint(nodeids)
             if is_outsider and isinstance(column.item, Message):
@@ -198,7 +207,6 @@ class _BlockPainter:
             # The cards already name the watched file.
             unnamed = tuple(text for text in wordings if not (watched and text.endswith(f" {watched.file_name}")))
             is_rejected = (message.membership.ring_id, message.seq) in self._rejected_packets
-            # A cell names the message. It doesn't say what pmxcfs on that node has done with it.
             failed = *(f"failed {change.operation}" for change in message.file_changes[:1]), "failed"
             self._wordings[message] = failed if is_rejected else unnamed or wordings
         return self._wordings[message]
@@ -270,9 +278,7 @@ class _BlockPainter:
 
     def _draw_cell(self, cell: Item | Absence, column: _Column, y: int, nodeid: int) -> None:
         canvas, x, width = self._canvas, column.x, column.width
-        if isinstance(cell, Message) and (cell.membership.ring_id, cell.seq, nodeid) in self._ignored_packets:
-            canvas.put(x + 1, y, choose_label(["pmxcfs missed it", "not applied"], width - 1), Tone.DIM)
-        elif isinstance(cell, Message):
+        if isinstance(cell, Message):
             self._draw_message(cell, column, y)
         elif isinstance(cell, Configuration):
             text = f"{'┇' if cell.is_transitional else '┃'} {self._label_configuration(cell, width - 2)}"

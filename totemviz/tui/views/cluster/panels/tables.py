@@ -19,8 +19,8 @@ from totemviz.tui.views.cluster.value_labels import find_displayed_loss
 CHECKLIST_COLUMNS = ("delivered", "applied", "durable")
 OBSTACLE_WORDINGS = {
     Obstacle.OFFLINE: ("– offline",),
-    Obstacle.NO_PMXCFS: ("– pmxcfs gets no changes", "– not here"),
-    Obstacle.NOT_A_MEMBER: ("– outside the membership", "– not here"),
+    Obstacle.NO_PMXCFS: ("– pmxcfs gets no changes", "– left out"),
+    Obstacle.NOT_A_MEMBER: ("– outside the membership", "– left out"),
     None: ("– nothing applied", "– nothing"),
 }
 """What stands in the line of a node that has no part of a write, from the longest wording to the shortest."""
@@ -130,7 +130,7 @@ def _draw_checklist_line(canvas: Canvas, checklist: WriteChecklist, x: int, y: i
         canvas.put(x, y, "✕ lost on this node", Tone.PROBLEM, bold=True)
         return
     messages = checklist.messages
-    has_word = any(marks.applied is Mark.COPIED or marks.delivered is Mark.IGNORED for marks in messages)
+    has_word = any(marks.applied is Mark.COPIED for marks in messages)
     if has_word or sum(len(_format_seq(marks.seq)) + 3 for marks in messages) >= pitch - 2:
         # Show only the latest message that was sent.
         messages = tuple(marks for marks in messages if marks.seq >= 0)[-1:] or messages[:1]
@@ -152,7 +152,7 @@ def _format_seq(seq: int) -> str:
 
 def _format_mark(mark: Mark, seq: int) -> str:
     number = _format_seq(seq)
-    words = {Mark.COPIED: "✓ copied", Mark.IGNORED: "ignored", Mark.ABSENT: "–"}
+    words = {Mark.COPIED: "✓ copied", Mark.ABSENT: "–"}
     return words.get(mark) or f"{'✓' if mark is Mark.DONE else '○'} {number}"
 
 
