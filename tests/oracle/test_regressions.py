@@ -8,13 +8,15 @@ from tests.oracle.actual import Actual
 from tests.oracle.checks.card_words import check_card_words
 from tests.oracle.checks.data import check_guarantees_are_true
 from tests.oracle.checks.details import find_false_fields
+from tests.oracle.checks.ha_sentences import check_ha_sentences_are_true
 from tests.oracle.checks.headline import check_statements_are_true
 from tests.oracle.checks.lanes import (
     list_daemon_statuses,
 )
+from tests.oracle.checks.ring_sentences import check_ring_sentences
 from tests.oracle.regression_runs import REGRESSIONS, STUCK_AFTER_REGAINING_LOCK
 from tests.oracle.runner import find_mismatches, take_samples
-from tests.oracle.runs import make_busy_run, make_manual_migration_run, make_random_run, make_run
+from tests.oracle.runs import Run, make_busy_run, make_manual_migration_run, make_random_run, make_run
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.scenario import build_cluster_conf
 from totemviz.sim.world import World
@@ -187,3 +189,32 @@ def test_two_removed_minorities_get_separate_cards_without_a_repeat_count() -> N
     *_, sample = take_samples(make_busy_run(199001)._replace(duration_s=9))
     cards = [" ".join(sample.history.describe(step)) for step in sample.history.steps if step.kind == "removed"]
     assert cards == ["C loses its peers", "B removed", "C removed"]
+
+
+@pytest.mark.parametrize(
+    ("words", "run"),
+    [
+        (
+            "pmxcfs isn't ready yet",
+            make_run(30, (12, "Kill corosync", 2), (13, "Run any", 2, "action=crash_guest"), (25, "Start {", 2)),
+        ),
+        ("is still booting", make_run(30, (12, "Cut the power to {", 2), (25, "Start {", 2))),
+        ("The network works again", make_run(27, (8, "Isolate", 2), (25, "Repair all", 1))),
+        (
+            "will time out",
+            make_run(60, (8, "Cut the power to {", 2), (35, "Cut the power to the Q", 1), nodes=2, has_qdevice=True),
+        ),
+    ],
+)
+def test_a_rare_sentence_appears_and_is_true(words: str, run: Run) -> None:
+    sentences = []
+    for sample in take_samples(run._replace(step_share=0)):
+        assert [*check_ha_sentences_are_true(sample), *check_ring_sentences(sample)] == []
+        sentences += [text for statement in sample.statements for text in statement.render_sentences(sample.state)]
+    assert any(words in text for text in sentences)
+
+
+def test_a_stopping_pmxcfs_does_not_count_as_running() -> None:
+    run = make_run(15, (12, "Pause corosync", 2, "8s"), (13, "Run any", 2, "action=stop_services"))
+    *_, sample = take_samples(run)
+    assert list_daemon_statuses(sample.actual[2], "pmxcfs") == {Status.STOPPING}

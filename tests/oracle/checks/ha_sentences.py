@@ -306,6 +306,14 @@ def find_last_corosync_start(claim: Claim) -> ev.Event:
     return [event for event in starts if (event.node, event.body.process) == (claim.node.nodeid, "corosync")][-1]
 
 
+def is_booting(claim: Claim) -> bool:
+    """Return whether the node was powered on a moment ago, and its LRM hasn't reported a state since then."""
+    events = claim.sample.list_events(ev.NodeBooted, ev.LrmStateChanged)
+    latest = [event for event in events if event.node == claim.node.nodeid][-1]
+    is_recent = claim.sample.now_ns - latest.time_ns <= 15 * SECOND
+    return claim.node.is_powered and isinstance(latest.body, ev.NodeBooted) and is_recent
+
+
 def get_last_expiry(claim: Claim) -> ev.Event:
     return [event for event in claim.sample.list_events(ev.WatchdogExpired) if event.node == claim.node.nodeid][-1]
 
@@ -566,7 +574,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
     ),
     "HA won't move <guests>, because <nodes> reported that it was restarting": has_announced_restart,
     "<nodes> is still booting, and then has to wait for its old HA lock to expire": lambda claim: (
-        claim.node.is_powered and claim.is_lock_fresh and not claim.node.holds_ha_lock
+        is_booting(claim) and claim.is_lock_fresh and not claim.node.holds_ha_lock
     ),
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,
     "(?:To start <guests>, )?<nodes> must wait until (?:its|their) HA locks? expires?"

@@ -18,7 +18,7 @@ from totemviz.state.facts import NODE_COMPONENTS, OFFLINE_STATUSES, Component, F
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.node import MAX_STARTUP_NS, STARTUP_NS
 from totemviz.totem.effects import MembershipInstalled, StateEntered
-from totemviz.trace.events import HostLinkChanged, Intervened, ProcessBlocked, ProcessStarted
+from totemviz.trace.events import HostLinkChanged, Intervened, ProcessBlocked, ProcessResumed, ProcessStarted
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.views.timeline import lane_rows, scene_renderer
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
@@ -54,6 +54,15 @@ def list_disk_statuses(node: Actual) -> set[Status]:
     return {Status.DISK_RESPONDS if is_original else Status.DISK_REPLACED, *backlog}
 
 
+def measure_teardown_ns(node: Actual) -> int:
+    """Return how long a stopping pmxcfs has been running since it handled the signal or was last blocked."""
+    for event in reversed(node.world.timeline):
+        has_resumed = isinstance(event.body, ProcessResumed) and "pmxcfs" in event.body.processes
+        if event.node == node.nodeid and (has_resumed or getattr(event.body, "text", "") == "teardown filesystem"):
+            return node.world.now_ns - event.time_ns
+    return 0
+
+
 def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
     if not node.host.processes.is_alive(process):
         return {Status.STOPPED, Status.KILLED, Status.CRASHED, Status.EXITED, Status.UNUSED, Status.UNKNOWN}
@@ -65,7 +74,7 @@ def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
     elif process == "pmxcfs" and node.is_outside_group:
         working = {Status.CONNECTING, Status.DISCONNECTED}
     if process == "pmxcfs" and node.host.pmxcfs._stopping:
-        working |= {Status.STOPPING}
+        working = {Status.STOPPING} if measure_teardown_ns(node) > BRIEF_NS else working | {Status.STOPPING}
     if not node.is_blocked(process):
         return working
     thread = node.host.processes.threads[process]

@@ -387,6 +387,32 @@ def have_messages(sample: Sample, scope: str, seq: str) -> bool:
 
 CAUSE = "(waits for (?:the|its) disk|is paused)"
 
+
+def does_network_work(sample: Sample) -> bool:
+    """Return whether no link between the nodes that run corosync is cut, loses packets, or can stall the ring."""
+    pairs = permutations((nodeid for nodeid, node in sample.actual.items() if node.ring is not None), 2)
+    links = (sample.world.network.links[pair] for pair in pairs)
+    return not any(link.cut or link.loss_percent or link.delay_ns + link.jitter_ns > STALL_NS for link in links)
+
+
+def will_vote_time_out(sample: Sample, named: Nodes) -> bool:
+    """Return whether the nodes have a vote that QNetd can't renew, and haven't kept it for too long.
+
+    corosync-qdevice withdraws the vote after at most two heartbeat intervals in which corosync responds.
+    """
+    events = sample.list_events(ev.Intervened, ev.LinkChanged, ev.ProcessResumed)
+    changed_ns = max(event.time_ns for event in events if getattr(event.body, "blocked_ns", SECOND) > STALL_NS)
+
+    def is_lapsing(node: Actual) -> bool:
+        daemon, server = node.host.qdevice, node.host.qdevice._server
+        is_connected = server.powered and node.nodeid in server._connections and can_reach(node, 0)
+        is_overdue = node.is_operational and sample.now_ns - changed_ns > 2 * daemon._heartbeat_ns + SECOND
+        has_vote = node.host.daemon.votequorum.us.flags & NodeFlag.QDEVICE_CAST_VOTE
+        return bool(has_vote) and not (is_connected or is_overdue)
+
+    return all(map(is_lapsing, named))
+
+
 SENTENCES: dict[str, Callable[..., object]] = {
     # Blocked nodes
     "All processes on @ are frozen": each(lambda node: node.is_frozen),
@@ -454,18 +480,19 @@ SENTENCES: dict[str, Callable[..., object]] = {
     "@ (?:has|have) no quorum, so /etc/pve is read-only on all nodes": lambda sample, _: all(
         map(is_read_only, sample.actual.values())
     ),
-    "The network works, but corosync on @ hasn't connected since it started": lambda sample, named: all(
-        find_last_event(sample, node, MembershipInstalled).body.joined == (node.nodeid,) for node in named
+    "The network works, but corosync on @ hasn't connected since it started": lambda sample, named: (
+        does_network_work(sample)
+        and all(find_last_event(sample, node, MembershipInstalled).body.joined == (node.nodeid,) for node in named)
     ),
+    "The network works again, but the partitions haven't merged yet": does_network_work,
     "The QDevice hasn't answered yet": is_vote_pending,
     "corosync on @ has just started and is looking for other nodes": have_just_started,
     "To restore quorum, start (.*)": would_restore_quorum,
     "The QDevice is offline": lambda sample: (
         not any(node.host.qdevice._server.powered for node in sample.actual.values())
     ),
-    "Its last vote still counts on @, but will time out": each(
-        lambda node: node.host.daemon.votequorum.us.flags & NodeFlag.QDEVICE_CAST_VOTE
-    ),
+    "Its last vote still counts on @, but will time out": will_vote_time_out,
+    "The QDevice's vote keeps @ quorate only until that vote times out": will_vote_time_out,
     "@ still (?:has|have) enough votes": has_enough_votes,
     "Changes become durable there only when Linux flushes the page cache": lambda sample, *_: any(
         "lies" in node.disk_faults for node in sample.actual.values()
@@ -565,13 +592,11 @@ CHECKED_ELSEWHERE = (
     "corosync refused .*|.* failed, because corosync isn't running on @|The command .*",
     "pmxcfs on @ has failed and accepts no changes until it is restarted",
     "corosync runs on @, but pmxcfs there is disconnected and gets no changes",
-    "The network works again, but the partitions haven't merged yet",
     "@ (?:is|are) shutting down|No node is running corosync|@ (?:has|have) no quorum",
     "@ will lose quorum (?:within|unless) .*|The watchdog will fence .*|The QDevice's vote keeps @ quorate",
     "@ has saved an HA request in .*|The HA master normally reads that file every #",
     "corosync on @ rejected corosync.conf and kept its old settings",
     "@ can't change /etc/pve while (?:it waits|they wait) for the QDevice's vote",
-    "The QDevice's vote keeps @ quorate only until that vote times out",
     "The disks? on @ (?:(?:is|are) (?:full and|slower)|(?:has|have) I/O errors,|confirms? each fsync) .*",
     "The nodes haven't formed a membership yet|Gather: @ starts to form a new membership",
     "Commit: @ accepts a new membership.*|Recovery: @ (?:resends|checks) .*",
