@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.analysis.histories import index_world
+from tests.analysis.histories import index_world, list_arrows
 from tests.oracle.runs import make_random_run, make_varied_run
 from tests.tui.test_combined_faults import explain_last, read_headline, read_timeline, simulate
 from tests.tui.test_deciding_causes import list_known_causes
@@ -76,3 +76,21 @@ def test_a_forecast_leaves_room_for_the_second_fault() -> None:
 def test_a_fencing_does_not_seem_to_follow_from_the_card_of_another_node() -> None:
     history = index_world(play(make_random_run(52012), 161).world)
     assert not re.search("fails +▸ fenced", get_text(draw_timeline(show(history), 120, 33).canvas))
+
+
+def test_a_stalled_resync_links_two_faults_to_the_fencing_of_a_healthy_node() -> None:
+    session = play(make_random_run(56342), 96)
+    assert {"B pmxcfs paused", "C isolated", "resync on A D waits for B"} <= {*list_known_causes(session, "fenced")}
+    assert "2,3 ▶  fenced" in get_text(draw_timeline(show(index_world(session.world)), 120, 33).canvas)
+
+
+def test_an_exit_during_a_membership_change_is_a_cause_of_the_removal() -> None:
+    assert "B corosync exits" in list_known_causes(play(make_random_run(56292), 58), "removed")
+
+
+def test_an_exit_of_the_only_peer_is_a_cause_of_a_fencing_despite_a_repair() -> None:
+    assert "A corosync exits" in list_known_causes(play(make_random_run(56362), 117), "fenced")
+
+
+def test_a_split_is_a_cause_if_a_new_node_takes_away_quorum() -> None:
+    assert "D E F removed > A B C no quorum" in list_arrows(index_world(play(make_varied_run(56598), 53).world))

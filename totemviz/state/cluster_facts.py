@@ -41,7 +41,9 @@ _Faults: TypeAlias = defaultdict[int, dict[int, float]]
 def read_network_facts(state: ClusterState, now_ns: int) -> dict[FactKey, Fact]:
     """Return the fact about each node's network at the virtual time `now_ns`."""
     if state.is_simulated and len(state.nodes) == 1 and state.qdevice is None:  # There is no link that could work.
-        return {FactKey(nodeid, Component.NETWORK): Fact(Status.UNUSED) for nodeid in state.nodes}
+        ((nodeid, node),) = state.nodes.items()
+        fact = read_power_off(state, node) if node.is_powered_off else Fact(Status.UNUSED)
+        return {FactKey(nodeid, Component.NETWORK): fact}
     network = _Network(state, now_ns)
     return {FactKey(nodeid, Component.NETWORK): network.read(node) for nodeid, node in state.nodes.items()}
 

@@ -171,6 +171,19 @@ def list_lock_delays(sample: Sample, _words: re.Match[str]) -> list[Report]:
     return reports
 
 
+def list_stalled_syncs(sample: Sample, words: re.Match[str]) -> list[Report]:
+    """Return the synchronizations that began while pmxcfs was blocked on the named node, or else on any other node."""
+    changes = sample.list_events(ev.ProcessBlocked, ev.ProcessResumed)
+    changes = [event for event in changes if "pmxcfs" in event.body.processes]
+    peers = parse_nodes(sample, words["peer"] or "") or sample.actual.keys()
+    reports = []
+    for start in (event for event in sample.list_events(pmxcfs.DfsmModeChanged) if event.body.mode == "START_SYNC"):
+        latest = {event.node: event.body for event in changes if event.time_ns <= start.time_ns}
+        if any(isinstance(latest.get(peer), ev.ProcessBlocked) for peer in peers - {start.node}):
+            reports.append(Report(start.time_ns, (start.node,)))
+    return reports
+
+
 def list_failed_syncs(sample: Sample, _words: re.Match[str]) -> list[Report]:
     """List each time that pmxcfs left its group instead of completing an update, on a node that has had a bad disk."""
     reports, modes = [], {}
@@ -468,6 +481,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES corosync rejects? corosync.conf": reported(ConfigReloaded, lambda body, _: body.problem),
     "NODES pmxcfs crashes": reported(pmxcfs.PmxcfsExited, lambda body, _: body.signal),
     "NODES pmxcfs fails": reported(pmxcfs.DfsmModeChanged, lambda body, _: body.mode == "ERROR"),
+    "resync on NODES waits for (?:(?P<peer>[A-P])|another node)": list_stalled_syncs,
     "NODES pmxcfs fails to sync": list_failed_syncs,
     "NODES (?:boots?|had booted)": reported(ev.NodeBooted),
     "NODES disk (?:repaired|needs no repair)": list_disk_repairs,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import cache
+from itertools import takewhile
 
 from tests.oracle.actual import Actual
 from tests.oracle.checks.card_words import count_votes
@@ -18,7 +19,14 @@ from totemviz.state.facts import NODE_COMPONENTS, OFFLINE_STATUSES, Component, F
 from totemviz.state.forecasts import forecast_fencing
 from totemviz.state.node import MAX_STARTUP_NS, STARTUP_NS
 from totemviz.totem.effects import MembershipInstalled, StateEntered
-from totemviz.trace.events import HostLinkChanged, Intervened, ProcessBlocked, ProcessResumed, ProcessStarted
+from totemviz.trace.events import (
+    HostLinkChanged,
+    Intervened,
+    NodeBooted,
+    ProcessBlocked,
+    ProcessResumed,
+    ProcessStarted,
+)
 from totemviz.tui.drawing.canvas import Hotspot
 from totemviz.tui.views.timeline import lane_rows, scene_renderer
 from totemviz.tui.views.timeline.scene import DisplayedRun, TimelineScene
@@ -63,6 +71,13 @@ def measure_teardown_ns(node: Actual) -> int:
     return 0
 
 
+def is_shutdown_pending(node: Actual) -> bool:
+    """Return whether a node has been asked to shut down since it last booted."""
+    own = (event.body for event in reversed(node.world.timeline) if event.node == node.nodeid)
+    since_boot = takewhile(lambda body: not isinstance(body, NodeBooted), own)
+    return any(isinstance(body, Intervened) and body.action == "shutdown" for body in since_boot)
+
+
 def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
     if not node.host.processes.is_alive(process):
         return {Status.STOPPED, Status.KILLED, Status.CRASHED, Status.EXITED, Status.UNUSED, Status.UNKNOWN}
@@ -74,7 +89,9 @@ def list_daemon_statuses(node: Actual, process: str) -> set[Status]:
     elif process == "pmxcfs" and node.is_outside_group:
         working = {Status.CONNECTING, Status.DISCONNECTED}
     if process == "pmxcfs" and node.host.pmxcfs._stopping:
-        working = {Status.STOPPING} if measure_teardown_ns(node) > BRIEF_NS else working | {Status.STOPPING}
+        # No event marks the teardown during a shutdown, which the lane of the host shows instead.
+        is_evident = measure_teardown_ns(node) > BRIEF_NS and not is_shutdown_pending(node)
+        working = {Status.STOPPING} if is_evident else working | {Status.STOPPING}
     if not node.is_blocked(process):
         return working
     thread = node.host.processes.threads[process]

@@ -325,6 +325,10 @@ class MembershipRules(NetworkRules):
         if self._is_simulated:  # If the token is already lost, a failing node doesn't cause another timeout.
             for fault in (self.timeline[one] for node in sorted(failed) for one in self._find_failures(node, event)):
                 yield from (fault.id, fault.cause) if isinstance(fault.body, ev.ProcessBlocked) else (fault.cause,)
+            exits = (self._find_previous(corosync.DaemonExited, ("error", node), event) for node in sorted(failed))
+            yield from (
+                one for one in exits if one > installed and not self._find_failures(self.timeline[one].node, event)
+            )
             if timeout > installed and self._find_link_left_down(failed, event) >= 0:
                 yield timeout  # The best explanation leads to the link instead.
             return
@@ -428,15 +432,16 @@ class MembershipRules(NetworkRules):
         return command if is_in_effect and 2 * body.votes > sum(self._votes.values()) + has_qdevice else -1
 
     def _find_earlier_departures(self, event: Event, nodes: set[int]) -> Iterator[int]:
-        """Yield the ID of the last departure of each node that left before the latest membership.
+        """Yield the ID of the last departure of each node that was already missing before a loss of quorum.
 
         Every member reports a departure. The first report is used, because it has the Timeline's card.
         """
         started = self._find_previous(ev.ProcessStarted, ("corosync", event.node), event)
-        installed = self._find_previous(totem.MembershipInstalled, event.node, event)
+        # Quorum can also be lost without a new membership, as when a node is added to corosync.conf.
+        latest = self._find_previous((totem.MembershipInstalled, corosync.QuorumChanged), event.node, event)
         for node in sorted(nodes):
             left = self._find_previous(totem.MembershipInstalled, (event.node, "left", node), event)
-            if max(started, self._find_outage((event.node, node), event)) < left < installed:
+            if max(started, self._find_outage((event.node, node), event)) < left < latest:
                 keys = ((member, self.timeline[left].body.ring_id) for member in self.timeline[left].body.members)
                 reports = (self._find_previous(totem.MembershipInstalled, key, event) for key in keys)
                 yield min(report for report in reports if report >= 0)

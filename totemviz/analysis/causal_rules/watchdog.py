@@ -13,6 +13,7 @@ from totemviz.ha.daemon_base import ROUND_S
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.state.fact_log import BRIEF_NS
 from totemviz.state.node import HA_DAEMONS
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -150,6 +151,27 @@ class WatchdogRules(MembershipRules, WriteRules):
         is_unexplained = self._is_simulated and isinstance(trigger, _HA_ROUTINE)
         return self._find_start_of_countdown(event, silent_ns) if is_unexplained else None
 
+    def _also_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Iterator[int]:
+        """Find the start of a synchronization that has kept a simulated node from writing throughout the countdown."""
+        overdue = self.timeline[max(0, self.timeline.position_at(event.time_ns - body.silent_s * SECOND // 2))]
+        start, synced = overdue, self._find_last_sync(overdue, event.node)
+        key = "dcdb", "START_SYNC", event.node
+        while self._is_simulated and (started := self._find_previous(pmxcfs.DfsmModeChanged, key, start)) > synced:
+            start = self.timeline[started]
+            yield started
+
+    def _also_dfsm_mode_changed(self, event: Event, body: pmxcfs.DfsmModeChanged) -> Iterator[int]:
+        """Find the blocked pmxcfs of another member that a new synchronization has to wait for."""
+        if body.mode == "START_SYNC" and (blocked := self.find_block_of_sync(event)) >= 0:
+            yield self._resolve_to_fault(blocked)
+
+    def find_block_of_sync(self, start: Event) -> int:
+        """Return the ID of a lasting block of another member's pmxcfs at the start of a synchronization, or -1."""
+        later = self.timeline[self.timeline.position_at(start.time_ns + BRIEF_NS)]
+        min_age_ns = later.time_ns - start.time_ns - 1
+        blocked = self._find_blocked_member(start.node, later, min_age_ns) if self._is_simulated else -1
+        return blocked if blocked >= 0 and self.timeline[blocked].node != start.node else -1
+
     def _find_hang_during_pause(self, block: Event) -> int:
         """Return the ID of the disk hang behind a block that a pause has only postponed, or else the block's ID."""
         follows_pause = self._find_latest(ev.ProcessResumed, [("stall", block.node)], block, SECOND) >= 0
@@ -186,6 +208,7 @@ class WatchdogRules(MembershipRules, WriteRules):
         joint = self._list_joint_failures(node, obstacle, last_chance)
         if not self._is_inquorate_after_partial_link_failure(node, obstacle, self.timeline[lost]):
             yield from (self._resolve_to_fault(start) for start in obstacle if start > lost or start in joint)
+            yield from (start for start in obstacle if isinstance(self.timeline[start].body, corosync.DaemonExited))
         keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == node]
         decision = self._find_latest(ev.HaStateChanged, keys, event, silent_ns)
         if decision >= 0 and self.is_working_member(node, self.timeline[decision]):

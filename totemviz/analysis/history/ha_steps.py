@@ -87,6 +87,7 @@ class HaSteps:
         block = self._chain.by_event.get(event.cause)
         shared = [cause for cause in block.causes if cause.event_id == block.event_id] if block is not None else []
         causes = shared or self._chain.find_causes(event)
+        causes = [each for each in causes if each.kind == "sync_stalled" and causes[0] in each.causes] or causes
         # A fault during the countdown doesn't bring the warning forward.
         self._chain.add_on_node("watchdog_warned", event, causes[:1] if self._data.is_simulation else causes)
 

@@ -247,6 +247,9 @@ class StepBuilder:
             self._chain.add_on_node("pmxcfs_failed", event)
         elif event.body == ev.PmxcfsGroupChanged(is_member=True) and self._data.source is TimelineSource.LOG:
             chain.add_on_node("pmxcfs_rejoined", event, [])
+        elif new is Status.RESYNCING and (blocked := self._data.graph.find_block_of_sync(event)) >= 0:
+            peer = self._data.graph.timeline[blocked].node
+            chain.add_on_node("sync_stalled", event).set_detail(event, self._data.format_nodes([peer]))
         elif new is Status.LEFT_GROUP:
             # pmxcfs leaves its group if it receives a pending write after a loss of quorum.
             losses = chain.find_recent(["quorum_lost"], event.time_ns - SECOND, [event.node])

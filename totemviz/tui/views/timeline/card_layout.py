@@ -493,7 +493,7 @@ def _link_cards(
     for index, card in enumerate(row):
         card.causes, card.named_causes, nearest = [], [], panel.causes.get(card.step, [])
         is_detached = index > 0 and _has_other_chain(row, index, panel)
-        causes = _bypass_fold(row, index, panel) if is_detached else nearest
+        causes = _bypass_folds(row, index, panel, is_detached=is_detached)
         for cause in causes:
             start = positions.get(cause, -1)
             is_alone = start >= 0 and len(row[start].folded) <= 1
@@ -508,7 +508,7 @@ def _link_cards(
                 card.named_causes.append(originals[cause])
         if len(card.folded) == 1 and len(card.causes) < len({positions.get(cause) for cause in causes}):
             card.causes = []  # The remaining arrows would seem to be the whole explanation.
-        if card.named_causes:  # For a problem, `_bypass_fold` replaces causes instead of leaving them out.
+        if card.named_causes:  # For a problem, `_bypass_folds` replaces causes instead of leaving them out.
             card.named_causes = [originals[each] for each in (causes if card.step.is_problem else nearest)]
             card.causes = [cause for cause in card.causes if cause is row[index - 1]]
         arrows = [(start, end) for start, end in arrows if end < index or row[start] in card.causes]
@@ -547,13 +547,19 @@ def _has_other_chain(row: list[StepCard], index: int, panel: Panel) -> bool:
     return (follows_other_chain and effect.kind in _WORST_OUTCOMES) or not _explains_all(ancestors, fold, panel)
 
 
-def _bypass_fold(row: list[StepCard], index: int, panel: Panel) -> list[IncidentStep]:
-    """Return the causes of a card, replacing each one in the preceding fold with its nearest visible ancestors.
+def _bypass_folds(row: list[StepCard], index: int, panel: Panel, *, is_detached: bool) -> list[IncidentStep]:
+    """Return the causes of a card, replacing some folded ones with their nearest visible ancestors.
 
+    These are the causes in the preceding fold if `is_detached`, and the watchdog's steps in any earlier fold.
     An action or a worst outcome is never skipped, even if it is folded. Otherwise, another would seem to be the cause.
     Unless the card is a problem, the causes in the fold are left out, because naming them can cost an open card.
     """
-    folded, landmarks = {part.step for part in row[index - 1].folded}, list[IncidentStep]()
+    earlier = (part.step for card in row[: max(0, index - 1)] if card.folded[1:] for part in card.folded)
+    folded = {step for step in earlier if step.kind in _BEFORE_FENCING and not row[index].folded}
+    folded.update(part.step for part in row[index - 1].folded if is_detached)
+    if not folded:
+        return panel.causes.get(row[index].step, [])
+    landmarks: list[IncidentStep] = []
     for card in row:
         kept = (part.step for part in card.folded if part.step.kind in _WORST_OUTCOMES or part.is_action)
         landmarks += kept if card.folded else [card.step]
