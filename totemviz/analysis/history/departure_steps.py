@@ -45,7 +45,7 @@ class DepartureSteps:
         self._minority_steps: dict[int, IncidentStep] = {}
         """The step in which each simulated node formed its own membership, if the node hasn't been removed yet."""
         self._capturing_nodes: set[int] = set()
-        self._logged_members: dict[int, tuple[int, ...]] = {}
+        self.logged_members: dict[int, tuple[int, ...]] = {}
         """The members of the latest membership in each node's log, or () if the log doesn't list them."""
 
     def add_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
@@ -54,18 +54,18 @@ class DepartureSteps:
         if removed := sorted({*self._data.facts.membership_change.removed, *self._confirm_removals(event, body)}):
             self._add_removals(event, body, removed, stops)
         elif self._splits_logged_partition(event, body):
-            self._chain.add("partition_split", event, self._logged_members[event.node])
+            self._chain.add("partition_split", event, self.logged_members[event.node])
         elif body.unannounced:
             self._attach_to_known_removal(event, body)
         if self._data.source is TimelineSource.CAPTURE:
             self._capturing_nodes.add(event.node)
         elif self._data.source is TimelineSource.LOG:
-            self._logged_members[event.node] = () if event.inferred else body.members
+            self.logged_members[event.node] = () if event.inferred else body.members
 
     def _splits_logged_partition(self, event: ev.Event, body: totem.MembershipInstalled) -> bool:
         """Return whether a partition without a majority loses nodes that have logged a membership of their own."""
-        old, nodes = self._logged_members.get(event.node, ()), self._data.facts.state.nodes
-        others = (self._logged_members.get(peer) for peer in old if peer in body.unannounced and nodes[peer].members)
+        old, nodes = self.logged_members.get(event.node, ()), self._data.facts.state.nodes
+        others = (self.logged_members.get(peer) for peer in old if peer in body.unannounced and nodes[peer].members)
         return 2 * len(old) <= len(nodes) and any(each and {*each} <= {*old} - {*body.members} for each in others)
 
     # Clean departures

@@ -46,12 +46,11 @@ class MembershipSteps:
         """The first ring in which a capture has shown each node with peers, or has shown that the node is missing."""
         self._absences_known_ns = 0
         """When a capture last showed a majority or a departure."""
-        self._logged_members: dict[int, tuple[int, ...]] = {}
-        """The members of the latest membership in each node's log."""
         self._unstable_ns = -RECURRENCE_WINDOW_NS - 1
 
     def add_membership(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
         """Add the steps for a membership that a node has installed."""
+        previous = self._departures.logged_members.get(event.node, ())
         self._departures.add_membership(event, body)
         self._add_new_members(event, body)
         if self._data.is_simulation:
@@ -59,7 +58,7 @@ class MembershipSteps:
         elif self._data.source is TimelineSource.CAPTURE:
             self._note_captured_members(event, body)
         elif self._data.source is TimelineSource.LOG:
-            self._note_logged_members(event, body)
+            self._note_logged_members(event, body, previous)
 
     def forget_process(self, node: int) -> int | None:
         """Note that a node's corosync process has ended, and return since when a recording showed it as a member."""
@@ -166,13 +165,12 @@ class MembershipSteps:
             causes = self._chain.find_causes(event, can_add=False)
             self._chain.add("formed_again", event, causes=[cause for cause in causes if cause.kind == "token_timeout"])
 
-    def _note_logged_members(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+    def _note_logged_members(self, event: ev.Event, body: totem.MembershipInstalled, previous: tuple[int, ...]) -> None:
         if body.members[1:]:
             self._member_since_ns.setdefault(event.node, event.time_ns)
-            is_repeat = not event.inferred and self._logged_members.get(event.node) == body.members
+            is_repeat = not event.inferred and previous == body.members
             if is_repeat and not self._extend_instability(event):
                 self._add_unchanged_membership(event, body)
-        self._logged_members[event.node] = body.members
 
     def _extend_instability(self, event: ev.Event) -> bool:
         """Count a repeated membership as part of an instability that has a step, and return whether there is one."""

@@ -8,7 +8,7 @@
 - `finding_graph`: links causes to effects, for both the report and the timeline.
 - `failure_chain`: selects the main failure, with its causes and effects.
 - `evidence_gaps` and `unexplained_lines`: find what the logs don't cover, and the lines that no rule understands.
-- `timeline_events` and `timeline_episodes`: turn findings into events, for the timeline of a recording.
+- `timeline_events` and the other `timeline_` modules: turn findings into events, for the timeline of a recording.
 - `templates`: fills a finding's values into its text.
 - `summary` and `report`: the opening summary and the full report.
 

@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.diagnosis.incident.diagnosis import Diagnosis
 from totemviz.diagnosis.incident.finding import Finding
-from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence, was_shutdown_planned
 from totemviz.diagnosis.incident.rules.membership.clean_shutdowns import HOST_SHUTDOWN_CASES
 from totemviz.diagnosis.incident.rules.membership.departures import (
     find_clean_leavers,
@@ -22,8 +21,6 @@ from totemviz.diagnosis.incident.rules.pmxcfs import find_next_pmxcfs_start
 from totemviz.diagnosis.incident.rules.start_failures_and_exits import measure_corosync_uptime_ms
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
-    HA_LOCK_S,
-    HA_ROUND_S,
     INCIDENT_S,
     QDEVICE_VOTE_S,
     REACTION_S,
@@ -31,14 +28,21 @@ from totemviz.diagnosis.incident.time_windows import (
     get_failure_detection_s,
 )
 from totemviz.diagnosis.incident.timeline_episodes import (
-    BY_ORDER,
-    COUNTDOWN_STAGES,
     EpisodeBuilder,
     get_membership_event_body,
     is_over_before,
     select_draft_events_between,
 )
 from totemviz.diagnosis.incident.timeline_guests import add_guest_events, add_guest_failure
+from totemviz.diagnosis.incident.timeline_ha import (
+    add_lock_takeover,
+    add_missed_reset,
+    add_pmxcfs_block,
+    add_takeovers_after_clean_stops,
+    add_watchdog_episodes,
+    check_causes_of_countdowns,
+    check_causes_of_lock_takeovers,
+)
 from totemviz.diagnosis.incident.timeline_network import (
     add_link_failure,
     add_nic_failures,
@@ -48,20 +52,18 @@ from totemviz.diagnosis.incident.timeline_network import (
 from totemviz.diagnosis.incident.timeline_recoveries import add_recoveries
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.logcatalog.phrases import phrases
-from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
+from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.replay.logs import CAPTURE_GAP, NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.guest_outages import find_last_contact_ns
 from totemviz.replay.logs.node_history import HostLog
 from totemviz.replay.logs.node_ids_and_timeouts import infer_timeouts_ms
-from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
-from totemviz.replay.logs.watchdog_resets import find_watchdog_resets, is_reset_confirmed
+from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.state.cluster_data import NOT_RESET_FINDING
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
-_WATCHDOG_KINDS = ("fenced_by_watchdog", "watchdog_warning")
 _ISOLATION_SYMPTOMS = (
     *catalog.LINK_DOWN,
     *catalog.TOKEN_LOST,
@@ -69,17 +71,8 @@ _ISOLATION_SYMPTOMS = (
     *catalog.NEW_RING,
     *catalog.NOT_QUORATE,
 )
-_RENEWALS_STOPPED = ev.ProblemReported(
-    "renewals_stopped", "{node} HA lock", "not renewed", "watchdog", description="{node} stops renewing its HA lock"
-)
-_CLOCK_JUMPED = ev.ProblemReported(
-    "clock_jumped", "{node} clock", "probably jumps", "host", description="the clock on {node} probably jumps forward"
-)
 _PMXCFS_RESTARTED = ev.ProblemReported(
     "pmxcfs_restarted", "{node} pmxcfs", "restarts", "pmxcfs", True, description="pmxcfs on {node} is being restarted"
-)
-_HA_DAEMON_DIED = ev.ProblemReported(
-    "ha_daemon_died", "{node} HA daemon", "exits", "watchdog", description="an HA daemon on {node} exited unexpectedly"
 )
 
 
@@ -96,7 +89,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
     """Like `derive_timeline_events`, but return the builder, which also knows the events that show each finding."""
     episodes = EpisodeBuilder(diagnosis)
     for host in diagnosis.history.hosts:
-        _add_watchdog_episodes(episodes, host)
+        add_watchdog_episodes(episodes, host)
         _mark_unclean_leavers(episodes, host)
     # A finding comes before those that it can explain or supersede, because those reuse its first event.
     handlers: dict[str, Callable[[EpisodeBuilder, Finding], None]] = {
@@ -118,7 +111,7 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
         "process_not_scheduled": _add_pause,
         "split": _add_removal,
         "node_vanished": _add_removal,
-        "node_fenced": _add_lock_takeover,
+        "node_fenced": add_lock_takeover,
         "pmxcfs_blocked": _add_blocked_pmxcfs,
         "node_unreachable": add_unreachable_node,
         "token_lost": partial(_add_stated, body_type=StateEntered),
@@ -133,17 +126,17 @@ def build_episodes(diagnosis: Diagnosis) -> EpisodeBuilder:
     findings = findings or [*diagnosis.events]  # If only status output shows a problem, that is all there is to draw.
     for finding in sorted(findings, key=lambda finding: (ranks.get(finding.kind, len(ranks)), finding.began_ns)):
         if (finding.kind, finding.case) == (NOT_RESET_FINDING, "not_reset"):
-            _add_missed_reset(episodes, finding)
+            add_missed_reset(episodes, finding)
         elif finding not in episodes.by_finding:
             handlers.get(finding.kind, EpisodeBuilder.add_card)(episodes, finding)
     for host in diagnosis.history.hosts:
         _link_stops_without_leave_message(episodes, host)
         _add_brief_pmxcfs_stops(episodes, host)
-        _add_takeovers_after_clean_stops(episodes, host)
+        add_takeovers_after_clean_stops(episodes, host)
     episodes.events.add_remaining_exits()
     episodes.link_causes()
-    _check_causes_of_countdowns(episodes)
-    _check_causes_of_lock_takeovers(episodes)
+    check_causes_of_countdowns(episodes)
+    check_causes_of_lock_takeovers(episodes)
     add_recoveries(episodes)
     add_guest_events(episodes)
     return episodes
@@ -189,13 +182,6 @@ def _add_hung_tasks(episodes: EpisodeBuilder, finding: Finding) -> None:
     lines = sorted(finding.evidence, key=episodes.events.locate)
     for period in split_at_gaps(lines, INCIDENT_S * SECOND):
         episodes.add_card(finding, replace(finding, evidence=period))
-
-
-def _add_missed_reset(episodes: EpisodeBuilder, finding: Finding) -> None:
-    """Add the card for a watchdog that didn't reset its node, directly after the expiry."""
-    for expiry in episodes.events.find_stated(finding.evidence, ev.WatchdogExpired)[-1:]:
-        for card in episodes.create_cards(finding):
-            card.time_ns, card.position, card.cause = expiry.time_ns, expiry.position + 0.25, expiry
 
 
 def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
@@ -539,15 +525,9 @@ def _add_quorum_loss(episodes: EpisodeBuilder, finding: Finding) -> None:
 # pmxcfs
 
 
-def _add_block(episodes: EpisodeBuilder, entry: LogEntry) -> DraftEvent:
-    """Add a block of pmxcfs that a capture shows. In the timeline, the capture's own event takes its place."""
-    body = ev.ProcessBlocked((PMXCFS,), "")
-    return episodes.events.add(entry, episodes.events.node_ids[entry.node], body, inferred=True)
-
-
 def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
     if finding.evidence[0].template == PMXCFS_SILENT:
-        episodes.add_episode(finding, [_add_block(episodes, finding.evidence[0])])
+        episodes.add_episode(finding, [add_pmxcfs_block(episodes, finding.evidence[0])])
     else:
         for failure in episodes.events.find_stated(finding.evidence, DfsmModeChanged):
             episodes.add_episode(finding, [failure])
@@ -574,174 +554,6 @@ def _add_lost_write(episodes: EpisodeBuilder, finding: Finding) -> None:
     if finding.case == "undone":
         cards += episodes.create_cards(finding, finding.evidence[1])
     episodes.add_episode(finding, cards)
-
-
-# High availability
-
-
-def _add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
-    """Add each countdown of a node's watchdog, and the reset in which it ended."""
-    node = episodes.events.node_ids.get(host.name, ev.WORLD)
-    lost_locks = [entry for entry in host.iter_entries(*catalog.HA_STATUS) if entry.values[1] == "lost_agent_lock"]
-    steps = episodes.events.find_stated(lost_locks, ev.LrmStateChanged)
-    steps += episodes.events.find_stated(host.iter_entries(*catalog.WATCHDOG_ABOUT_TO_EXPIRE), ev.WatchdogWarned)
-    for reset in find_watchdog_resets(host):
-        steps += episodes.events.find_stated(reset.entries, ev.WatchdogExpired)
-        if not (fenced := episodes.events.find_stated(reset.entries, ev.NodeFenced)):
-            logged_ns, position = episodes.events.locate(reset.entries[0])
-            body = ev.NodeFenced(is_assumed=not is_reset_confirmed(episodes.history, host, reset))
-            fenced = [episodes.events.add_at(logged_ns + reset.delay_ns, position + 0.25, node, body)]
-        steps.append(episodes.note_onset(fenced[0]))
-        if (block := find_blocked_pmxcfs_evidence(host, reset.time_ns)) is not None:
-            steps.append(_add_block(episodes, block))
-    findings = TimeIndexedList(
-        finding
-        for finding in episodes.diagnosis.events
-        if finding.kind in _WATCHDOG_KINDS and finding.writer == host.name
-    )
-    countdowns: list[list[DraftEvent]] = []
-    for step in sorted(steps, key=BY_ORDER):
-        is_due = countdowns and isinstance(countdowns[-1][-1].body, ev.WatchdogExpired)
-        if is_due and isinstance(step.body, ev.LrmStateChanged):
-            continue  # A lock that is lost after the expiry isn't the cause of the reset.
-        if not countdowns or not _continues_countdown(host, countdowns[-1], step):
-            countdowns.append([])
-        countdowns[-1].append(step)
-    for countdown in countdowns:
-        first = countdown[0]
-        if isinstance(first.body, ev.WatchdogExpired) and not first.body.silent_s:
-            countdown.insert(0, episodes.events.add_at(first.time_ns, first.position - 0.25, node, _HA_DAEMON_DIED))
-        during = findings.find_possibly_within(first.time_ns, 0, (countdown[-1].time_ns - first.time_ns) / SECOND)
-        if any(each.case == "clock_jumped" and not episodes.diagnosis.graph.find_causes(each) for each in during):
-            for expiry in (step for step in countdown if isinstance(step.body, ev.WatchdogExpired)):
-                expiry.cause = episodes.events.add_at(expiry.time_ns, expiry.position - 0.25, node, _CLOCK_JUMPED)
-        if isinstance(first.body, ev.LrmStateChanged) and all(each.case != "clock_jumped" for each in during):
-            _add_earlier_missed_update(episodes, countdown)
-        # A node that only loses its lock has no finding, but the loss has the same causes as a reset.
-        line = host.entries.find_first_since(first.time_ns) or host.entries[-1]
-        for finding in during or [Finding((host.name,), [line], kind="fenced_by_watchdog")]:
-            episodes.add_episode(finding, countdown)
-
-
-def _add_earlier_missed_update(episodes: EpisodeBuilder, countdown: list[DraftEvent]) -> None:
-    """Make a watchdog's state unknown if its updates had stopped more than a round before the lock was lost."""
-    for step in countdown[1:2]:
-        if isinstance(step.body, ev.WatchdogWarned | ev.WatchdogExpired):
-            missed_ns = step.time_ns - round((step.body.silent_s - HA_ROUND_S) * SECOND)
-            logs = episodes.select_hosts([step.node])
-            was_active = any(host.select(*catalog.HA_STATUS).find_last_before(missed_ns) for host in logs)
-            if was_active and countdown[0].time_ns - missed_ns > HA_ROUND_S * SECOND:
-                episodes.events.add_at(missed_ns, step.position, step.node, ev.WatchdogChanged("unknown"))
-
-
-def _check_causes_of_countdowns(episodes: EpisodeBuilder) -> None:
-    """Handle each root cause of a watchdog's warning or expiry that was logged long after the updates had stopped.
-
-    If the node dropped out when the updates stopped, that is the cause. Otherwise, a reported problem or a silence
-    might have begun earlier. Any other event has an exact time, so it isn't the cause.
-    """
-    for draft in episodes.events.drafts:
-        if not isinstance(draft.body, ev.WatchdogWarned | ev.WatchdogExpired) or not draft.body.silent_s:
-            continue
-        root = draft.cause
-        if root is None or isinstance(root.body, ev.WatchdogWarned) or root.body is _CLOCK_JUMPED:
-            continue
-        stopped_ns = draft.time_ns - round((draft.body.silent_s - HA_ROUND_S - REACTION_S) * SECOND)
-        if isinstance(root.body, QuorumChanged) and root.time_ns > stopped_ns:  # The updates had already stopped.
-            root = draft.cause = _find_missing_pmxcfs(episodes, draft) or root
-        while root.cause is not None and root.cause.order < root.order:
-            root = root.cause
-        late_s = (root.time_ns - stopped_ns) / SECOND
-        onset = episodes.find_onset(draft.node, stopped_ns - 2 * HA_ROUND_S * SECOND, stopped_ns)
-        if late_s > 0 and onset is not None:
-            draft.cause = onset
-        elif late_s > 0 and isinstance(root.body, ev.ProblemReported | ev.NodeSilent):
-            root.body = replace(root.body, might_be_older=True)
-        elif late_s > get_failure_detection_s(episodes.history) and not root.is_captured:
-            draft.cause = None
-
-
-def _find_missing_pmxcfs(episodes: EpisodeBuilder, effect: DraftEvent) -> DraftEvent | None:
-    """Return the card which says that pmxcfs isn't running on the node of an event, unless it has started since."""
-    for card in episodes.by_kind["pmxcfs_missing"]:
-        if card.node == effect.node and card.order < effect.order and getattr(card.body, "is_daemon_down", False):
-            later = (draft for draft in episodes.events.drafts if card.order < draft.order < effect.order)
-            bodies = (draft.body for draft in later if draft.node == card.node)
-            if not any(isinstance(body, ev.ProcessStarted) and body.process == PMXCFS for body in bodies):
-                return card
-    return None
-
-
-def _check_causes_of_lock_takeovers(episodes: EpisodeBuilder) -> None:
-    """Attribute each expired HA lock to the nearest of its causes that can have stopped the renewals, or to none.
-
-    If renewals must have stopped before an unexplained reset, also record that as the cause of the countdown.
-    """
-    for expiry in (draft for draft in episodes.by_kind["node_fenced"] if isinstance(draft.body, LockExpired)):
-        latest_ns = expiry.time_ns - (HA_LOCK_S - HA_ROUND_S - REACTION_S) * SECOND
-        cause = expiry.cause
-        if cause is not None and isinstance(cause.body, ev.NodeSilent) and cause.body.silence_kind == "missed":
-            continue  # The master asks for the lock because it has missed the node.
-        began_earlier = cause is not None and cause.time_ns > latest_ns
-        while cause is not None and (cause.time_ns > latest_ns or isinstance(cause.body, COUNTDOWN_STAGES)):
-            if began_earlier and cause.cause is None and isinstance(cause.body, ev.WatchdogWarned | ev.WatchdogExpired):
-                missed_ns = cause.time_ns - round((cause.body.silent_s - HA_ROUND_S) * SECOND)
-                cause.cause = episodes.events.add_at(missed_ns, cause.position, cause.node, _RENEWALS_STOPPED)
-            cause = cause.cause if cause.cause is not None and cause.cause.order < cause.order else None
-        expiry.cause = cause
-
-
-def _add_lock_takeover(episodes: EpisodeBuilder, finding: Finding) -> None:
-    """Add the expiry of a failed node's HA lock, and the failure if nothing else shows it."""
-    name = finding.nodes[0]
-    node = episodes.events.find_node_id(name)
-    logged_ns = episodes.events.locate(finding.first_entry)[0]
-    # If only pmxcfs fails, HA misses the node long before the other nodes do.
-    period_ns = logged_ns - INCIDENT_S * SECOND, logged_ns + HA_LOCK_S * SECOND
-    onsets = select_draft_events_between(episodes.onsets[node], *period_ns)
-    if finding.earlier_ms and not (onsets or episodes.find_departure(node, *period_ns)):
-        changes = episodes.history.iter_entries(*catalog.HA_NODE_STATE)
-        misses = TimeIndexedList(entry for entry in changes if entry.values[:3] == (name, "online", "unknown"))
-        first = misses.find_last_before(logged_ns) or finding.first_entry
-        missed = replace(finding, evidence=[first], earlier_ms=0)
-        episodes.add_episode(finding, [episodes.add_silence(missed, (node,), "missed")])
-    for entry in episodes.history.iter_entries(*catalog.HA_TOOK_OVER):
-        if entry.values[0] == name and not was_shutdown_planned(episodes.history, name, entry.time_ns):
-            expired = _add_lock_expiry(episodes, entry)
-            onset = episodes.find_onset(node, expired.time_ns - INCIDENT_S * SECOND, expired.time_ns)
-            episodes.add_episode(finding, [onset, expired])
-
-
-def _add_takeovers_after_clean_stops(episodes: EpisodeBuilder, master: HostLog) -> None:
-    """Add the expiry of each HA lock that a node kept when it left cleanly, as it does if only corosync is stopped."""
-    for entry in master.select(*catalog.HA_TOOK_OVER):
-        name, host = entry.values[0], episodes.history.find_host(entry.values[0])
-        node, since_ns = episodes.events.find_node_id(name), entry.time_ns - INCIDENT_S * SECOND
-        left = episodes.find_departure(node, since_ns, entry.time_ns)
-        is_released = host and host.select(*catalog.WATCHDOG_CLOSED).has_any_within(entry.time_ns, INCIDENT_S, 0)
-        has_waited = left and entry.time_ns - left.time_ns >= (HA_LOCK_S - HA_ROUND_S - REACTION_S) * SECOND
-        if left and has_waited and not is_released and was_shutdown_planned(episodes.history, name, entry.time_ns):
-            expired = _add_lock_expiry(episodes, entry)
-            expired.cause = episodes.find_onset(node, since_ns, left.time_ns) or left
-            episodes.add_episode(Finding((name,), [entry], kind="node_fenced"), [expired])
-
-
-def _add_lock_expiry(episodes: EpisodeBuilder, takeover: LogEntry) -> DraftEvent:
-    body = LockExpired(f"priv/lock/ha_agent_{takeover.values[0]}_lock", ev.UNKNOWN)
-    return episodes.events.add(takeover, episodes.events.node_ids[takeover.node], body, inferred=True)
-
-
-def _continues_countdown(host: HostLog, episode: list[DraftEvent], step: DraftEvent) -> bool:
-    """Return whether a watchdog event is a later stage of the countdown in an episode."""
-    stages = [ev.ProcessBlocked, *COUNTDOWN_STAGES]
-    is_later_stage = stages.index(type(step.body)) >= stages.index(type(episode[-1].body))
-    is_daemon_death = isinstance(step.body, ev.WatchdogExpired) and not step.body.silent_s
-    since = host.select(*catalog.HA_STATUS).find_within(step.time_ns, (step.time_ns - episode[-1].time_ns) / SECOND, 0)
-    is_over = isinstance(episode[-1].body, ev.LrmStateChanged) and (
-        isinstance(step.body, ev.LrmStateChanged) or any(line.values[0] == "lost_agent_lock" for line in since)
-    )
-    is_in_time = step.time_ns - episode[0].time_ns <= HA_LOCK_S * SECOND
-    return is_later_stage and is_in_time and not (is_daemon_death or is_over)
 
 
 # Pacemaker and sbd

@@ -23,7 +23,10 @@ PAUSE_THRESHOLD_FRACTION = 0.8
 _TOKEN_STEP_MS, _WARNING_JITTER_MS, _MIN_TOKEN_MS = 25, 1.5, 1000
 
 _AMBIGUOUS_TOKENS_MS = range(7800, 26_000, 65)
-"""Estimates that might be 2.6 times the real timeout, because a logged wait can include a consensus timeout."""
+"""Estimates that might be 2.6 times the real timeout, because a logged wait can include a consensus timeout.
+
+For example, a wait of 9750 ms is the first warning for a timeout of 13000 ms, but also a later one for 5000 ms.
+"""
 
 _LINK_FAILURES = (*catalog.LINK_DOWN, *catalog.NO_ACTIVE_LINKS)
 _LINK_DETECTION_S, _HA_DETECTION_S = 5, 90
