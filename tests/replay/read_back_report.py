@@ -154,8 +154,8 @@ def find_false_sentences(run: ExportedRun, diagnosis: Diagnosis) -> Iterator[str
     summary = "" if explain_single_message(diagnosis)[0] else report.headline  # The catalog has its own tests.
     dated: list[tuple[str, float]] = []
     for sentence in filter(None, re.split(r"(?<=\.) ", summary)):
-        if repeats := re.fullmatch(r"During the countdown .*, pve(\d+) lost quorum (\d+) times\.", sentence):
-            yield from [] if _has_lost_quorum_in_countdown(run, *map(int, repeats.groups())) else [sentence]
+        if repeats := re.fullmatch(r"During the countdown .*, pve(\d+) lost quorum (?:(\d+) times|twice)\.", sentence):
+            yield from [] if _has_lost_quorum_in_countdown(run, *map(int, repeats.groups("2"))) else [sentence]
             continue
         match = _OPENING.fullmatch(sentence.removesuffix("."))
         assert match is not None

@@ -259,6 +259,12 @@ def _list_obstacle_claims(statement: guests.GuestsWaiting, named: list[int], ids
     return [Claim(guest, name_fact("HA state", _HA_STATES.get(statement.obstacle))) for guest in statement.guests]
 
 
+def _name_outage(statement: nodes.PmxcfsUnavailable) -> str:
+    if statement.has_failed:
+        return "pmxcfs failed"
+    return OUTSIDE_GROUP if statement.has_left_group else "pmxcfs killed, pmxcfs crashed, pmxcfs stopped"
+
+
 def _list_host_claims(statement: Statement, named: list[int], ids: dict[int, int]) -> list[Claim]:
     match statement:
         case nodes.KnetLinkDown(node=node, host=host):
@@ -266,9 +272,9 @@ def _list_host_claims(statement: Statement, named: list[int], ids: dict[int, int
             return [Claim((ids[source], ids[target]), "link is down: True") for source, target in pairs]
         case nodes.NicsFailed():
             return [Claim(node, CUT) for node in named]
-        case nodes.NodeBlocked(node=node) | nodes.PmxcfsUnavailable(node=node, has_failed=True):
+        case nodes.NodeBlocked(node=node) | nodes.PmxcfsUnavailable(node=node):
             blocked = f"{PAUSED}, pmxcfs paused, pmxcfs blocked_in_fsync, pmxcfs blocked_by_disk"
-            return [Claim(ids[node], blocked if isinstance(statement, nodes.NodeBlocked) else "pmxcfs failed")]
+            return [Claim(ids[node], blocked if isinstance(statement, nodes.NodeBlocked) else _name_outage(statement))]
         case nodes.LatentDiskProblem():
             return [Claim(node, "disk disk_fails, disk disk_full") for node in named]
         case watchdog.NodesFenced():

@@ -8,6 +8,7 @@ from tests.diagnosis.incident.test_timeline_events import list_arrows
 from tests.replay.exported_runs import ExportedRun, export_run
 from tests.replay.read_back_causes import find_false_claims
 from tests.replay.test_log_claims import QUORATE_PAIR, diagnose, read_history, replay
+from tests.replay.test_read_back import fold
 from totemviz.api.scenario_builder import ClusterOptions
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs.guest_outages import find_guest_outages
@@ -161,3 +162,24 @@ def test_downtime_excludes_a_pause_of_corosync_during_which_the_watchdog_only_wa
     run = export_run(ClusterOptions(nodes=3, ha=True, fault=("pause node=3 duration=62s at=20s",), seed=3), 170)
     outage = get_finding(run.open_logs(run.nodes).diagnosis, "guests_off")
     assert outage.values["longest"] == pytest.approx(67_000, abs=3_000)
+
+
+@pytest.mark.parametrize("has_exited", [False, True])
+def test_reset_without_an_expiry_is_not_attributed_to_a_loss_of_quorum(has_exited: bool) -> None:
+    history = read_history(
+        *QUORATE_PAIR,
+        "00:01 pve1 watchdog-mux[4]: Watchdog driver 'Software Watchdog', version 0",
+        "00:30 pve1 pmxcfs[7]: [status] notice: node lost quorum",
+        *["01:00 pve1 kernel: watchdog: watchdog0: watchdog did not stop!"] * has_exited,
+        "01:10 pve1 kernel: softdog: Initiating system reboot",
+    )
+    (fenced,) = (step for step in history.steps if step.kind == "fenced")
+    assert [cause.kind for cause in fenced.causes] == ["finding:mux_exited"] * has_exited
+
+
+def test_expiry_after_a_clock_jump_is_not_an_ordinary_timeout() -> None:
+    timeline = replay(
+        "00:10 pve1 watchdog-mux[4]: client watchdog is about to expire",
+        "00:10 pve1 watchdog-mux[4]: client watchdog expired - disable watchdog updates",
+    )
+    assert fold(timeline, 5 * SECOND).nodes[1].expiry_reason == "clock"

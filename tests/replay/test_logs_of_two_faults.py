@@ -18,6 +18,7 @@ from totemviz.narration.statements import quorum, ring, watchdog
 from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey, Status
+from totemviz.state.host_status import are_renewals_in_doubt
 from totemviz.state.rings import find_linked_peers
 from totemviz.trace.events import might_be_older
 from totemviz.units import SECOND
@@ -720,3 +721,88 @@ def test_rejoin_does_not_share_the_time_of_an_earlier_quorum_loss() -> None:
 
 def test_guest_that_an_idle_lrm_starts_did_not_go_down_with_that_node() -> None:
     assert not find_guest_outages(export_run(choose_options(44187), 170).open_logs([2]).diagnosis.history)
+
+
+def test_isolation_ends_with_the_repair_of_the_links_even_without_a_rejoin() -> None:
+    history = replay_faults(3, 15, "fail_switch duration=15s at=20s", "disk_fault node=3 fault=io_error at=30s")
+    assert history.data.facts.get_fact(3, Component.NETWORK).status is not Status.ISOLATED
+
+
+def test_isolation_is_not_dated_by_a_token_that_was_already_missing() -> None:
+    assert not find_false_claims(export_run(choose_options(44100), 15), [1, 2, 3])
+
+
+def test_power_loss_during_another_fault_has_a_card() -> None:
+    run = export_run(choose_options(50003), 6)
+    history = History(run.open_logs(run.nodes).timeline)
+    history.update()
+    assert any(step.kind == "node_silent" and 2 in step.nodes for step in history.steps)
+    assert not [claim for claim in find_false_claims(run, run.nodes) if "vm:120" in claim]
+
+
+def test_quick_boot_does_not_turn_a_shutdown_into_a_restart_of_corosync() -> None:
+    history = replay_faults(3, 8, "shutdown node=3 at=20s", "restart node=3 at=50s", logs=(3,))
+    assert "shut" in history.steps[0].type.verb
+
+
+def test_own_log_shows_a_clean_stop_and_the_rejoin() -> None:
+    history = replay_faults(3, 8, "stop_services node=3 at=20s", "restart node=3 at=25s", logs=(3,))
+    cluster = draw_cluster(history.timeline, 22)
+    assert "was stopped cleanly" in cluster
+    assert "not running" not in cluster
+    assert "rejoined" in [step.kind for step in history.steps]
+
+
+def test_shutdown_continues_when_another_node_is_isolated() -> None:
+    run = export_run(choose_options(53297), 1)
+    node = fold(run.open_logs(run.nodes).timeline, 45 * SECOND).nodes[1]
+    assert node.is_shutting_down
+    assert not node.might_be_stopped
+
+
+def test_node_with_packet_loss_does_not_blame_its_peers() -> None:
+    run = export_run(choose_options(53333), 5)
+    timeline = run.open_logs(run.nodes).timeline
+    assert {event.node for event in timeline if getattr(event.body, "finding", "") == "node_unreachable"} == {3}
+
+
+def test_lost_lock_outlasts_the_removal_of_a_node_without_corosync() -> None:
+    run = export_run(choose_options(53083), 1)
+    assert fold(run.open_logs(run.nodes).timeline, 50 * SECOND).nodes[4].ha_lock == "lost"
+
+
+def test_lock_is_in_doubt_as_soon_as_corosync_exits() -> None:
+    history = replay_faults(3, 15, "kill node=3 process=corosync at=20s")
+    assert are_renewals_in_doubt(fold(history.timeline).nodes[3], None)
+
+
+@pytest.mark.parametrize(("log", "text"), [(3, "pmxcfs isn't running on pve3"), (1, "has left its CPG group")])
+def test_headline_reports_a_missing_pmxcfs(log: int, text: str) -> None:
+    history = replay_faults(3, 20, "kill node=3 process=pmxcfs at=20s", logs=(log,))
+    assert text in draw_cluster(history.timeline, 35)
+
+
+def test_crm_without_pmxcfs_does_not_show_a_loss_of_quorum_at_the_start_of_an_excerpt() -> None:
+    diagnosis = diagnose(
+        "00:10 pve1 pve-ha-crm[3]: status change slave => wait_for_quorum",
+        "00:15 pve1 pve-ha-crm[3]: cluster file system update failed - ipcc_send_rec[1] failed: Connection refused",
+    )
+    assert "quorum_lost" not in [finding.kind for finding in diagnosis.events]
+
+
+def test_late_report_from_pmxcfs_is_not_another_loss_of_quorum() -> None:
+    diagnosis = diagnose(
+        f"00:10 {COROSYNC} [QUORUM] This node is within the non-primary component and will NOT provide any services.",
+        "00:40 pve1 pmxcfs[9]: [status] notice: node lost quorum",
+    )
+    assert [finding.kind for finding in diagnosis.events].count("quorum_lost") == 1
+
+
+def test_removed_node_does_not_explain_a_later_token_timeout() -> None:
+    run = export_run(choose_options(53147), 1)
+    assert not [claim for claim in find_false_claims(run, run.nodes) if "token_timeout" in claim]
+
+
+def test_regained_lock_shows_that_pmxcfs_is_back() -> None:
+    run = export_run(choose_options(53057), 5).cut("HA", [1])
+    assert not any(node.pmxcfs_exit for node in fold(run.open_logs([1]).timeline).nodes.values())

@@ -26,6 +26,8 @@ NOT_RESET_FINDING = "watchdog_warning"
 """The `finding` of the `ProblemReported` event for a watchdog that expired, but didn't reset its node."""
 MIGHT_RUN_TWICE_FINDING = "guest_ran_twice"
 """The `finding` of the `ProblemReported` event for a guest that HA started before its old node had been reset."""
+CLOCK_JUMPED_FINDING = "clock_jumped"
+"""The `ProblemReported.finding` for a clock that has probably jumped forward."""
 WRITE_LOST_FINDING = "write_lost"
 """The `finding` of the `ProblemReported` event for a captured write that didn't reach the other nodes."""
 RUNNING_COROSYNC_FINDINGS = ("stranger_refused", "message_never_arrived")

@@ -8,6 +8,7 @@ from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state import outdated_facts
 from totemviz.state.cluster_data import (
+    CLOCK_JUMPED_FINDING,
     PLANNED_STOP_FINDING,
     PMXCFS_MISSING_FINDING,
     QDEVICE_LOST_FINDING,
@@ -364,6 +365,8 @@ def on_problem_reported(state: ClusterData, event: ev.Event, body: ev.ProblemRep
         state.nodes[event.node].corosync_finding = body.finding
     outdated_facts.apply_missed_reset(state, event, body)
     state.has_stranded_write |= body.finding == WRITE_LOST_FINDING
+    if body.finding == CLOCK_JUMPED_FINDING:
+        state.get_or_add_node(event).clock_jumped_ns = event.time_ns
     if body.finding == SYNC_HANG_FINDING:
         state.sync_hang_ns = event.time_ns
     if body.finding == PMXCFS_MISSING_FINDING and event.node in state.nodes:

@@ -38,7 +38,8 @@ def is_lock_renewal_failing(node: NodeSnapshot) -> bool:
 
 def are_renewals_in_doubt(node: NodeSnapshot, threat: FenceCause | None) -> bool:
     """Return whether a node might have stopped renewing its HA lock without logging that."""
-    return threat is not None or node.state == "SILENT" or node.dcdb_mode in ("ERROR", "LEFT") or bool(node.pmxcfs_exit)
+    lacks_pmxcfs = node.dcdb_mode in ("ERROR", "LEFT") or bool(node.pmxcfs_exit)
+    return threat is not None or node.state in ("SILENT", "DOWN") or lacks_pmxcfs
 
 
 def is_lock_overdue(node: NodeSnapshot, threat: FenceCause | None, now_ns: int) -> bool:

@@ -64,7 +64,7 @@ class MembershipChanges:
     def add(self, state: ClusterState, event: ev.Event, body: MembershipInstalled) -> MembershipChange:
         """Return what is new about a membership. `state` is the state of the cluster before the event."""
         members = set(body.members)
-        if state.is_simulated:
+        if state.is_simulated or (state.is_from_logs and not event.inferred):
             self._add_unnoticed_departure(state, event.node, body)
         # A node that resumes after a pause lists its peers as both failed and joined.
         gone = set(body.left) - members - self.departed

@@ -335,7 +335,8 @@ class NodeSnapshot(msgspec.Struct):
     @property
     def might_be_stopped(self) -> bool:
         """Whether corosync isn't running, or a recording shows a stop or a boot, but no later start of corosync."""
-        is_stopped = self.state == "DOWN" or self.state_text == LEFT_CLEANLY or self.is_stop_logged
+        is_stopped = self.state == "DOWN" or self.state_text == LEFT_CLEANLY
+        is_stopped |= self.is_stop_logged and not self.is_shutting_down
         return is_stopped or (not self.state and self.booted_ns > self.corosync_started_ns)
 
     @property
@@ -632,6 +633,8 @@ class NodeSnapshot(msgspec.Struct):
         if (body.state, self.ha_lock) != ("lost", "lost"):
             self.ha_lock_lost_ns = event.time_ns if body.state == "lost" else -1
         self.ha_lock = "held" if body.state == "regained" else body.state
+        if self.ha_lock == "held" and self.pmxcfs_exit == "missing":  # The logs might omit the start of pmxcfs.
+            self.pmxcfs_exit = ""
         if body.state == "regained" and self.is_watchdog_inferred:
             self.watchdog = self.watchdog or ev.WatchdogChanged("armed")
         elif body.state == "held":

@@ -335,12 +335,15 @@ def _infer_absence(state: ClusterData, event: ev.Event, body: MembershipInstalle
     if not (state.is_from_logs or body.left):
         reason = ""  # The capture doesn't show when the node was removed.
     if reason and (peer.is_inferred or peer.get_silence(event.time_ns) != "cut off"):  # An isolated peer keeps logging.
-        if peer.ha_lock != "lost" or peer.lrm_state == "lost_agent_lock":  # Otherwise, its LRM is about to log more.
+        will_log_more = peer.ha_lock == "lost" and (peer.lrm_state != "lost_agent_lock" or peer.state == "DOWN")
+        if not will_log_more:
             forget_ha(peer)
         peer.forget_waits()
         _forget_lost_qdevice(state, peer)
     if peer.state not in ("DOWN", "STARTING") and (peer.state or not peer.state_text):
+        shutdown_since_ns = -1 if reason else peer.shutdown_since_ns  # A minority doesn't show that it has left.
         forget_membership(state, peer, event.time_ns, reason)
+        peer.shutdown_since_ns = shutdown_since_ns
 
 
 def _forget_failed_links(state: ClusterData, source: int, target: int) -> None:

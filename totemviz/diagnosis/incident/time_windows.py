@@ -59,14 +59,17 @@ DAY_S = 86_400
 """Older lines say nothing about an event, and a longer duration comes from a wrong clock or a gap in the log."""
 
 
-def get_failure_detection_s(history: LogHistory) -> float:
-    """Return the time from a node's failure to the membership without it, which is `token` plus `consensus`.
-
-    The timeouts come from the logs, or else from corosync.conf, or else are the defaults for the number of nodes.
-    """
+def get_timeouts_ms(history: LogHistory) -> dict[str, int]:
+    """Return the Totem timeouts from the logs, or else from corosync.conf, or else the defaults for the cluster."""
     if history.timeouts_ms is None:
         history.timeouts_ms = infer_timeouts_ms(history, max(len(history.ids), len(history.hosts), 2))
-    return (history.timeouts_ms["token"] + history.timeouts_ms["consensus"]) / 1000
+    return history.timeouts_ms
+
+
+def get_failure_detection_s(history: LogHistory) -> float:
+    """Return the time from a node's failure to the membership without it, which is `token` plus `consensus`."""
+    timeouts_ms = get_timeouts_ms(history)
+    return (timeouts_ms["token"] + timeouts_ms["consensus"]) / 1000
 
 
 def get_membership_change_s(history: LogHistory) -> float:

@@ -186,7 +186,11 @@ class EpisodeBuilder:
             return not (is_timeout or is_silence or is_foreign or is_earlier)
         if is_timeout and isinstance(draft.body, ev.NodeSilent):  # A long-silent node has already left the ring.
             has_resumed = draft.node == effect.node and 0 <= effect.time_ns - draft.body.until_ns < SECOND
-            is_recent = has_resumed or effect.time_ns - draft.time_ns < self.change_ns
+            removals = select_draft_events_between(self._memberships, draft.time_ns, effect.time_ns - SECOND)
+            left = {
+                node for each in removals if each.node == effect.node for node in get_membership_event_body(each).left
+            }
+            is_recent = has_resumed or (effect.time_ns - draft.time_ns < self.change_ns and draft.node not in left)
             return is_recent and not self.is_late_stall(draft, effect)
         if is_silence and isinstance(draft.body, ev.NicChanged):  # corosync detects a failure of its NIC quickly.
             return effect.time_ns - draft.time_ns < get_window_s("failure_detection", self.history) * SECOND
@@ -359,12 +363,10 @@ class EpisodeBuilder:
         elif kind in ("gone", "silent") and nodes[1:]:  # Each node's own rejoin ends its part of the silence.
             rejoins = [self._find_rejoin([node], logged_ns + 1) for node in nodes]
             until_ns = max(each.time_ns for each in rejoins if each) if all(rejoins) else ev.UNKNOWN
-        elif (rejoin := self._find_rejoin(nodes, logged_ns + 1)) is not None:
-            until_ns = rejoin.time_ns
-            links = select_draft_events_between(self._links, since_ns, until_ns) if kind == "cut off" else []
-            outward = (link for link in links if link.node in nodes and getattr(link.body, "host", 0) not in nodes)
-            ups = (link for link in outward if getattr(link.body, "change", "") == "up")
-            until_ns = next(ups, rejoin).time_ns  # The merge can come seconds after the isolation has ended.
+        else:  # The merge can come seconds after an isolation has ended, or never.
+            repair = self._find_repaired_link(nodes, since_ns) if kind == "cut off" else None
+            ends = filter(None, (repair, self._find_rejoin(nodes, logged_ns + 1)))
+            until_ns = min((end.time_ns for end in ends), default=ev.UNKNOWN)
         body = ev.NodeSilent(nodes, kind, ev.UNKNOWN, since_ns, until_ns, might_be_older)
         node = nodes[0] if len(nodes) == 1 else ev.WORLD
         return self.note_onset(self.events.add_at(since_ns, position - 0.5, node, body))
@@ -417,6 +419,12 @@ class EpisodeBuilder:
         removal = next((draft for draft in recent if {*nodes} & {*get_membership_event_body(draft).left}), None)
         sign = repaired or removal
         return sign.order if sign else None, True
+
+    def _find_repaired_link(self, nodes: Sequence[int], since_ns: int) -> DraftEvent | None:
+        """Return the first link since a time that came up from any of the nodes to another node."""
+        links = self._links[bisect_left(self._links, (since_ns, -1), key=BY_ORDER) :]
+        outward = (link for link in links if link.node in nodes and getattr(link.body, "host", 0) not in nodes)
+        return next((link for link in outward if getattr(link.body, "change", "") == "up"), None)
 
     def _find_rejoin(self, nodes: Sequence[int], since_ns: int) -> DraftEvent | None:
         """Return the first membership since a time that unites any of the nodes with other nodes."""

@@ -429,6 +429,7 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         timeout = None
     for cause in sorted(causes, key=partial(episodes.is_after_token_loss, timeout=timeout)):
         is_late = timeout is not None and episodes.is_late_stall(cause, timeout)
+        is_late |= getattr(cause.body, "silence_kind", "") == "cut off" and episodes.is_after_token_loss(cause, timeout)
         episodes.add_episode(finding, [cause, None if is_late else timeout, *memberships])
     if not causes:
         # The log of a removed node can show that it had been on its own for a while.

@@ -6,7 +6,11 @@ from msgspec.structs import replace
 
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.finding import Finding
-from totemviz.diagnosis.incident.rules.ha import find_blocked_pmxcfs_evidence, was_shutdown_planned
+from totemviz.diagnosis.incident.rules.ha import (
+    find_blocked_pmxcfs_evidence,
+    is_reset_without_expiry,
+    was_shutdown_planned,
+)
 from totemviz.diagnosis.incident.time_windows import (
     HA_LOCK_S,
     HA_ROUND_S,
@@ -26,7 +30,13 @@ from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent
 from totemviz.replay.logs.node_history import HostLog
 from totemviz.replay.logs.time_index import TimeIndexedList
-from totemviz.replay.logs.watchdog_resets import find_watchdog_resets, is_reset_confirmed
+from totemviz.replay.logs.watchdog_resets import (
+    EXPIRY_TO_RESET_NS,
+    WatchdogReset,
+    find_watchdog_resets,
+    is_reset_confirmed,
+)
+from totemviz.state.cluster_data import CLOCK_JUMPED_FINDING
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -35,7 +45,14 @@ _RENEWALS_STOPPED = ev.ProblemReported(
     "renewals_stopped", "{node} HA lock", "not renewed", "watchdog", description="{node} stops renewing its HA lock"
 )
 _CLOCK_JUMPED = ev.ProblemReported(
-    "clock_jumped", "{node} clock", "probably jumps", "host", description="the clock on {node} probably jumps forward"
+    CLOCK_JUMPED_FINDING,
+    "{node} clock",
+    "probably jumps",
+    "host",
+    description="the clock on {node} probably jumps forward",
+)
+_MUX_EXITED = ev.ProblemReported(
+    "mux_exited", "{node} watchdog-mux", "exits", "watchdog", description="watchdog-mux on {node} has exited"
 )
 _HA_DAEMON_DIED = ev.ProblemReported(
     "ha_daemon_died", "{node} HA daemon", "exits", "watchdog", description="an HA daemon on {node} exited unexpectedly"
@@ -55,6 +72,7 @@ def add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
             body = ev.NodeFenced(is_assumed=not is_reset_confirmed(episodes.history, host, reset))
             fenced = [episodes.events.add_at(logged_ns + reset.delay_ns, position + 0.25, node, body)]
         steps.append(episodes.note_onset(fenced[0]))
+        _add_mux_exit(episodes, host, reset, fenced[0])
         if (block := find_blocked_pmxcfs_evidence(host, reset.time_ns)) is not None:
             steps.append(add_pmxcfs_block(episodes, block))
     findings = TimeIndexedList(
@@ -84,6 +102,14 @@ def add_watchdog_episodes(episodes: EpisodeBuilder, host: HostLog) -> None:
         line = host.entries.find_first_since(first.time_ns) or host.entries[-1]
         for finding in during or [Finding((host.name,), [line], kind="fenced_by_watchdog")]:
             episodes.add_episode(finding, countdown)
+
+
+def _add_mux_exit(episodes: EpisodeBuilder, host: HostLog, reset: WatchdogReset, fenced: DraftEvent) -> None:
+    """Add the exit of watchdog-mux as the cause of a reset, if the device was closed although nothing had expired."""
+    lines = host.select(*catalog.WATCHDOG_ABANDONED).find_within(reset.time_ns, EXPIRY_TO_RESET_NS / SECOND, 0)
+    if lines and is_reset_without_expiry(host, reset):
+        fenced.cause = episodes.events.add(lines[0], fenced.node, _MUX_EXITED, inferred=True)
+        episodes.events.add(lines[0], fenced.node, ev.WatchdogChanged("unknown"), inferred=True)
 
 
 def _add_earlier_missed_update(episodes: EpisodeBuilder, countdown: list[DraftEvent]) -> None:

@@ -86,7 +86,18 @@ def add_unreachable_node(episodes: EpisodeBuilder, finding: Finding) -> None:
     if splits == {"other_links"} and len(shown.nodes) == 1:  # Otherwise, only the removed nodes would have a card.
         episodes.add_episode(finding, episodes.create_cards(shown))
     elif splits <= {"halves"}:  # Each side of a partition is unreachable only for the other side.
+        if _is_writer_at_fault(episodes, finding):
+            shown = replace(finding, nodes=(finding.writer,))
         episodes.add_card(finding, shown, _name_both_ends(episodes, shown))
+
+
+def _is_writer_at_fault(episodes: EpisodeBuilder, finding: Finding) -> bool:
+    """Return whether several nodes lost contact with the writer of a finding at that time, and with no other node."""
+    alike = (
+        other for other in episodes.diagnosis.events if other.kind == finding.kind and other.writer != finding.writer
+    )
+    nearby = [other for other in alike if abs(other.time_ns - finding.time_ns) < episodes.change_ns]
+    return len(nearby) > 1 and all(episodes.history.resolve_names(other.nodes) == {finding.writer} for other in nearby)
 
 
 def _name_both_ends(episodes: EpisodeBuilder, finding: Finding) -> CardText | None:

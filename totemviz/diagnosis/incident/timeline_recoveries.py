@@ -51,7 +51,7 @@ class _RecoveryTracker:
     """A state machine that follows each node from its failure to its return. Pass all events to `read` in order."""
 
     def __init__(self, episodes: EpisodeBuilder) -> None:
-        self._events = episodes.events
+        self._episodes, self._events = episodes, episodes.events
         self._hosts = {self._events.node_ids.get(host.name, ev.WORLD): host for host in episodes.history.hosts}
         self._onset_nodes: defaultdict[DraftEvent, list[int]] = defaultdict(list)
         for node, onsets in episodes.onsets.items():
@@ -59,6 +59,8 @@ class _RecoveryTracker:
                 self._onset_nodes[onset].append(node)
         self._absences: dict[int, DraftEvent] = {}
         """The event with which each node dropped out, until the node boots or rejoins."""
+        self._removals: dict[int, DraftEvent] = {}
+        """The first membership that removed each node since the node was last a member of any."""
         self._offline: dict[int, DraftEvent] = {}
         self._booted_ns: dict[int, int] = {}
         self._hung_nics: defaultdict[int, set[str]] = defaultdict(set)
@@ -83,8 +85,14 @@ class _RecoveryTracker:
             self._add_missing_boot(node, draft)
             if body.process == COROSYNC and node in self._recoveries:
                 self._recoveries[node] = self._recoveries[node][0], draft.time_ns + _JOIN_S * SECOND
-        elif isinstance(body, MembershipInstalled) and body.joined and len(body.members) > 1:
+        elif isinstance(body, MembershipInstalled):
+            self._note_membership(draft, body)
+
+    def _note_membership(self, draft: DraftEvent, body: MembershipInstalled) -> None:
+        if body.joined and len(body.members) > 1:
             self._note_join(draft, body)
+        removals = dict.fromkeys(body.unannounced, draft) | self._removals
+        self._removals = {node: removal for node, removal in removals.items() if node not in body.members}
 
     def _add_boot_if_late(self, offline: DraftEvent, line: DraftEvent) -> None:
         """Add a missing boot if an offline node starts watchdog-mux, or logs a line long after it went offline."""
@@ -135,6 +143,12 @@ class _RecoveryTracker:
     def _add_missing_boot(self, node: int, evidence: DraftEvent) -> None:
         """Add a boot just before an event that shows that a node is running, if the node had gone down."""
         if node in self._offline or self._has_rebooted(node, evidence.time_ns):
+            removal = self._removals.pop(node, None)
+            if removal is not None and node not in self._absences | self._offline:  # Another fault hid the failure.
+                body = ev.NodeSilent(
+                    (node,), "gone", ev.UNKNOWN, removal.time_ns, evidence.time_ns, might_be_older=True
+                )
+                self._episodes.note_onset(self._events.add_at(removal.time_ns, removal.position - 0.5, node, body))
             self._note_boot(self._events.add_at(evidence.time_ns, evidence.position - 0.75, node, ev.NodeBooted()))
 
     def _has_rebooted(self, node: int, time_ns: int) -> bool:

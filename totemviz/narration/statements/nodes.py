@@ -9,6 +9,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.quorum import report_lost_writes, suggest_nodes_to_start
 from totemviz.narration.statements.ring import find_peers_with_node_as_member, is_corosync_blocked, is_corosync_running
 from totemviz.state.cluster import ClusterState
+from totemviz.state.facts import CLEAN_EXIT_REASONS
 from totemviz.state.node import LEFT_CLEANLY, REMOVED, NodeSnapshot
 from totemviz.state.rings import is_leave_pending, was_removed
 from totemviz.state.stall_detection import are_all_links_down, find_process_stall, is_token_lost_between_running_nodes
@@ -172,21 +173,23 @@ class PmxcfsUnavailable(Statement, frozen=True):
     node: int
     has_failed: bool
     is_disconnected: bool = False
+    has_left_group: bool = False
 
 
 def report_unavailable_pmxcfs(state: ClusterState) -> Iterator[PmxcfsUnavailable]:
     """Yield a statement about each member on which pmxcfs has exited, has failed, or is disconnected.
 
-    In a recording, only a failure counts, because it is the only one of these that never ends automatically. A
-    capture also shows when pmxcfs leaves its group and when it returns.
+    In a recording, a stop or a disconnection doesn't count, because its end might be missing. Other daemons show
+    when pmxcfs isn't running, and other nodes show when it leaves its group.
     """
     for nodeid, node in state.nodes.items():
         # Without quorum, pmxcfs leaves its group as expected, so that isn't a separate problem.
         has_failed, is_disconnected = node.dcdb_mode == "ERROR", node.is_pmxcfs_disconnected and bool(node.quorate)
         is_unavailable = has_failed or (state.is_simulated and (node.pmxcfs_exit or is_disconnected))
-        has_left = node.dcdb_mode == "LEFT" and node.quorate is not False and not state.is_from_logs
-        if node.state == "OPERATIONAL" and (is_unavailable or has_left):
-            yield PmxcfsUnavailable(nodeid, has_failed, is_disconnected)
+        has_left = node.dcdb_mode == "LEFT" and node.quorate is not False
+        is_missing = node.pmxcfs_exit == "missing" and node.state in ("", "OPERATIONAL") and not node.state_text
+        if is_missing or (node.state == "OPERATIONAL" and (is_unavailable or has_left)):
+            yield PmxcfsUnavailable(nodeid, has_failed, is_disconnected, has_left and not is_missing)
 
 
 # Offline nodes
@@ -207,6 +210,7 @@ class NodesOffline(Statement, frozen=True):
         has_token: Whether the token is in flight to the only node.
         has_quorate_peer: Whether another node has quorum, so that the cluster can work without these.
         lowered_votes: The expected votes of a minority that has quorum only because they are that low, or 0.
+        is_clean_stop: Whether logs show that corosync was stopped on purpose on all of these nodes.
     """
 
     nodes: tuple[int, ...]
@@ -216,6 +220,7 @@ class NodesOffline(Statement, frozen=True):
     has_token: bool = False
     has_quorate_peer: bool = False
     lowered_votes: int = 0
+    is_clean_stop: bool = False
 
 
 class NodesShuttingDown(Statement, frozen=True):
@@ -306,7 +311,10 @@ def report_offline_nodes(state: ClusterState, now_ns: int) -> Iterator[NodesOffl
             ago_ns = 0  # Times under one second are shown precisely, so one value wouldn't fit all nodes.
         if cause in ("out", "left_cleanly") and state.latest_membership and state.latest_membership.is_undated:
             ago_ns = -1
-        yield NodesOffline(tuple(ages_ns), cause, ago_ns, is_powered_off, False, has_quorate_peer, lowered_votes)
+        is_clean = state.is_from_logs and all(state.nodes[each].state_text in CLEAN_EXIT_REASONS for each in ages_ns)
+        yield NodesOffline(
+            tuple(ages_ns), cause, ago_ns, is_powered_off, False, has_quorate_peer, lowered_votes, is_clean
+        )
         lowered_votes = 0  # Once is enough.
 
 

@@ -89,13 +89,16 @@ def _make_reset_finding(
     """Create the finding for a reset after an expiry. Its time is that of the reset, which follows its lines."""
     first, block = reset.entries[0], find_blocked_pmxcfs_evidence(host, reset.time_ns)
     case = "pmxcfs_blocked" if block is not None else _classify_watchdog_expiry(host, first, isolation_lines)
+    causes = {"clock_jumped": ("clock_stepped",), "services_stopped": ("node_left_in_order",)}.get(case)
+    if is_reset_without_expiry(host, reset):
+        case, causes = "", ("process_not_scheduled",)
     return make_finding(
         [host.name],
         reset.entries,
         case,
         earlier_ms=-reset.delay_ns / MS,
         is_explained=case == "clock_jumped",
-        caused_by={"clock_jumped": ("clock_stepped",), "services_stopped": ("node_left_in_order",)}.get(case),
+        caused_by=causes,
         last_update=TimeRelativeToEntry(first, reset.last_update_ms),
         is_confirmed=is_reset_confirmed(history, host, reset) or None,
         is_time_logged=any(entry.template in catalog.WATCHDOG_FIRES for entry in reset.entries) or None,
@@ -103,6 +106,12 @@ def _make_reset_finding(
         blocked_at=block,
         blocked_for=(reset.time_ns - block.time_ns) / MS if block is not None else None,
     )
+
+
+def is_reset_without_expiry(host: HostLog, reset: WatchdogReset) -> bool:
+    """Return whether a log includes watchdog-mux, but no expiry before a reset, so watchdog-mux hung or exited."""
+    start = host.select(*catalog.WATCHDOG_STARTS).find_last_before(reset.time_ns)
+    return start is not None and reset.entries[0].template in catalog.WATCHDOG_FIRES
 
 
 def find_blocked_pmxcfs_evidence(host: HostLog, reset_ns: int) -> LogEntry | None:

@@ -22,6 +22,7 @@ from totemviz.diagnosis.incident.rules.qdevice import (
 )
 from totemviz.diagnosis.incident.time_windows import (
     BOOT_S,
+    INCIDENT_S,
     QDEVICE_VOTE_S,
     REACTION_S,
     RESTART_S,
@@ -55,10 +56,13 @@ def detect_quorum_loss(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     The rule yields one finding for each occurrence in the log.
     """
     corosync_losses = host.select(*catalog.NOT_QUORATE)
+    changes = host.select(*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM, *QUORUM_GAINED_MESSAGES)
     lost = list(host.iter_entries(*catalog.NOT_QUORATE))
     for entry in host.iter_entries(*catalog.PMXCFS_LOST_QUORUM, *catalog.PACEMAKER_LOST_QUORUM):
         # Several of Pacemaker's daemons log the same loss.
         is_repeat = bool(lost) and lost[-1].process != entry.process and lost[-1].time_ns == entry.time_ns
+        previous = changes.find_last_before(entry.time_ns)  # A pmxcfs that was blocked reports the loss late.
+        is_repeat |= previous in corosync_losses.find_within(entry.time_ns, INCIDENT_S, 0)
         if not (is_repeat or corosync_losses.find_possibly_within(entry.time_ns, REACTION_S, REACTION_S)):
             lost.append(entry)
     if not (lost or host.select(*catalog.QUORATE)):  # The CRM also waits for quorum when only its lock is refused.
@@ -119,7 +123,8 @@ def _explain_qdevice_vote(history: LogHistory, host: HostLog, loss: LogEntry) ->
 def _is_ha_quorum_loss(host: HostLog, entry: LogEntry) -> bool:
     """Return whether a CRM waits because it lost quorum, and not because it started or lost its lock or pmxcfs."""
     is_wait = entry.values[0] == "slave" and entry.values[1] == "wait_for_quorum"
-    return is_wait and not host.select(*catalog.HA_WITHOUT_PMXCFS).has_any_within(entry.time_ns, SAME_MOMENT_S, 0)
+    errors = host.select(*catalog.HA_WITHOUT_PMXCFS)  # An excerpt might have only those of the next round.
+    return is_wait and not errors.has_any_within(entry.time_ns, SAME_MOMENT_S, REACTION_S)
 
 
 @register_rule("quorum_lost")

@@ -76,9 +76,7 @@ class CorosyncLabels:
         if node.is_booting:
             return create_label("corosync_down", Tone.DIM, "about to start", "not yet"), NO_LABEL
         if node.state == "DOWN":
-            tone = Tone.FAINT if node.is_powered_off else Tone.PROBLEM
-            label = create_label("corosync_down", tone, "not running", "off", solid=not node.is_powered_off)
-            return label, NO_LABEL
+            return self._label_exit(), NO_LABEL
         stall = find_process_stall(node, "corosync", self._now_ns)
         if node.state == "STARTING" and not stall:
             return create_label("corosync_starting", Tone.MEMBERSHIP, "starting"), NO_LABEL
@@ -103,6 +101,13 @@ class CorosyncLabels:
             wordings = [f"{packets} unread in the socket", f"{packets} unread", f"{node.queued_packets} unread"]
             return blocked, create_label("unread", Tone.PROBLEM, *wordings) if node.queued_packets else NO_LABEL
         return None
+
+    def _label_exit(self) -> Label:
+        if self._node.is_powered_off:
+            return create_label("corosync_down", Tone.FAINT, "not running", "off")
+        if self._state.is_from_logs and read_corosync(self._state, self._node, self._now_ns).status is Status.STOPPED:
+            return create_label("corosync_logged", Tone.DIM, "stopped")  # The whole node might have shut down.
+        return create_label("corosync_down", Tone.PROBLEM, "not running", "off", solid=True)
 
     def _label_silence(self) -> Label:
         is_stalled = read_corosync(self._state, self._node, self._now_ns).status is Status.STALLED

@@ -532,6 +532,8 @@ class HostLabels:
             return LayerLabels(create_label("pmxcfs_blocked", Tone.PROBLEM, *wordings, solid=True), memdb, silence)
         status = read_pmxcfs(self._state, self._node).status
         if status in (Status.NOT_RUNNING, Status.STOPPED, Status.CRASHED) and not self._node.is_powered_off:
+            if status is Status.STOPPED and self._node.might_be_stopped:
+                return LayerLabels(create_label("pmxcfs_down", Tone.DIM, "stopped", "off"))
             return LayerLabels(create_label("pmxcfs_down", Tone.PROBLEM, "not running", "off"))
         if status is Status.LEFT_GROUP:
             return LayerLabels(create_label("pmxcfs_left", Tone.PROBLEM, "left its CPG group", "left CPG", "left"))

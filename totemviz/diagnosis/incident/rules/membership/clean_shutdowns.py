@@ -85,13 +85,14 @@ def _make_shutdown_finding(host: HostLog, stops: Sequence[LogEntry]) -> Finding:
     restart = host.starts.find_first_since(last.time_ns)
     command = next((entry.values[0] for entry in stops if " ; COMMAND=" in entry.template), "")
     case = "reboot" if any(phrases.REBOOTING.search(entry.text) for entry in stops) else ""
-    if not case and restart is not None and restart.time_ns - last.time_ns < RESTART_S * SECOND:
+    is_host = any(entry.template in catalog.NODE_SHUTS_DOWN for entry in stops)
+    if not (case or is_host) and restart is not None and restart.time_ns - last.time_ns < RESTART_S * SECOND:
         case = "corosync_restart"
     elif command:
         case = "command"
     elif any(phrases.POWER_KEY.search(entry.text) for entry in stops):
         case = "power_key"
-    elif not case and any(entry.template in catalog.NODE_SHUTS_DOWN for entry in stops):
+    elif not case and is_host:
         # The whole node was stopped. The LRM logs only the request, which can be minutes before the end.
         case = "begun" if restart is None and all(entry.process == "pve-ha-lrm" for entry in stops) else "command"
     is_off = restart is None and any(

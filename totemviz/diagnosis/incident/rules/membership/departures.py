@@ -17,6 +17,7 @@ from totemviz.diagnosis.incident.time_windows import (
     get_failure_detection_s,
     get_membership_change_s,
     get_partition_window_s,
+    get_timeouts_ms,
 )
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
@@ -199,6 +200,10 @@ def estimate_detection_delay_ms(history: LogHistory, host: HostLog, ring: RingCh
         return (ring.time_ns - down_ns) / MS
     if any(entry.values[0] in (ring.members or ()) for entry in downs):
         return 0.0  # The fault of a node that is still a member might have stopped the token.
+    timeout_ms = get_timeouts_ms(history)["token"]
+    if token_ms and (down_ns - lost.time_ns) / MS + token_ms > timeout_ms:
+        # The token was missing before the links failed, because knet needs only about half of the timeout to notice.
+        return (ring.time_ns - down_ns) / MS + timeout_ms / 2
     return delay_ms if token_ms and (down_ns != NO_TIME or delay_ms < 1.5 * detection_ms) else 0.0
 
 
