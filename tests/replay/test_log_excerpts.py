@@ -66,7 +66,7 @@ def test_watchdog_without_a_deadline_does_not_look_safe(tmp_path: Path) -> None:
     timeline = open_lines(tmp_path, *lines)
     assert "armed, updates unknown" in draw_cluster(timeline, 10)
     assert "might be fenced" in draw_cluster(timeline, 25)
-    assert "≈ gets no updates" in draw_lanes(timeline)
+    assert "≈ HA can't update it" in draw_lanes(timeline)
 
 
 def test_line_without_a_header_is_not_attributed_to_one_ha_daemon(tmp_path: Path) -> None:

@@ -130,7 +130,9 @@ def test_a_shared_row_omits_a_label_that_has_become_false_for_one_node() -> None
 
 def test_a_shared_row_shows_a_countdown_only_if_it_has_begun_on_all_nodes() -> None:
     changes = [(node, *stage) for node in (1, 3) for stage in ((0, Status.ARMED), (20, Status.NOT_UPDATED))]
-    assert list_shared_labels(Component.WATCHDOG, *changes, (1, 35, Status.COUNTING_DOWN))[-1] == ("gets no updates",)
+    assert list_shared_labels(Component.WATCHDOG, *changes, (1, 35, Status.COUNTING_DOWN))[-1] == (
+        "HA can't update it",
+    )
 
 
 def test_a_client_counts_all_waiting_writes_from_the_oldest_one() -> None:
@@ -143,14 +145,14 @@ def test_a_watchdog_gets_no_updates_until_pmxcfs_has_reconnected() -> None:
     restart = do.RestartService(at=at(27), node=2, process="corosync")
     history = histories.simulate(32, restart, ha=HA)
     assert "disconnected" in list_labels(history, 2, Component.PMXCFS)[-1]
-    assert list_labels(history, 2, Component.WATCHDOG)[-1] == "gets no updates"
+    assert list_labels(history, 2, Component.WATCHDOG)[-1] == "HA can't update it"
     assert "might be fenced" not in render_headline(history.data.facts.state, int(at(32.9)))
 
 
 def test_a_watchdog_is_not_overdue_from_the_moment_that_its_updates_stop() -> None:
     stages = (0, Status.ARMED), (10, Status.NOT_UPDATED), (24, Status.UPDATE_OVERDUE), (30, Status.ARMED)
     labels = list_shared_labels(Component.WATCHDOG, *((node, *stage) for node in (1, 3) for stage in stages))
-    assert labels[1:3] == [("gets no updates",), ("update is overdue",)]
+    assert labels[1:3] == [("HA can't update it",), ("update is overdue",)]
 
 
 def test_a_fenced_node_names_both_faults_that_led_to_the_reset() -> None:

@@ -15,8 +15,10 @@ from tests.tui.test_unambiguous_claims import play
 from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.event_to_explain import find_event_to_explain
+from totemviz.state.cluster_facts import QDEVICE_KEY
 from totemviz.trace import events as ev
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
+from totemviz.units import SECOND
 
 pytestmark = pytest.mark.slow
 
@@ -94,3 +96,19 @@ def test_an_exit_of_the_only_peer_is_a_cause_of_a_fencing_despite_a_repair() -> 
 
 def test_a_split_is_a_cause_if_a_new_node_takes_away_quorum() -> None:
     assert "D E F removed > A B C no quorum" in list_arrows(index_world(play(make_varied_run(56598), 53).world))
+
+
+def test_a_paused_peer_is_not_blamed_unless_a_synchronization_waits_for_it() -> None:
+    history = index_world(play(make_random_run(57002), 86).world)
+    assert not [arrow for arrow in list_arrows(history) if re.search("paused.* > [BC ]+watchdog", arrow)]
+
+
+def test_the_effects_of_a_long_pause_are_not_attributed_to_its_end() -> None:
+    session = play(make_varied_run(57050), 60)
+    assert list_known_causes(session, "watchdog_warned") == ["F corosync paused", "F watchdog warns"]
+    assert list_known_causes(session, "qdevice_lost")[-1] == "F QDevice loss noticed"
+    assert index_world(session.world).data.lanes[QDEVICE_KEY].get_state(40 * SECOND).fact.nodes == (1, 2, 3, 4, 5)
+
+
+def test_a_full_disk_is_blamed_only_for_the_guest_on_its_node() -> None:
+    assert "To start VM 130, HA needs /etc/pve on C" in read_headline(play(make_random_run(57026), 170))

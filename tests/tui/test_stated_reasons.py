@@ -27,7 +27,7 @@ def test_a_restarted_lock_timeout_is_not_given_as_the_age_of_the_lock() -> None:
     faults = "pause node=2 process=host duration=50s at=18s", "flap_link node=3 duration=20s downtime=5s at=40s"
     session = simulate(180, *faults, seed=5438)
     assert "minutes old" not in read_headline(session)
-    assert re.search(r"B's HA lock\. The 2-minute timeout restarted 1\d\d s ago\.", read_headline(session))
+    assert re.search(r"B's HA lock\. The 2-minute timeout restarted 1\d\d s ago, and can", read_headline(session))
     session.advance(40 * SECOND)
     assert "130 s after pmxcfs restarted the timeout" in explain_last(session, "lock_expired")
 

@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeAlias
 
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
-from totemviz.analysis.history.step_builder import SLOW_WRITE_NS
+from totemviz.analysis.history.write_steps import SLOW_WRITE_NS
 from totemviz.ha.daemon_base import ROUND_S
 from totemviz.narration.formatting import format_duration, format_guest, format_seconds, join_with_and
 from totemviz.state.cluster import ClusterState

@@ -209,8 +209,10 @@ def _read_simulated_qdevice(state: ClusterState, voters: list[NodeSnapshot], now
     expecting_answer = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)
     if waiting := tuple(node.info.nodeid for node in expecting_answer if node.qdevice_vote == "asked"):
         return Fact(Status.AWAITING_VOTE, waiting)
-    # A frozen node doesn't notice that the QNetd host has dropped it.
-    informed = (node for node in voters if node.info.nodeid in connected or not node.is_frozen)
+    # While corosync is stalled, a node doesn't notice that the QNetd host has dropped it.
+    informed = (
+        node for node in voters if node.info.nodeid in connected or not find_process_stall(node, "corosync", now_ns)
+    )
     supported = tuple(node.info.nodeid for node in informed if node.qdevice_votes)
     # A node that was frozen while it started hasn't asked for the vote yet.
     members = (node for node in state.nodes.values() if node.members and node.corosync_alive)

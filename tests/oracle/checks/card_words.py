@@ -526,7 +526,7 @@ REPORTS: dict[str, Reporter] = {
     "NODES still no quorum": lambda sample, words: [*list_startups_without_quorum(sample, words)],
     "QDevice rejects NODES": reported(ev.QdeviceVoted, lambda body, _: body.vote == "withheld"),
     "NODES (?:QDevice vote|vote was) regained": reported(ev.QdeviceVoted, lambda body, _: body.vote == "granted"),
-    "NODES QDevice lost": reported(ev.QdeviceVoted, lambda body, _: body.vote == "silent"),
+    "NODES QDevice (?:lost|loss noticed)": reported(ev.QdeviceVoted, lambda body, _: body.vote == "silent"),
     "write on NODES takes 2 s or more": reported(
         ev.WriteFinished, lambda body, _: body.write > 0 and body.took_ns >= 2 * SECOND
     ),

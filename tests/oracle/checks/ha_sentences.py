@@ -605,7 +605,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         waits_for_lock_age
     ),
     "(?:HA|The HA master) waits for <locks>(?: to expire)?": waits_for_lock,
-    "The 2-minute timeout restarted <seconds> ago": has_restarted_lock_timeout,
+    "The 2-minute timeout restarted <seconds> ago, and can restart if a node joins": has_restarted_lock_timeout,
     "pmxcfs restarts the timeouts of all locks when it starts or resynchronizes": is_general,
     "The HA master must acquire <locks> to move <guests>": lambda claim: (
         claim.has_master and "fence" in claim.ha_states
@@ -660,7 +660,11 @@ def check_ha_sentences_are_true(sample: Sample) -> Iterator[str]:
         text = statement.render(sample.state)
         text = re.sub(r"(?<= s), and (\w+ \d+) for ", r". \1 has been down for ", text)
         text = re.sub(r"( on (\w) [^.]*), which might be too long", r"\1. That might be too long for \2", text)
-        text = re.sub(r"^(?:To start|For) [^.]*?\d[^.]*?, (?=the |HA waits)(.)", lambda match: match[1].upper(), text)
+        text = re.sub(
+            r"^(?:To start|For) [^.]*?\d[^.]*?, (?=the |HA waits|HA needs /etc)(.)",
+            lambda match: match[1].upper(),
+            text,
+        )
         text = text.replace(", and HA isn't managing", ". HA isn't managing")
         for sentence in text.removesuffix(".").split(". "):
             if not (is_true := is_sentence_true(sentence, statement, sample)):

@@ -121,7 +121,7 @@ def test_a_cycle_of_removals_and_rejoins_has_one_card_for_each_kind():
     history = lower_the_token_timeout()
     kinds = [step.kind for step in history.steps]
     assert len(kinds) == len(set(kinds))
-    assert "totem.token set to 100 > token lost" in list_arrows(history)
+    assert "totem.token set to 100 ms > token lost" in list_arrows(history)
     assert "rejoined (repeated)" in get_text(draw_timeline(show(history), 120, 34).canvas)
 
 

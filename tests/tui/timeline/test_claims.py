@@ -143,7 +143,7 @@ def test_a_link_that_loses_every_packet_stays_down_while_its_peer_reboots():
     loss = do.SetPacketLoss(at=START, nodes=(3,), percent=100)
     history = simulate(25, loss, do.CutPower(at=seconds(14), node=3), do.StartNode(at=seconds(16), node=3))
     lane = history.data.lanes[FactKey(1, Component.NETWORK)]
-    assert {lane.get_state(seconds(at_s)).labels[-1] for at_s in range(13, 25)} == {"up, except to C"}
+    assert {lane.get_state(seconds(at_s)).labels[1] for at_s in range(13, 25)} == {"up, except to C"}
 
 
 def test_a_guest_that_has_just_started_twice_has_a_label():
@@ -445,9 +445,9 @@ def test_a_cause_is_named_by_number_only_if_the_screen_explains_that_number():
     cuts = do.CutLinks(at=seconds(5), nodes=(1, 2)), do.CutLinks(at=seconds(17), nodes=(5,))
     scene = show(simulate(90, *cuts, ha=HA, cluster=ClusterSpec(nodes=5)))
     with_key, without_key = (get_text(draw_timeline(scene, 100, height).canvas) for height in (19, 12))
-    assert f"{re.search(r'([0-9]+) ▶    fenced', with_key)[1]} C watchdog expires" in with_key
-    assert re.findall(r"due to (\S+)", without_key) == ["1"]
-    assert " 1 A B split off " in without_key
+    assert re.search(r"4 A B .* 7 node E .*\n.* 4,7 ▶ +fenced", with_key)
+    assert re.findall(r"due to (\S+)", without_key) == ["1,7"]
+    assert re.search(" 1 A B split off .* 7 E isolated ", without_key)
 
 
 @pytest.mark.parametrize("downtime_s", [0.2, 9])

@@ -59,10 +59,10 @@ def test_restored_links_are_marked_on_a_node_that_was_cut_off(cut, names):
     assert marked in names
 
 
-@pytest.mark.parametrize(("votes", "is_suspected"), [(1, False), (4, True)])
+@pytest.mark.parametrize(("votes", "is_suspected"), [(3, False), (4, True)])
 def test_lowering_the_expected_votes_is_not_a_possible_cause_of_a_lost_quorum(votes, is_suspected):
-    faults = "qdevice_power power=off at=13s", "power_loss node=1 at=41s", f"expected_votes node=2 votes={votes} at=42s"
-    timeline = simulate(60, *faults, nodes=2, qdevice=True).cursor.timeline
+    faults = "partition nodes=2 at=41s", f"expected_votes node=2 votes={votes} at=42s"
+    timeline = simulate(60, *faults).cursor.timeline
     lines = explain_event(timeline, find_last_event(timeline, "quorum_changed", node=2))
     assert any("pvecm expected" in line for line in lines)
     assert any("might have contributed" in line for line in lines) == is_suspected

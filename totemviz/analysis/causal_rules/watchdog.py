@@ -274,7 +274,8 @@ class WatchdogRules(MembershipRules, WriteRules):
     def _find_faults_of_cluster(self, expiry: Event, body: ev.WatchdogExpired, last_chance: Event) -> list[int]:
         """Return the IDs of a block on another member, or of the bad links, that kept a healthy node from writing."""
         has_lost_lock = self._find_latest(ev.LrmStateChanged, [expiry.node], expiry, body.silent_s * SECOND) >= 0
-        if has_lost_lock and (blocked := self._find_blocked_member(expiry.node, last_chance, ROUND_S * SECOND)) >= 0:
+        is_waiting = has_lost_lock and self._is_synchronizing(expiry.node, last_chance)
+        if is_waiting and (blocked := self._find_blocked_member(expiry.node, last_chance, ROUND_S * SECOND)) >= 0:
             return [self._resolve_to_fault(blocked)]
         is_halted = any(self._find_downtime(daemon, expiry.node, last_chance) >= 0 for daemon in HA_DAEMONS)
         has_counted_down = CLIENT_TIMEOUT_S <= body.silent_s <= CLIENT_TIMEOUT_S + 1  # A clock jump skips that.
@@ -296,19 +297,19 @@ class WatchdogRules(MembershipRules, WriteRules):
         return stop if stop >= 0 else start_id
 
     def _find_earlier_obstacle(self, effect: int, updated_ns: int) -> Cause | None:
-        """Find a blocked or failed pmxcfs that had stopped the watchdog's updates long before the event `effect`."""
+        """Find a blocked or failed daemon that had stopped the watchdog's updates long before the event `effect`."""
         node = self.timeline[effect].node
         overdue = self.timeline[self.timeline.position_at(max(0, updated_ns) + LRM_OVERDUE_NS)]
         obstacle = max(self._find_pmxcfs_failure(node, overdue), self._find_ongoing_block("pmxcfs", node, overdue))
+        if obstacle < 0 and isinstance(self.timeline[effect].body, ev.WatchdogWarned):
+            obstacle = self._find_ongoing_block("corosync", node, overdue)
         return Cause(obstacle, "so its HA lock is not renewed") if obstacle >= 0 and overdue.id < effect else None
 
     def _find_obstacle_to_writes(self, event: Event, window_ns: int) -> Cause | None:
         """Find a member that holds up a synchronization, or else the node's first GATHER in the last `window_ns`."""
-        blocked = self._find_blocked_member(event.node, event)
+        blocked = self._find_blocked_member(event.node, event) if self._is_synchronizing(event.node, event) else -1
         halfway = self.timeline[max(0, self.timeline.position_at(event.time_ns - window_ns // 2))]
-        modes = (("dcdb", mode, event.node) for mode in ("START_SYNC", "SYNCED"))
-        started, synced = (self._find_previous(pmxcfs.DfsmModeChanged, key, halfway) for key in modes)
-        if blocked < 0 and started > synced:  # The blocked member might have been fenced in the meantime.
+        if blocked < 0 and self._is_synchronizing(event.node, halfway):  # That member might have been fenced since.
             blocked = self._find_blocked_member(event.node, halfway)
         if blocked >= 0:
             return Cause(blocked, "the other members wait for it, and can't renew their HA locks")
@@ -317,6 +318,12 @@ class WatchdogRules(MembershipRules, WriteRules):
         if first == len(gathers) or gathers[first] > event.id:
             return None
         return Cause(gathers[first], "the lock can't be renewed without a membership")
+
+    def _is_synchronizing(self, node: int, before: Event) -> bool:
+        """Return whether pmxcfs on a node is waiting for the states of the other members at an event."""
+        keys = (("dcdb", mode, node) for mode in ("START_SYNC", "SYNCED", "LEAVE", "START"))
+        started, *others = (self._find_previous(pmxcfs.DfsmModeChanged, key, before) for key in keys)
+        return started > max(others)
 
     def _find_blocked_member(self, node: int, event: Event, min_age_ns: int = HA_DELAY_NS) -> int:
         """Return the ID of a lasting block of pmxcfs in a node's stable membership before `event`, or -1.

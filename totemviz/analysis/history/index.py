@@ -16,6 +16,7 @@ from totemviz.analysis.history.plot_builder import PlotBuilder
 from totemviz.analysis.history.state_lanes import LaneState
 from totemviz.analysis.history.step_builder import TEMPORARY_FAULTS, StepBuilder, split_description
 from totemviz.analysis.history.step_graph import trace_ancestors
+from totemviz.analysis.history.write_steps import WriteSteps
 from totemviz.narration.event_text import get_event_style
 from totemviz.narration.forecast_text import format_recovery, format_unless
 from totemviz.narration.formatting import format_guest, join_with_and
@@ -67,6 +68,7 @@ class History(IncrementalIndex):
         self.graph = CausalGraph(self.timeline, is_fed=True)
         self.data = data = HistoryData(self.graph)
         self._plots, self._steps, self._change_count = PlotBuilder(data), StepBuilder(data), 0
+        self._writes = WriteSteps(data)
         self._lane_states: dict[tuple[Component, Fact], LaneState] = {}
         """The wording of each simulated fact so far. It changes only if a node is added."""
         self._handlers: dict[type, list[_Handler]] = {}
@@ -74,6 +76,7 @@ class History(IncrementalIndex):
             *((body_type, self.graph.get_handler(body_type)) for body_type in self.graph.list_fed_events()),
             *((body_type, self._add_slow_event) for body_type in SLOW_EVENTS),
             *self._steps.handlers.items(),
+            *self._writes.handlers.items(),
             *self._plots.handlers.items(),
         ):
             self._handlers.setdefault(body_type, []).append(handler)
@@ -89,7 +92,7 @@ class History(IncrementalIndex):
                     self._advance(event.time_ns - 1)
                 for handler in handlers[type(body := event.body)]:
                     handler(event, body)
-        self._steps.add_lost_writes(end)
+        self._writes.add_lost_writes(end)
         self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
 
     def _add_slow_event(self, event: Event, body: object) -> None:

@@ -1,17 +1,16 @@
 """The rules that say which events and which changes of facts are steps of an incident.
 
 Their causes come from `CausalGraph`. A `ProblemReported` event brings its own text, so a new kind of finding needs no
-rule here. The rules for memberships are in `membership_steps` and `departure_steps`, and those for HA in `ha_steps`.
+rule here. The rules for memberships are in `membership_steps` and `departure_steps`, those for HA in `ha_steps`, and
+those for writes in `write_steps`.
 """
 
 from __future__ import annotations
 
 import textwrap
-from itertools import islice
 
 import msgspec
 
-from totemviz.analysis.causal_index import GUEST_CONFIG_PATTERN, find_removed_guest
 from totemviz.analysis.history.ha_steps import HaSteps
 from totemviz.analysis.history.history_data import Handlers, HistoryData, TimelineSource
 from totemviz.analysis.history.incident_steps import (
@@ -19,13 +18,13 @@ from totemviz.analysis.history.incident_steps import (
     EXIT_KINDS,
     REPEAT_WINDOW_NS,
     ROUTINE_ACTIONS,
+    SPREAD_WINDOW_NS,
     STEP_TYPES,
     IncidentStep,
     StepRole,
     StepType,
 )
 from totemviz.analysis.history.lane_wording import LANE_TEMPLATES
-from totemviz.analysis.history.lost_writes import LostWriteFinder
 from totemviz.analysis.history.membership_steps import MembershipSteps
 from totemviz.analysis.history.recoveries import (
     REPAIR_ACTIONS,
@@ -36,9 +35,8 @@ from totemviz.corosync.effects import ConfigReloaded, DaemonExited, QuorumChange
 from totemviz.narration.formatting import format_duration
 from totemviz.narration.templates import ENGINE
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster_data import MIGHT_RUN_TWICE_FINDING, PLANNED_STOP_FINDING
-from totemviz.state.fact_log import BRIEF_NS, FactChange
+from totemviz.state.fact_log import FactChange
 from totemviz.state.facts import (
     BLOCKED_STATUSES,
     CLEAN_EXIT_REASONS,
@@ -50,14 +48,10 @@ from totemviz.state.facts import (
     Status,
     get_disk_fault_status,
 )
-from totemviz.state.files import StoredWrite
 from totemviz.state.link_impairments import measure_delay
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
-
-SLOW_WRITE_NS = 2 * SECOND
-"""A write that takes this long is a step. The default detail of `write_slow` repeats this number."""
 
 MAX_CARD_TEXT_WIDTH = 44
 
@@ -66,20 +60,6 @@ MAX_REBOOT_NS = 600 * SECOND
 """A boot within this time ends the absence of a node."""
 
 _SILENCE_KINDS = ("node_silent", "node_missed", "node_isolated", "node_stalled")
-
-_FAILURE_VERBS = {
-    "too_few_votes": "fails: value too low",
-    "too_many_votes": "fails: value too high",
-    "lock_timeout": "fails: lock timeout",
-    "lock_error": "fails: lock error",
-    "write_error": "fails: write error",
-    "no_config": "fails: no config",
-    "LIBRARY": "fails: no corosync",
-}
-"""The verb for a command that has failed, by its `ToolAnswered.reason` or else by corosync's result code."""
-
-_COMPLETED_VERBS = {"rename": "moved", "delete": "deleted"}
-"""What a card says about a guest's configuration file after the request has succeeded."""
 
 _LINK_SETTINGS = ("delay", "duplicate", "loss")
 TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
@@ -105,20 +85,16 @@ class StepBuilder:
     """Adds the steps of incidents to a `HistoryData`.
 
     Pass each change of a fact to `add_change`. After the changes that an event has made, call
-    `handlers[type(event.body)]`, if there is one, with the event and its body. After each batch of events, call
-    `add_lost_writes`.
+    `handlers[type(event.body)]`, if there is one, with the event and its body.
     """
 
     def __init__(self, data: HistoryData) -> None:
         self._known_quorum: dict[FactKey, Status] = {}
         self._data, self._chain = data, data.chain
         self._memberships = MembershipSteps(data)
-        self._lost_writes = LostWriteFinder(data.graph.timeline)
         self._cut_links: set[tuple[int, int]] = set()
         self._switch_back_ns = 0
         """When the failed switch works again. With a redundant link, its failure cuts no link."""
-        self._config_removals: dict[int, IncidentStep] = {}
-        """The requests to move or delete a guest's configuration file that are still running, by write ID."""
         self._latest_addition: ev.Event | None = None
         """The latest `NodeAdded` event. The links of that node are cut at once if an outage is in progress."""
         self._restarts: dict[tuple[str, int], IncidentStep] = {}
@@ -126,18 +102,13 @@ class StepBuilder:
         self._failovers: dict[int, IncidentStep] = {}
         self._link_choices: dict[int, tuple[ev.Event, int]] = {}
         """For each node, the latest event in which knet chose one of several links to or from it, and that link."""
-        self._forced_quorums: dict[int, IncidentStep] = {}
-        """Maps each node to the latest successful `pvecm expected` on any node, until the node adopts a tree."""
         self._supported_by_qdevice: set[int] = set()
-        self._updating: set[int] = set()
-        """The nodes whose pmxcfs is waiting for the leader's copies of the files that differ."""
         self.handlers: Handlers = {
             **dict.fromkeys(
                 _KINDS_BY_EVENT, lambda event, body: self._chain.add_on_node(_KINDS_BY_EVENT[type(body)], event)
             ),
             ev.Intervened: self._on_intervened,
             ev.NodeFenced: self._on_node_fenced,
-            ev.ToolAnswered: self._on_tool_answered,
             ev.DiskFaulted: self._on_disk_faulted,
             ev.LinkChanged: self._on_link_changed,
             ev.NodeAdded: self._on_node_added,
@@ -157,11 +128,6 @@ class StepBuilder:
             totem.MembershipInstalled: self._memberships.add_membership,
             QuorumChanged: self._on_quorum_changed,
             ev.QdeviceVoted: self._on_qdevice_voted,
-            ev.WriteStarted: self._on_write_started,
-            ev.WriteFinished: self._on_write_finished,
-            pmxcfs.DfsmModeChanged: self._on_dfsm_mode_changed,
-            pmxcfs.ChangeCommitted: self._on_change_committed,
-            pmxcfs.TreeLoaded: lambda event, _: self._lost_writes.add_sync(event.id),
             **HaSteps(data).handlers,
         }
 
@@ -207,7 +173,7 @@ class StepBuilder:
         if not self._data.is_simulation or not isinstance(event.body, QuorumChanged):
             return False
         statuses = (self._known_quorum.get(FactKey(node, Component.QUORUM)) for node in event.body.members)
-        recent = self._chain.find_recent(["quorum_regained"], event.time_ns - BRIEF_NS, event.body.members)
+        recent = self._chain.find_recent(["quorum_regained"], event.time_ns - SPREAD_WINDOW_NS, event.body.members)
         return bool(recent) or Status.NO_QUORUM in statuses
 
     def _ends_logged_outage(self, start: ev.Event, guest: str, old: Status) -> bool:
@@ -276,8 +242,8 @@ class StepBuilder:
 
     def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
         if body.action in ROUTINE_ACTIONS:
-            self._add_removal_of_config(event, body)
-        elif body.has_no_effect and body.action not in REPAIR_ACTIONS:  # A repair has its own words for that.
+            return
+        if body.has_no_effect and body.action not in REPAIR_ACTIONS:  # A repair has its own words for that.
             nodes = [event.node] if event.node else []
             name = body.action.replace("_", " ")
             subject = f"{name} on {self._data.format_nodes(nodes)}" if nodes else name
@@ -336,32 +302,6 @@ class StepBuilder:
             return f"{name(source)} → {name(target)}"
         return f"links from {name(source)}" if source else f"links to {name(target)}" if target else "network"
 
-    def _add_removal_of_config(self, event: ev.Event, body: ev.Intervened) -> None:
-        """Add a step if an intervention deletes or renames the configuration file of an HA-managed guest."""
-        guest = self._data.facts.state.guests.get(find_removed_guest(body))
-        if guest is not None and guest.state:
-            self._chain.close(body.action)  # Simultaneous requests can have different results.
-            self._chain.add_action(body.action, event, [event.node], "", "").add_guest(event, guest.name)
-
-    def _on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
-        if (action := self._chain.find_causing_action(event)) is not None and action.kind in _COMPLETED_VERBS:
-            self._config_removals[body.write] = action
-
-    def _on_tool_answered(self, event: ev.Event, body: ev.ToolAnswered) -> None:
-        action = self._chain.find_causing_action(event)
-        is_from_user = event.cause >= 0 and isinstance(self._data.graph.timeline[event.cause].body, ev.Intervened)
-        if is_from_user and body.answer != "OK":
-            verb = _FAILURE_VERBS.get(body.reason or body.answer, "")
-            latest = self._chain.get_latest("command_failed")
-            if latest is not None and (latest.process, latest.detail) != (body.command, verb):
-                self._chain.close("command_failed")
-            step = self._chain.add_on_node("command_failed", event)
-            step.process, step.detail = body.command, verb
-            if action is not None and action.kind == "expected_votes":
-                action.is_ineffective = action.nodes == step.nodes
-        elif action is not None and action.kind == "expected_votes":
-            self._forced_quorums = dict.fromkeys(self._data.names, action)
-
     def _on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
         if self._chain.find_causing_action(event) is None:
             self._chain.add_on_node("disk_failed", event).detail = LANE_TEMPLATES[
@@ -406,7 +346,6 @@ class StepBuilder:
             step.custom_type = msgspec.structs.replace(STEP_TYPES["guest_duplicated"], verb=verb)
 
     def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
-        self._lost_writes.add_sync(event.id)  # The page cache might have held the last copy of a write.
         cause = self._chain.by_event.get(event.cause)
         is_planned = cause is not None and cause.type.role is StepRole.NEUTRAL
         if not (self._data.is_simulation or is_planned):
@@ -456,8 +395,6 @@ class StepBuilder:
             step.detail = "probably"
 
     def _on_process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
-        if body.process == Component.PMXCFS:
-            self._lost_writes.add_dropped_tree(event)
         is_offline = self._data.facts.get_fact(event.node, Component.HOST).status in OFFLINE_STATUSES
         if not (self._data.is_simulation or is_offline):
             step = self._chain.add_on_node("process_crashed", event)
@@ -568,7 +505,9 @@ class StepBuilder:
         elif outage is not None and outage.kind in ("finding:qdevice_unreachable", "qdevice_lost"):
             self._chain.by_event[event.id] = outage
         elif body.vote != "granted" and (event.node in supported or self._data.source is TimelineSource.LOG):
-            self._chain.add_on_node("vote_withheld" if body.vote == "withheld" else "qdevice_lost", event)
+            step = self._chain.add_on_node("vote_withheld" if body.vote == "withheld" else "qdevice_lost", event)
+            if step.kind == "qdevice_lost" and step.root.kind in ("pause", "resumed", "stall_disk", "disk_fault"):
+                step.detail = "loss noticed"  # QNetd had already dropped the node during the stall.
         elif body.vote == "missing" and not self._chain.find_recent(["qdevice_lost"], 0, [event.node]):
             self._chain.add_on_node("qdevice_lost", event)  # A capture might not show the earlier vote.
         (supported.add if body.vote == "granted" else supported.discard)(event.node)
@@ -580,96 +519,6 @@ class StepBuilder:
             kinds = "quorum_lost", "removed", "left", "qdevice_regained"
             if not self._chain.find_recent(kinds, loss.last_ns, [event.node]):
                 self._chain.add("qdevice_regained", event, [event.node], causes=[], ends=loss)
-
-    # Writes to /etc/pve
-
-    def _on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
-        if body.result is None and body.write > 0 and self._data.is_simulation:
-            self._chain.add_on_node("write_aborted", event)
-        if body.result is None or body.write <= 0:
-            return
-        if body.result >= 0 and self._data.is_simulation:
-            self._lost_writes.add_write(event.node)
-        # The card has the time of the request, so it can't report a success that came much later.
-        if (removal := self._config_removals.pop(body.write, None)) and body.result >= 0 and body.took_ns < SECOND:
-            removal.detail = _COMPLETED_VERBS[removal.kind]
-        if body.result == -Errno.EEXIST:
-            self._add_name_conflict(event)
-        elif body.result < 0:  # A failure that surfaces when a block ends is due to the block.
-            step = self._chain.add_on_node(
-                "write_failed", event, [cause.ends or cause for cause in self._chain.find_causes(event)]
-            )
-            has_quorum = self._data.facts.get_fact(event.node, Component.QUORUM).status is not Status.NO_QUORUM
-            if has_quorum and step.event_id == event.id:
-                step.custom_type = msgspec.structs.replace(step.type, place=Component.PMXCFS)
-        elif body.took_ns >= SLOW_WRITE_NS:
-            step = self._chain.add_on_node(
-                "write_slow", event, self._find_delay_causes(event, event.time_ns - body.took_ns)
-            )
-            # A second slow write on the same node leaves the duration of the first write on the card.
-            if step.event_id == event.id or step.nodes[1:] or step.repeats_ns:
-                step.set_detail(event, format_duration(body.took_ns))
-
-    def _add_name_conflict(self, end: ev.Event) -> None:
-        """Add the step for a write that has failed because of another write, which has no step."""
-        graph = self._data.graph
-        start, rival = graph.find_start_of_write(end), graph.trace_back(end.id, 2)[-1][0]
-        guest = GUEST_CONFIG_PATTERN.search(graph.timeline[start].body.path) if start >= 0 else None
-        is_local = isinstance(rival.body, pmxcfs.ChangeApplied) and rival.body.nodeid == end.node
-        detail = "another write won" if is_local and rival.id > start else f"VMID {guest[2]} in use" if guest else ""
-        self._chain.add_on_node("name_in_use", end, []).set_detail(end, detail)
-
-    def _find_delay_causes(self, event: ev.Event, started_ns: int) -> list[IncidentStep]:
-        """Return the causes of a slow write, without the repairs and rejoins that only ended the wait."""
-        found = self._chain.find_causes(event)
-        causes = [cause for cause in found if cause.kind not in REPAIR_ACTIONS or cause.time_ns <= started_ns]
-        timeouts = self._chain.find_recent(["token_timeout"], started_ns)
-        return (timeouts or causes) if found and all(cause.is_recovery for cause in causes) else causes
-
-    def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
-        if not body.rows:
-            return
-        self._lost_writes.add_dropped_tree(event)
-        # Users expect the majority to win, but the higher version does.
-        if (command := self._forced_quorums.pop(event.node, None)) is not None:
-            last_writer = min(body.rows, key=lambda row: row.inode).writer
-            commands = [command] if last_writer in command.nodes else []
-            self._chain.add_on_node("changes_adopted", event, [*self._chain.find_causes(event), *commands])
-
-    def _on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
-        if body.mode == "SYNCED":
-            self._lost_writes.add_sync(event.id)
-        if body.machine != "dcdb" or not self._data.is_simulation:
-            return
-        if body.mode == "LEAVE" and event.node in self._updating:
-            graph = self._data.graph
-            if any(isinstance(graph.timeline[one.event_id].body, ev.DiskFaulted) for one in graph.find_causes(event)):
-                self._chain.add_on_node("sync_failed", event)
-        (self._updating.add if body.mode == "UPDATE" else self._updating.discard)(event.node)
-
-    def add_lost_writes(self, end_id: int) -> None:
-        """Add a step for each of the user's writes that was marked as lost before the event `end_id`.
-
-        The step has the time at which the last node dropped the write, which can be long before that is certain.
-        """
-        chain = self._chain
-        for write, drop, lie in sorted(self._lost_writes.find_losses(end_id), key=lambda loss: loss[1].id):
-            causes = chain.find_causes(drop, can_add=False)
-            if (own := chain.by_event.get(drop.id)) is not None:  # The step is an adopted tree or another lost write.
-                causes = own.causes if own.kind == "write_lost" else [own]
-            elif lie and not isinstance(drop.body, pmxcfs.ChangeCommitted):
-                causes += filter(None, [chain.find_causing_action(lie)])
-            if isinstance(drop.body, pmxcfs.ChangeCommitted):
-                causes = [*causes, *self._find_forced_quorum(write)]
-            chain.add("write_lost", drop, [write.node], causes=causes).confirmed_ns = write.lost_ns
-
-    def _find_forced_quorum(self, write: StoredWrite) -> list[IncidentStep]:
-        """Return a list with the `pvecm expected` that gave quorum to the membership of a write, or an empty list."""
-        if write.membership is None:
-            return []
-        gains = (step for step in self._chain.steps if step.kind == "quorum_regained" and write.node in step.nodes)
-        later = (step for step in gains if step.event_id > write.membership.event_id)
-        return [cause for step in islice(later, 1) for cause in step.causes if cause.kind == "expected_votes"]
 
 
 def split_description(text: str, fallback: tuple[str, str]) -> tuple[str, str]:

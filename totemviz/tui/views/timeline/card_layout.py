@@ -181,8 +181,9 @@ def make_shared_cards(surface: RunCanvas, panel: Panel) -> list[StepCard]:
 
 
 def list_needed_entries(cards: list[StepCard]) -> set[IncidentStep]:
-    """Return the folded steps that need an entry in the key: the user's actions, and the causes named by number."""
+    """Return the folded steps that the key must list: the user's actions, their failures, and the named causes."""
     named = {cause.step for card in cards for cause in card.named_causes}
+    named.update(part.step for card in cards for part in card.folded if part.step.kind == "command_failed")
     return {part.step for card in cards for part in card.folded if part.is_action or part.step in named}
 
 
@@ -231,12 +232,7 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     roots = (*_list_further_causes(worst, cards), *roots)
     actions = [card for card in cards if card.is_action or card.step.kind == "links_restored"]
     actions = [card for card in actions if effect_counts[card.step] or card.step.kind not in _HARMLESS_ACTIONS]
-    # Without the actions that affect its own node, a predicted reset would seem to follow from another fault.
-    threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
-    losses = (card.step for card in cards if card.step.kind == "quorum_lost" and threatened & {*card.step.nodes})
-    origins = collect_origins(losses)
-    own_actions = [card for card in actions if card.step in origins or threatened.intersection(card.step.nodes)]
-    own_actions.sort(key=lambda card: card.step not in origins)
+    own_actions = _list_actions_behind_forecast(cards, actions)
     forecast = (cards[-1], *own_actions) if {*own_actions} - {roots[0]} else ()
     is_ending_first = not surface.data.is_simulation or cards[-1].step.kind == "watchdog_due"
     before_ending = worst[-1:] if cards[-1].step.type.is_outcome else worst
@@ -267,6 +263,18 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
         return weight - 2 if is_side_effect else weight
 
     return essential, sorted((card for card in cards if card not in essential), key=get_importance, reverse=True)
+
+
+def _list_actions_behind_forecast(cards: list[StepCard], actions: list[StepCard]) -> list[StepCard]:
+    """Return the actions that have cost the nodes of a predicted reset their quorum, and then those on these nodes.
+
+    Without them, the reset would seem to follow from another fault.
+    """
+    threatened = set(cards[-1].step.nodes if cards[-1].step.kind == "watchdog_due" else ())
+    losses = (card.step for card in cards if card.step.kind == "quorum_lost" and threatened & {*card.step.nodes})
+    origins = collect_origins(losses)
+    relevant = (card for card in actions if card.step in origins or threatened.intersection(card.step.nodes))
+    return sorted(relevant, key=lambda card: card.step not in origins)
 
 
 def _list_failures(card: StepCard, cards: list[StepCard]) -> list[StepCard]:

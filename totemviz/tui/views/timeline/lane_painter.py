@@ -227,12 +227,16 @@ class LanePainter:
         when = "now" if is_now else "later" if span.since_ns > surface.cursor_ns else "latest"
         return [f"{when}: {choice}" for choice in choices]
 
+    def _is_interrupted(self, label: _Label) -> bool:
+        """Return whether a lane's healthy last state has just ended, which the headline might already report."""
+        keys = (key for key, y in self.positions.items() if y == label.y)
+        return label.span.state.is_line and any(map(self._surface.data.facts.is_interrupted, keys))
+
     def _label_after_end(self, label: _Label) -> bool:
         """Draw the label of a lane's last state in the columns after the end of the run, and return whether it fits."""
         surface, span = self._surface, label.span
-        keys = (key for key, y in self.positions.items() if y == label.y)
-        if span.state.is_line and any(map(surface.data.facts.is_interrupted, keys)):
-            return False  # The headline might already report that interruption.
+        if self._is_interrupted(label):
+            return False
         room = surface.find_room(label.y, max(span.start, span.end + 1), surface.axis.width)
         text = choose_label(self._list_latest_labels(label), len(room))
         if not text and span.start < span.end and not self._is_unrecorded(span):  # An arrow is enough here.
@@ -264,7 +268,7 @@ class LanePainter:
             The rest of the following span, and whether the text has named its state.
         """
         surface, following = self._surface, label.span
-        end = surface.axis.width if self._is_latest(following) else following.end
+        end = surface.axis.width if self._is_latest(following) and not self._is_interrupted(label) else following.end
         room = surface.find_room(bar.y, following.start, end)
         is_warning = bar.span.state.severity is LaneSeverity.WARNING or bar.span.state.is_line
         is_unrecorded = self._is_unrecorded(following)
