@@ -223,3 +223,14 @@ def choose_captured_options(seed: int) -> ClusterOptions:
         nodes, times_s = rng.sample(range(1, options.nodes + 1), 2), (25, rng.uniform(25, 34))
         faults = [f"power_loss node={node} at={at_s:.1f}s" for node, at_s in zip(nodes, times_s, strict=True)]
     return options._replace(ha=False, fault=tuple(faults))
+
+
+def choose_qdevice_options(seed: int) -> ClusterOptions:
+    """Return a cluster with a QDevice in which a fault closely follows a merge, which `choose_options` rarely does."""
+    rng = Random(seed)
+    count, healed_s = rng.choice((2, 2, 4)), rng.choice((30, 36, 42))
+    second = rng.choice(("power_loss node", "stop_services node", "partition nodes", "pause duration=12s node"))
+    faults = [f"partition nodes={rng.randint(1, count)} at=20s", f"heal at={healed_s}s"]
+    faults += [f"{second}={rng.randint(1, count)} at={healed_s + rng.uniform(2, 14):.1f}s"]
+    faults += [f"qdevice_power at={healed_s + rng.randint(-20, 10)}s"] * (rng.random() < 0.7)
+    return ClusterOptions(nodes=count, qdevice=True, ha=False, fault=tuple(faults), seed=seed)

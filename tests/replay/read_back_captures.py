@@ -15,7 +15,13 @@ from operator import attrgetter
 from types import SimpleNamespace
 from typing import Any
 
-from tests.replay.captured_runs import CapturedRun, Viewpoint, capture_run, choose_captured_options
+from tests.replay.captured_runs import (
+    CapturedRun,
+    Viewpoint,
+    capture_run,
+    choose_captured_options,
+    choose_qdevice_options,
+)
 from tests.replay.exported_runs import OUTSIDE_GROUP, ExportedRun, name_fact
 from tests.replay.read_back_causes import CUT, DEAD, DETECTION_S, PAUSED, SILENT, STOPPED
 from tests.replay.test_shown_facts import draw_lanes
@@ -147,6 +153,7 @@ LANES: dict[str, Check] = {
     "network isolated": _own(CUT, 3),
     "network links_cut": _are_links_cut,
     "network knet_link_down": lambda judge, change: judge.any(UNREACHABLE, 5),
+    "network reachable": lambda judge, change: judge.each([change.key.owner], "gets the token", DETECTION_S),
     "network links_up": _are_links_up,
     "network other_links_up": _are_links_up,
     "membership complete": _are_memberships,
@@ -426,10 +433,11 @@ def _list_cards(history: History) -> Iterator[_Claim]:
 
 
 def main(first_seed: int, count: int) -> int:
-    """Print the false claims in `count` runs, and return 1 if there are any."""
+    """Print the false claims in `count` runs and a few more with a QDevice, and return 1 if there are any."""
     failures = total = 0
-    for seed in range(first_seed, first_seed + count):
-        run = capture_run(choose_captured_options(seed))
+    seeds = range(first_seed, first_seed + count)
+    for options in (*map(choose_captured_options, seeds), *map(choose_qdevice_options, seeds[::4])):
+        run, seed = capture_run(options), options.seed
         for view in run.choose_viewpoints():
             total += 1
             if claims := find_false_claims(run, view):

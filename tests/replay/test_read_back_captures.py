@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.replay.capture_files import EPOCH_S, read_frames, write_frames, write_node_capture
-from tests.replay.captured_runs import Viewpoint, capture_run, choose_captured_options
+from tests.replay.captured_runs import Viewpoint, capture_run, choose_captured_options, choose_qdevice_options
 from tests.replay.exported_runs import choose_options
 from tests.replay.read_back_captures import find_false_claims
 from tests.replay.test_read_back import fold
@@ -387,6 +387,8 @@ def test_pause_of_the_capturing_node_comes_before_its_rejoin() -> None:
         pytest.param(33338, Viewpoint(EXPORT, 0, 45), "quor", id="synchronization that never finishes"),
         pytest.param(33317, Viewpoint(EXPORT, 0, 49, has_logs=True), "links_cut", id="node that is added later"),
         pytest.param(33320, Viewpoint((2,), 15, 70), "packet_loss", id="lost token long before a link fails"),
+        pytest.param(54479, Viewpoint((1, 2), 22.7, 48), "links_up", id="node whose state is unknown"),
+        pytest.param(54470, Viewpoint((1,), 15, 99, has_knet=False), "stalled", id="lone nodes share a ring number"),
     ],
 )
 def test_network_fault_is_not_overstated(seed: int, view: Viewpoint, claim: str) -> None:
@@ -532,6 +534,11 @@ def test_pmxcfs_stays_blocked_only_if_it_is_silent_after_a_gap(gap_s: int, is_bl
         pytest.param(41013, Viewpoint((2,), 15, 67.1), id="failure after the capturing node has left"),
         pytest.param(41022, Viewpoint((), 0, 50), id="flapping link that resembles a pause"),
         pytest.param(41023, Viewpoint((2,), 17.3, 100.3, has_logs=True), id="token that might have arrived"),
+        pytest.param(52049, Viewpoint((1,), 15, 77, has_knet=False), id="failure before the votes are counted"),
+        pytest.param(54319, Viewpoint((1,), 15, 60), id="power loss after pmxcfs has left its group"),
+        pytest.param(54314, Viewpoint((1,), 18.1, 46.7, has_logs=True), id="half of the nodes leave"),
+        pytest.param(54417, Viewpoint((), 0, 48.2), id="vote from before a gap"),
+        pytest.param(54454, Viewpoint((3,), 25.3, 38.6, has_logs=True), id="first token is a duplicate"),
     ],
 )
 def test_later_packets_outdate_a_claim(seed: int, view: Viewpoint) -> None:
@@ -634,3 +641,44 @@ def test_silence_leads_to_a_removal_even_without_a_proven_timeout(seed: int, aft
     history = History(read_random_run(seed, 5, after_s))
     history.update()
     assert [cause.kind for step in history.steps if step.kind == "removed" for cause in step.causes] == [kind]
+
+
+@pytest.mark.parametrize(("seed", "nodes"), [(54505, EXPORT), (54515, (2,)), (54524, (2,))])
+def test_merge_without_the_vote_of_the_qdevice_does_not_prove_quorum(seed: int, nodes: tuple[int, ...]) -> None:
+    run = capture_run(choose_qdevice_options(seed))
+    assert find_false_claims(run, Viewpoint(nodes, 15, run.end_s)) == []
+
+
+def test_isolated_node_is_not_shown_with_its_old_vote() -> None:
+    history = History(read_random_run(54979, 6, -40))
+    history.update()
+    statuses = [change.fact.status for change in history.data.facts.changes if change.key.component == "QDevice"]
+    assert statuses == [Status.VOTE_MISSING]
+
+
+def test_vote_that_makes_no_difference_is_no_cause() -> None:
+    history = History(read_random_run(54139, 1, -60))
+    history.update()
+    assert [cause.kind for step in history.steps if step.kind == "quorum_lost" for cause in step.causes] == ["removed"]
+
+
+def test_all_nodes_rejoin_after_a_switch_failure() -> None:
+    timeline = read_without_knet(3, 2, "fail_switch duration=12s at=5s", after_s=20)
+    assert list_cards(timeline, "rejoined") == [[1, 2, 3]]
+    assert re.search("≈ isolated.*reachable", draw_lanes(timeline))
+
+
+def test_stop_of_a_peer_leaves_its_restart_and_the_quorum_open() -> None:
+    timeline = read_without_knet(3, 1, "stop_services node=2 at=4s")
+    assert "stopped, then not heard" in draw_lanes(timeline)
+    assert "quorum unknown" in draw_cluster(timeline, 6)
+
+
+def test_restart_of_the_capturing_node_is_no_startup_of_the_cluster() -> None:
+    history = History(read_random_run(54849, 1, 6))
+    history.update()
+    assert Status.STARTING not in {change.fact.status for change in history.data.facts.changes}
+
+
+def test_message_rate_is_labeled_as_a_peak() -> None:
+    assert re.search(r"max \d+/s seen", draw_lanes(read_random_run(52029, 4, 1)))

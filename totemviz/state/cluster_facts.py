@@ -134,7 +134,9 @@ def _is_starting(state: ClusterState, rings: list[RingGroup], missing: tuple[int
 
 def _describe_startup(state: ClusterState) -> Fact:
     """Return that the cluster is starting, unless a capture has lost sight of members that might have kept running."""
-    has_unseen_members = any(node.members_ring_id and not node.state for node in state.nodes.values())
+    has_unseen_members = any(
+        (node.members_ring_id or state.gap_event) and not node.state for node in state.nodes.values()
+    )
     return UNKNOWN_FACT if has_unseen_members and not state.is_from_logs else Fact(Status.STARTING)
 
 
@@ -174,7 +176,7 @@ def _is_forming(state: ClusterState, groups: list[RingGroup]) -> bool:
     return max(map(rank, groups))[1]
 
 
-def _read_captured_qdevice(state: ClusterState, voters: list[NodeSnapshot]) -> Fact:
+def _read_captured_qdevice(state: ClusterState, voters: list[NodeSnapshot], now_ns: int) -> Fact:
     """Return the fact about the QDevice in a capture, where a vote is known only while its node is in a membership."""
     heard = [node for node in state.nodes.values() if node.state in RING_STATES]
     # A vote loss that only a log shows has a different `qdevice_vote` value, and might have ended.
@@ -182,7 +184,12 @@ def _read_captured_qdevice(state: ClusterState, voters: list[NodeSnapshot]) -> F
         return Fact(Status.VOTE_MISSING, missing)
     if any(node.has_vanished for node in state.nodes.values()):
         return UNKNOWN_FACT  # Otherwise, the node would seem to have regained the vote.
-    return Fact(Status.VOTES_FOR_ALL) if heard and all(node.qdevice_votes for node in heard) else UNKNOWN_FACT
+    if any(node.get_silence(now_ns) == "cut off" for node in heard):
+        return UNKNOWN_FACT  # An isolated node announces its old vote until it gives up on the QNetd host.
+    # The QDevice votes on each membership, so every member must have announced the vote in its current one.
+    granted = (node for node in heard if node.qdevice_votes and node.qdevice_voted_ns >= node.state_since_ns)
+    members = {nodeid for node in heard for nodeid in (node.info.nodeid, *node.members)}
+    return Fact(Status.VOTES_FOR_ALL) if heard and members == {node.info.nodeid for node in granted} else UNKNOWN_FACT
 
 
 def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
@@ -198,9 +205,7 @@ def read_qdevice(state: ClusterState, now_ns: int) -> Fact:
     voters = [node for node in nodes if node.qdevice_votes or not node.is_starting(now_ns)]
     if not voters:
         return UNKNOWN_FACT
-    return (
-        _read_simulated_qdevice(state, voters, now_ns) if state.is_simulated else _read_captured_qdevice(state, voters)
-    )
+    return (_read_simulated_qdevice if state.is_simulated else _read_captured_qdevice)(state, voters, now_ns)
 
 
 def _read_simulated_qdevice(state: ClusterState, voters: list[NodeSnapshot], now_ns: int) -> Fact:
@@ -336,9 +341,10 @@ class _Network:
             return UNKNOWN_FACT
         if (group := self._find_split_group(node)) and state.nodes.keys() - group:
             peers = tuple(peer for peer in state.nodes if peer not in group)  # Some might not have been added yet.
-            return Fact(Status.LINKS_CUT, tuple(peer for peer in peers if state.nodes[peer].members_ring_id) or peers)
+            peers = tuple(peer for peer in peers if state.nodes[peer].members_ring_id) or peers
+            return Fact(Status.LINKS_CUT, peers, is_inferred=not state.is_from_logs)
         if self._is_isolated(node):  # Some of its links might still work.
-            return Fact(Status.ISOLATED)
+            return Fact(Status.ISOLATED, is_inferred=not state.is_from_logs)
         if nodeid not in self._witnesses:
             # Only the peers tell about this node, and those that have lost their own connection report all links.
             peers = tuple(sorted(self._reports[nodeid]))
@@ -348,9 +354,15 @@ class _Network:
         return self._limit_to_evidence(node, self._read_links(nodeid))
 
     def _read_reachability(self, node: NodeSnapshot) -> Fact:
-        """Return which members have logged a working link to a node that doesn't report on all of its links."""
+        """Return which members have logged a working link to a node that doesn't report on all of its links.
+
+        In a capture, only a membership with other nodes shows that an isolation has ended.
+        """
         state = self._state
-        is_member = state.is_from_logs and node.state == "OPERATIONAL" and not node.is_suspected(self._now_ns)
+        is_member = node.state == "OPERATIONAL" and not node.is_suspected(self._now_ns)
+        if not state.is_from_logs:
+            is_back = node.was_isolated and is_member and node.members[1:] and not node.get_silence(self._now_ns)
+            return Fact(Status.REACHABLE) if is_back else UNKNOWN_FACT
         peers = find_linked_peers(state, node.info.nodeid).intersection(node.members) if is_member else ()
         return Fact(Status.REACHABLE, tuple(sorted(peers))) if peers else UNKNOWN_FACT
 
@@ -369,7 +381,7 @@ class _Network:
         is_shown &= not self._has_late_pongs(nodeid)
         if down := self._unanswered[nodeid] | (state.nodes.keys() - running - {nodeid}):
             fact = Fact(Status.OTHER_LINKS_UP, tuple(sorted({*fact.nodes, *down})))
-        if _is_absent(node) or not running - {*fact.nodes}:
+        if _is_absent(node) or not (node.state or state.is_from_logs) or not running - {*fact.nodes}:
             return UNKNOWN_FACT
         return fact if is_shown else self._read_reachability(node)
 

@@ -355,14 +355,15 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
         reason = "down, hung, or unreachable" if silence in ("gone", "silent") and not state.is_from_logs else ""
         return Fact(Status.STALLED if silence == ev.STALLED else Status.SILENT, name=reason)
     if node.state_text == LEFT_CLEANLY:
-        return Fact(Status.STOPPED, is_inferred=True)
+        return Fact(Status.STOPPED, name="" if state.is_from_logs else "then not heard", is_inferred=True)
     return _read_running_corosync(state, node, now_ns)
 
 
 def _read_running_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
     """Return whether corosync is known to be running. The caller must have ruled out any known problem."""
-    is_isolated = node.state == "SILENT" and node.get_silence(now_ns) == "cut off"
-    if is_isolated and not state.is_from_logs:
+    is_cut_off = node.get_silence(now_ns) == "cut off"
+    is_isolated = is_cut_off and node.state == "SILENT"
+    if is_cut_off and node.state and not state.is_from_logs:
         return Fact(Status.RUNNING, is_inferred=True)  # A capture reports an isolation only if the node kept running.
     if (is_isolated or not node.state) and state.is_from_logs and state.is_corosync_reporting(node.info.nodeid):
         return _RUNNING

@@ -93,6 +93,13 @@ def apply_logged_silence(state: ClusterData, node: NodeSnapshot, time_ns: int, k
         forget_witnessed(state, node, time_ns)
 
 
+def forget_unheard(node: NodeSnapshot) -> None:
+    """If a capture doesn't hear a node, forget that it is quorate and what the messages of its pmxcfs have shown."""
+    if node.state in ("", "SILENT"):
+        node.quorate = None if node.quorate and node.is_quorum_inferred else node.quorate
+        node.has_pmxcfs_traffic, node.dcdb_mode = False, "" if node.dcdb_mode == "LEFT" else node.dcdb_mode
+
+
 def end_silence(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
     """Forget that a node doesn't respond, because a log shows that it is back. Its membership stays unknown."""
     if node.state == "SILENT":
@@ -183,6 +190,8 @@ def apply_lrm_state(state: ClusterData, event: ev.Event, body: ev.LrmStateChange
 def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstalled) -> None:
     """Update all nodes and links from a membership that the event's node has just installed."""
     node = state.get_or_add_node(event)
+    if node.quorate is None and node.reported_quorate and node.is_quorum_inferred and not state.is_from_logs:
+        node.reported_quorate = None  # Unlike a log, a capture can miss a loss of quorum.
     node.quorate = carry_over_quorum(state, node.reported_quorate, body.members)
     if node.quorate and body.left and node.synced_ring_id not in (None, body.ring_id):
         node.quorate = None  # corosync reports a loss of quorum only at the end of the synchronization.
@@ -265,7 +274,7 @@ def apply_sync(state: ClusterData, event: ev.Event, body: SyncCompleted) -> None
         for nodeid in sorted(state.nodes.keys() & {*membership.members} - {event.node}):
             _infer_member(state, event, membership, state.nodes[nodeid])
     if node.quorate is None and node.reported_quorate and node.ring_members and node.ring_id == body.ring_id:
-        node.quorate = carry_over_quorum(state, node.reported_quorate, node.members)
+        node.quorate = carry_over_quorum(state, node.reported_quorate, node.members, is_counted=True)
 
 
 def _forget_lost_qdevice(state: ClusterData, node: NodeSnapshot) -> None:
@@ -274,13 +283,17 @@ def _forget_lost_qdevice(state: ClusterData, node: NodeSnapshot) -> None:
         node.qdevice_vote = ""
 
 
-def carry_over_quorum(state: ClusterData, quorate: bool | None, members: tuple[int, ...]) -> bool | None:
+def carry_over_quorum(
+    state: ClusterData, quorate: bool | None, members: tuple[int, ...], *, is_counted: bool = False
+) -> bool | None:
     """Return a node's quorum in a new membership, given its quorum before. corosync logs quorum only if it changes.
 
-    An excerpt might lack that line, so the result is None if the size of the membership suggests a change.
+    An excerpt might lack that line, so the result is None if the size of the membership suggests a change. A
+    capture might not show who wins a tie, unless `is_counted` says that a log would have reported a loss by now.
     """
     surplus = 2 * len(members) - len(state.nodes)
-    return None if (surplus < 0 if quorate else surplus > 0) else quorate
+    needed = 0 if state.is_from_logs or is_counted else 1
+    return None if (surplus < needed if quorate else surplus > 0) else quorate
 
 
 def _is_newer(peer: NodeSnapshot, body: MembershipInstalled) -> bool:

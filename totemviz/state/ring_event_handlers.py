@@ -29,10 +29,12 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
     state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
     state.multicasts.record_token(event.node, body.ring_id, body.aru)
     kept_copies.record_reading(state, node, body)
+    _arm_token_timer(state, node)
+    if event.inferred and node.seq == ev.UNKNOWN:  # The first token in a capture might be a duplicate.
+        node.token_deadline_ns = -1
     node.seq = body.seq
     node.aru = body.my_aru
     node.last_token, node.last_token_ns = body, event.time_ns
-    _arm_token_timer(state, node)
 
 
 def on_token_ignored(state: ClusterData, event: ev.Event, body: totem.TokenIgnored) -> None:
@@ -209,6 +211,9 @@ def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> 
             node.token_deadline_ns = -1
             if state.is_from_logs:
                 outdated_facts.apply_logged_silence(state, node, event.time_ns, body.silence_kind)
+            else:
+                node.was_isolated = body.silence_kind == "cut off"
+                outdated_facts.forget_unheard(node)
 
 
 def on_capture_gap(state: ClusterData, event: ev.Event, body: ev.CaptureGap) -> None:
@@ -378,6 +383,8 @@ def on_quorum_changed(state: ClusterData, event: ev.Event, body: QuorumChanged) 
         outdated_facts.apply_quorum(state, event, body)
     node = state.get_or_add_node(event)
     node.on_quorum_changed(event, body)
+    if event.inferred and not state.is_from_logs:
+        outdated_facts.forget_unheard(node)
     is_disconnected = state.is_simulated and state.qdevice is not None and event.node not in state.qdevice.nodes
     if is_disconnected and body.votes <= sum(state.nodes[member].info.votes for member in body.members):
         node.qdevice_votes = 0  # The QDevice's last vote has expired in votequorum.

@@ -123,6 +123,11 @@ class MembershipSteps:
         """
         change, was_interrupted = self._data.facts.membership_change, self._was_interrupted(event)
         is_shown = self._rejoin is not None and self._rejoin[0] == body.ring_id
+        nodes, last_ns = self._data.facts.state.nodes, self._rejoin[1].last_ns if self._rejoin else 0
+        silence = nodes[event.node].silence
+        is_shattered = silence and silence.since_ns > last_ns and nodes.keys() <= {*silence.nodes}
+        if is_shattered and event.node in change.rejoined:
+            return body.members  # All nodes had lost contact, so none of them has stayed in a majority.
         if is_shown or not (body.joined and self._is_majority(body)) or (change.rejoined and not was_interrupted):
             return change.rejoined
         smaller, larger = sorted(({*body.joined}, {*body.members} - {*body.joined}), key=len)

@@ -141,10 +141,11 @@ class QuorumObserver:
                 # Within a membership, only the QDevice can take quorum away.
                 has_lost_vote = voted is not None and node not in self._have_qdevice_vote
                 if is_quorate or (is_quorate is False and has_lost_vote):
-                    self._report(node, membership, voted or until_ns, is_quorate=is_quorate)
+                    # The membership might have been too small even with the vote, so a loss gets no direct cause.
+                    self._report(node, membership, voted if voted and is_quorate else until_ns, is_quorate=is_quorate)
 
     def _update_qdevice_vote(self, announcement: _Announcement, time_ns: int) -> PendingEvent | None:
-        """Add and return an event if the announcement shows that the node got or lost the QDevice's vote."""
+        """Add and return an event if the announcement shows that the node got, kept, or lost the QDevice's vote."""
         node, has_vote = announcement.node, bool(announcement.flags & NodeFlag.QDEVICE_CAST_VOTE)
         is_first = announcement is self._announcements[node][0]
         if is_first and not has_vote and self._facts.predates_capture(announcement.ring_id):
@@ -155,23 +156,23 @@ class QuorumObserver:
         if not has_vote and self._joins_without_vote(announcement):
             self._have_qdevice_vote.discard(node)
             return self._pending.add(time_ns, node, missing, inferred=True)
-        if has_vote == (node in self._have_qdevice_vote):
+        if has_vote == (node in self._have_qdevice_vote) and not (has_vote and is_entering):
             return None
-        self._have_qdevice_vote ^= {node}
+        (self._have_qdevice_vote.add if has_vote else self._have_qdevice_vote.discard)(node)
         if not announcement.flags & NodeFlag.QDEVICE_REGISTERED:
             return None  # corosync was restarted, or corosync-qdevice was stopped on purpose.
-        membership = self._memberships.get(node)
-        is_returning = membership is not None and bool(membership.joined)
-        if is_returning and not has_vote and is_entering:
+        if is_entering and not has_vote and self._is_merge(announcement.ring_id):
             return None  # The node lost the vote at an unknown time while it was away.
         body = QdeviceVoted("granted", self._qdevice_votes or 1) if has_vote else missing
         return self._pending.add(time_ns, node, body, inferred=True)
 
+    def _is_merge(self, ring_id: RingId) -> bool:
+        return len({*self._facts.get_previous_rings(ring_id).values()}) > 1
+
     def _joins_without_vote(self, first: _Announcement) -> bool:
         """Return whether a node enters a ring with new peers, and doesn't get the QDevice's vote in time."""
         node, ring_id, due_ns = first.node, first.ring_id, first.time_ns + 2 * QDEVICE_POLL_NS
-        is_merge = len({*self._facts.get_previous_rings(ring_id).values()}) > 1
-        if not (is_merge and first.flags & NodeFlag.QDEVICE_REGISTERED):
+        if not (self._is_merge(ring_id) and first.flags & NodeFlag.QDEVICE_REGISTERED):
             return False
         later = (each for each in self._announcements[node] if first.time_ns <= each.time_ns < due_ns)
         gets_vote = any(each.flags & NodeFlag.QDEVICE_CAST_VOTE for each in later)
@@ -232,28 +233,34 @@ class QuorumObserver:
 
         `cause` is the event that changed the votes or, if there is none, the Unix time of the change.
         """
+        time_ns, event = (cause, None) if isinstance(cause, int) else (cause.time_ns, cause)
         is_change = node in (self._lost_quorum if is_quorate else self._quorate)
-        if is_change and is_quorate and self._has_stuck_sync(membership):
+        if is_change and is_quorate and self._has_stuck_sync(node, membership, time_ns):
             return
         (self._quorate.add if is_quorate else self._quorate.discard)(node)
         if not is_change:
             return
         (self._lost_quorum.discard if is_quorate else self._lost_quorum.add)(node)
         body = QuorumChanged(is_quorate, UNKNOWN, UNKNOWN, UNKNOWN, membership.ring_id, membership.members)
-        if isinstance(cause, int):
-            self._pending.add(cause, node, body, inferred=True)
-            return
-        time_ns = cause.time_ns
-        is_delayed = not (is_quorate and node in self._have_qdevice_vote)
-        if self._qdevice_votes and is_delayed and isinstance(cause.body, MembershipInstalled):
-            time_ns = self._estimate_count_ns(node, membership.ring_id, time_ns)
-        self._pending.add(time_ns, node, body, cause, inferred=True)
+        is_delayed = self._lacks_vote(node, body.ring_id, time_ns) if is_quorate else self._qdevice_votes
+        if is_delayed and event is not None and isinstance(event.body, MembershipInstalled):
+            time_ns = self._estimate_count_ns(node, body.ring_id, time_ns)
+        self._pending.add(time_ns, node, body, event, inferred=True)
 
-    def _has_stuck_sync(self, membership: MembershipInstalled) -> bool:
-        """Return whether the synchronization of a ring never got as far as the announcements of its members."""
+    def _lacks_vote(self, node: int, ring_id: RingId, time_ns: int) -> bool:
+        """Return whether there is a QDevice, and a node doesn't announce its vote in a ring at a Unix time."""
+        own = self._find_announcement(node, ring_id, time_ns)
+        return bool(self._qdevice_votes) and not (own and own.flags & NodeFlag.QDEVICE_CAST_VOTE)
+
+    def _has_stuck_sync(self, node: int, membership: MembershipInstalled, time_ns: int) -> bool:
+        """Return whether a ring that exists at a Unix time might have failed before a node counted its votes."""
         ring_id, members = membership.ring_id, membership.members
-        has_announcement = any((member, ring_id) in self._first_announcements for member in members)
-        return len(members) > 1 and not (has_announcement or self._facts.is_live or self._facts.has_gaps)
+        if len(members) <= 1 or self._facts.is_live:
+            return False
+        is_brief = self._facts.find_last_token_ns(ring_id) - time_ns < 2 * QDEVICE_POLL_NS
+        if is_brief and self._lacks_vote(node, ring_id, time_ns):
+            return True  # The node's flags can already say that it is quorate while it still waits for the QDevice.
+        return not (self._facts.has_gaps or any((member, ring_id) in self._first_announcements for member in members))
 
     def _estimate_count_ns(self, node: int, ring_id: RingId, installed_ns: int) -> int:
         """Return the Unix time by which a node with a QDevice has counted the votes of a new membership.
@@ -261,10 +268,12 @@ class QuorumObserver:
         The packets don't show that moment, so this is the QDevice's next poll, unless something else changes first. If
         the node might still have the vote, corosync-qdevice first has to give up on QNetd, which takes as long again.
         """
+        first = self._first_announcements.get((node, ring_id))  # Its flags describe the previous membership.
         voted_ns = (
             later.time_ns
             for earlier, later in pairwise(self._announcements[node])
             if later.time_ns > installed_ns and (earlier.flags ^ later.flags) & NodeFlag.QDEVICE_CAST_VOTE
+            if later is not first
         )
         changed_ns = min(self._facts.find_end_ns(node, ring_id, FOREVER_NS), next(voted_ns, FOREVER_NS))
         earlier = [announcement for announcement in self._announcements[node] if announcement.time_ns < installed_ns]

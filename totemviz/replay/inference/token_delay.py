@@ -340,7 +340,8 @@ class TokenDelayDetector:
         if time_ns - self._declared_failed_ns.get((node, ring_seq), time_ns) <= max(SECOND, self._hold_ns):
             return
         rings = [members for ring, members in self._committed_members.items() if ring.seq == ring_seq]
-        if rings and not any(node in members for members in rings):
+        is_formation_captured = any(ring.seq <= ring_seq for ring in self._committed_members)
+        if is_formation_captured and not any(node in members for members in rings):
             return  # The node has formed another ring with the same number.
         # A new process has the same number if a reset has undone the last write of its ring ID file.
         might_be_new = any(ring_seq - ring.seq == 1 + RING_SEQ_STEP for _, ring in self._own_rings[node])

@@ -319,18 +319,22 @@ def label_ring(
         duration = format_countdown(ring.stalled_ns)
         yield create_label("ring_stalled", Tone.PROBLEM, f"token stopped for {duration}", "token stopped", "stopped")
     witness = state.nodes[ring.witness]
+    if not (state.is_simulated or state.is_from_logs):  # A capture doesn't show the groups of the absent nodes.
+        is_split = 0 < len(witness.members) < len(state.nodes)
+        members = (state.nodes[nodeid] for nodeid in ring.nodeids)
+        witness = next((node for node in members if node.quorate is not None), witness)
     is_of_interest = is_split or state.qdevice is not None or not witness.quorate or Layer.TOKEN not in layers
     if (
         Layer.QUORUM in layers
         and witness.quorate is not None
-        and (witness.quorum_ring_id == witness.ring_id or (is_split and state.is_from_logs))  # Only changes are logged.
+        and (witness.quorum_ring_id == witness.ring_id or (is_split and not state.is_simulated))  # Only changes show.
         and (witness.members == ring.nodeids or not state.is_simulated)  # A member might have restarted unnoticed.
         and is_of_interest
         # The QDevice's vote can reach the members of a ring seconds apart.
         and not any(state.nodes[nodeid].quorate is (not witness.quorate) for nodeid in ring.nodeids)
     ):
         yield _label_votes(state, witness)
-    elif Layer.QUORUM in layers and is_split and state.is_from_logs:  # Otherwise, it would look quorate.
+    elif Layer.QUORUM in layers and is_split and not state.is_simulated:  # Otherwise, it would look quorate.
         yield create_label("quorum_unknown", Tone.DIM, "quorum unknown", "quorum?")
     if ring.stalled_ns:
         return

@@ -107,7 +107,7 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
     surface.put_name(name_y, plot.name)
     surface.canvas.explain(0, name_y, surface.left, plot.term)
     is_partial = isinstance(series, CountSeries) and not surface.data.is_simulation  # A node sees only some packets.
-    return f"{plot.format_value(peak)} seen" if is_partial else f"max {plot.format_value(peak)}"
+    return f"max {plot.format_value(peak)}{' seen' if is_partial else ''}"
 
 
 def draw_plot_scale_label(surface: RunCanvas, top: int, height: int, label: str) -> None:
