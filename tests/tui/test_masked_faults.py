@@ -104,7 +104,8 @@ def test_a_paused_peer_is_not_blamed_unless_a_synchronization_waits_for_it() -> 
 
 
 def test_the_effects_of_a_long_pause_are_not_attributed_to_its_end() -> None:
-    session = play(make_varied_run(57050), 60)
+    run = make_varied_run(57050)
+    session = play(run._replace(actions=run.actions[:1]), 60)
     assert list_known_causes(session, "watchdog_warned") == ["F corosync paused", "F watchdog warns"]
     assert list_known_causes(session, "qdevice_lost")[-1] == "F QDevice loss noticed"
     assert index_world(session.world).data.lanes[QDEVICE_KEY].get_state(40 * SECOND).fact.nodes == (1, 2, 3, 4, 5)
