@@ -45,7 +45,7 @@ def test_a_rejoin_is_not_blamed_for_a_slow_write() -> None:
 def test_a_refused_command_is_not_a_possible_cause() -> None:
     session = simulate(20, "power_loss node=2 at=5s", "expected_votes node=1 votes=1 at=6s", nodes=4, ha=False)
     assert "might have contributed" not in explain_last(session, "membership_installed")
-    assert "might omit causes" not in read_timeline(session)
+    assert "show likely causes" not in read_timeline(session)
 
 
 def test_an_unneeded_repair_does_not_replace_the_incident_as_the_topic() -> None:
@@ -57,7 +57,7 @@ def test_an_unneeded_repair_does_not_replace_the_incident_as_the_topic() -> None
 def test_a_flapping_nic_does_not_explain_an_isolated_node() -> None:
     session = play(make_random_run(52026), 45)
     assert "flapping" not in read_headline(session)
-    assert "3,4 ▶  removed" in read_timeline(session)
+    assert re.search(r"likely +node A.*\n.*due to +removed.*\n.*3,4 ▶", read_timeline(session))
 
 
 def test_a_frozen_node_has_its_own_deadline() -> None:
@@ -83,7 +83,7 @@ def test_a_fencing_does_not_seem_to_follow_from_the_card_of_another_node() -> No
 def test_a_stalled_resync_links_two_faults_to_the_fencing_of_a_healthy_node() -> None:
     session = play(make_random_run(56342), 96)
     assert {"B pmxcfs paused", "C isolated", "resync on A D waits for B"} <= {*list_known_causes(session, "fenced")}
-    assert "2,3 ▶  fenced" in get_text(draw_timeline(show(index_world(session.world)), 120, 33).canvas)
+    assert " 2,3 ▶" in get_text(draw_timeline(show(index_world(session.world)), 120, 33).canvas)
 
 
 def test_an_exit_during_a_membership_change_is_a_cause_of_the_removal() -> None:
@@ -113,3 +113,23 @@ def test_the_effects_of_a_long_pause_are_not_attributed_to_its_end() -> None:
 
 def test_a_full_disk_is_blamed_only_for_the_guest_on_its_node() -> None:
     assert "To start VM 130, HA needs /etc/pve on C" in read_headline(play(make_random_run(57026), 170))
+
+
+def test_a_disk_that_blocks_corosync_outlasts_a_switch_failure() -> None:
+    session = play(make_random_run(60042), 114)
+    assert list_known_causes(session, "pmxcfs_blocked")[-2] == "B corosync blocked"
+    assert "B disk hangs" in list_known_causes(session, "fenced")
+
+
+def test_the_decision_to_fence_is_no_cause_if_the_node_could_not_see_it() -> None:
+    assert "E marked for fencing" not in list_known_causes(play(make_random_run(60026), 100), "watchdog_expired")
+
+
+def test_the_advice_includes_a_stopped_pmxcfs() -> None:
+    session = simulate(10, "stop_services node=1 at=5s", nodes=2, ha=False)
+    assert "start pmxcfs and corosync on A." in read_headline(session)
+
+
+def test_a_rejoin_does_not_take_the_place_of_a_folded_fencing() -> None:
+    scene = replace(show(index_world(play(make_random_run(60056), 47).world)), is_compact=True)
+    assert "rejoined" not in get_text(draw_timeline(scene, 120, 7).canvas)

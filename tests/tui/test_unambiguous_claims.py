@@ -381,8 +381,8 @@ def test_a_fault_that_delays_the_recovery_is_a_cause_of_the_fencing(seed: int, u
 
 def test_the_timeline_admits_that_it_might_omit_a_cause_only_if_there_are_several_faults() -> None:
     faults = "disk_load node=1 duration=20s at=5s", "power_loss node=3 at=6s"
-    assert "might omit causes" in read_timeline(simulate(15, *faults, ha=False))
-    assert "might omit causes" not in read_timeline(simulate(15, faults[1], ha=False))
+    assert "show likely causes" in read_timeline(simulate(15, *faults, ha=False))
+    assert "show likely causes" not in read_timeline(simulate(15, faults[1], ha=False))
 
 
 def test_the_wait_for_a_lock_is_named_while_pmxcfs_is_still_starting() -> None:

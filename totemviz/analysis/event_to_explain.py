@@ -289,7 +289,9 @@ def _is_ring_event(step: IncidentStep) -> bool:
 
 
 def _is_side_effect(step: IncidentStep) -> bool:
-    """Return whether a step is an unexplained change of the HA master, or a retransmit that no action forced."""
+    """Return whether a step is a refusal, an unexplained change of the HA master, or an unforced retransmit."""
+    if step.kind == "command_failed":
+        return step.root.is_ineffective
     if step.kind == "master_changed":
         return not step.causes
     return step.kind == "messages_resent" and not any(

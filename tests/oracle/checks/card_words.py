@@ -568,7 +568,7 @@ REPORTS: dict[str, Reporter] = {
     "GUESTS HA error state": reported(ev.HaStateChanged, lambda body, _: body.new == "error"),
     "GUESTS started on NODES": reported(ev.GuestStarted, lambda body, _: not body.source),
     "GUESTS migrated to NODES": reported(ev.GuestStarted, lambda body, _: body.source),
-    "GUESTS relocation requested": reported(ev.HaStateChanged, lambda body, _: body.new in ("migrate", "relocate")),
+    "GUESTS move requested by HA": reported(ev.HaStateChanged, lambda body, _: body.new in ("migrate", "relocate")),
     "GUESTS started twice": reported(ev.GuestStarted, lambda body, _: body.twice),
     "GUESTS migration to NODES fails": lambda sample, _: [
         Report(event.time_ns, (event.body.guest, event.body.target))

@@ -573,7 +573,7 @@ SENTENCES: dict[str, Callable[[Claim], Any]] = {
         claim.node.holds_ha_lock and not claim.node.is_blocked(LRM) and not has_last_start_failed(claim)
     ),
     "HA won't move <guests>, because <nodes> reported that it was restarting": has_announced_restart,
-    "<nodes> is still booting, and then has to wait for its old HA lock to expire": lambda claim: (
+    "<nodes> is still starting its services, and then has to wait for its old HA lock to expire": lambda claim: (
         is_booting(claim) and claim.is_lock_fresh and not claim.node.holds_ha_lock
     ),
     "HA tries to start <guests> only a limited number of times": has_last_start_failed,

@@ -337,7 +337,7 @@ def test_a_write_that_is_lost_with_its_only_node_has_a_card():
 
 def test_a_guest_that_cannot_start_has_an_exact_count_a_relocation_and_a_row_for_its_node():
     history = simulate(50, do.CrashGuest(at=seconds(15), node=1, can_start="elsewhere"), ha=HA)
-    assert "VM 110 start fails on A > VM 110 relocation requested" in list_arrows(history)
+    assert "VM 110 start fails on A > VM 110 move requested by HA" in list_arrows(history)
     assert "start fails on A ×2 " in draw(history)
     rows = LaneRows(history.data, [0, seconds(50)], 5, set())
     owners = [row.owners for row in rows.list_node_rows(show_context=False, show_healthy=True, is_shown=bool)]

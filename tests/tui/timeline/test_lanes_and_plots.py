@@ -198,8 +198,8 @@ def test_a_relocation_leads_back_to_the_crash():
     history = simulate(70, do.CrashGuest(at=START, node=1, can_start="elsewhere"), ha=HA)
     assert list_arrows(history)[1:] == [
         "VM 110 crashed on A > VM 110 start fails on A",
-        "VM 110 start fails on A > VM 110 relocation requested",
-        "VM 110 relocation requested > VM 110 started on B",
+        "VM 110 start fails on A > VM 110 move requested by HA",
+        "VM 110 move requested by HA > VM 110 started on B",
     ]
 
 

@@ -205,13 +205,14 @@ class WatchdogRules(MembershipRules, WriteRules):
         # The LRM can report the loss a round after the first renewal has failed.
         losses = (self._find_latest(kind, [node], overdue, LRM_OVERDUE_NS) for kind in _LOCK_LOSSES)
         lost = min((loss for loss in losses if loss >= 0), default=overdue.id)
-        joint = self._list_joint_failures(node, obstacle, last_chance)
+        # A single failure that outlasts the first fault is enough to keep the lock lost.
+        joint = self._list_joint_failures(node, obstacle, last_chance) if obstacle[1:] else obstacle
         if not self._is_inquorate_after_partial_link_failure(node, obstacle, self.timeline[lost]):
             yield from (self._resolve_to_fault(start) for start in obstacle if start > lost or start in joint)
-            yield from (start for start in obstacle if isinstance(self.timeline[start].body, corosync.DaemonExited))
         keys = [(name, "fence") for name, nodeid in self._node_ids.items() if nodeid == node]
         decision = self._find_latest(ev.HaStateChanged, keys, event, silent_ns)
-        if decision >= 0 and self.is_working_member(node, self.timeline[decision]):
+        could_renew = self._find_disconnection(event) is None and self._find_exit_from_group(event) < 0
+        if decision >= 0 and could_renew and self.is_working_member(node, self.timeline[decision]):
             yield decision
         if not obstacle:
             yield from self._find_faults_of_cluster(event, body, last_chance)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from totemviz.analysis.history.incident_steps import IncidentStep, StepRole, collect_origins
+from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -54,17 +54,14 @@ def promote_causes(ranked: list[IncidentStep]) -> list[IncidentStep]:
     return list(dict.fromkeys(result))
 
 
-def might_lack_causes(steps: list[IncidentStep]) -> bool:
-    """Return whether a problem among these steps follows several faults, but isn't traced to all of them.
+def list_uncertain_effects(steps: list[IncidentStep]) -> list[IncidentStep]:
+    """Return the problems among these steps that follow several faults.
 
-    The causes of a step show what triggered it. Only a rerun can show that another fault played no part.
+    The causes of a step show what triggered it. Only a rerun can show which of several faults were needed.
     """
     actions = (step for step in steps if step.type.role is StepRole.ACTION)
     faults = [step for step in actions if not (step.is_recovery or step.has_no_effect)]
-    for problem in (step for step in steps if faults[1:] and step.is_problem and step.order > faults[1].order):
-        if {fault for fault in faults if fault.order < problem.order} - collect_origins([problem]):
-            return True
-    return False
+    return [step for step in steps if faults[1:] and step.is_problem and step.order > faults[1].order]
 
 
 def find_nearest_causes(steps: list[IncidentStep]) -> dict[IncidentStep, list[IncidentStep]]:

@@ -20,7 +20,7 @@ from totemviz.analysis.history.incident_steps import (
     collect_origins,
 )
 from totemviz.analysis.history.state_lanes import LaneSeverity
-from totemviz.analysis.history.step_graph import trace_ancestors
+from totemviz.analysis.history.step_graph import list_uncertain_effects, trace_ancestors
 from totemviz.narration.forecast_text import format_seconds_range
 from totemviz.state.facts import Component
 from totemviz.totem.effects import MembershipInstalled
@@ -89,6 +89,7 @@ class StepCard:
         width: The number of columns.
         x: The canvas column of the left edge.
         is_gray: Whether both runs of a comparison share the step, or it is a recovery that didn't last.
+        is_cause_certain: False if several faults precede the step, so that its causes are only likely ones.
         folded: The cards that this one stands for if it shows only their numbers, and otherwise empty.
         causes: The cards that are the nearest causes of this one.
         named_causes: The causes that are named in front of the card, because one of them has no room for an arrow.
@@ -104,6 +105,7 @@ class StepCard:
     width: int
     x: int = 0
     is_gray: bool = False
+    is_cause_certain: bool = True
     folded: list[StepCard] = field(default_factory=list)
     causes: list[StepCard] = field(default_factory=list)
     named_causes: list[StepCard] = field(default_factory=list)
@@ -118,6 +120,11 @@ class StepCard:
     def is_action(self) -> bool:
         """Whether the step is something that the user or the scenario did."""
         return self.step.type.role is StepRole.ACTION
+
+    @property
+    def cause_label(self) -> str:
+        """The words in front of the numbers of `named_causes`."""
+        return "due to" if self.is_cause_certain else "likely due to"
 
     def format_named_causes(self, hidden: Collection[IncidentStep] = ()) -> str:
         """Return the numbers of `named_causes`, such as `2,4`, or `2,…` if some of their steps are `hidden`."""
@@ -142,6 +149,8 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
     cards = [
         _make_card(surface, panel, step, height) for step in (*panel.card_steps, *_confirm_no_timeout(surface, panel))
     ]
+    uncertain = set(list_uncertain_effects(panel.steps))
+    cards = [replace(card, is_cause_certain=card.step not in uncertain) for card in cards]
     shared = {card.step: card for card in make_shared_cards(surface, panel)}
 
     def lay_out(opened: set[StepCard], gap: int, *, merges: bool) -> tuple[list[StepCard], list[int], bool]:
@@ -156,10 +165,13 @@ def arrange_cards(surface: RunCanvas, panel: Panel, height: int, *, has_arrow_ro
             # The headline has the full condition of a forecast, which would hide the faults here.
             cards[-1] = _make_card(surface, panel, replace(cards[-1].step, detail=cards[-1].step.short_detail), height)
         essential, others = _rank_cards(surface, cards)
-        further_causes = _list_further_causes(_list_worst_outcomes(cards), cards)
+        worst = _list_worst_outcomes(cards)
+        further_causes = _list_further_causes(worst, cards)
         outcomes = (card for card in others if card.step.type.is_outcome)
         opened, merges = set(essential[:1]), not lay_out({*essential, *outcomes}, NARROW_GAP, merges=False)[2]
         for card in (*essential, *others):
+            if card in others and card.step.is_recovery and worst and opened.isdisjoint(worst):
+                continue  # The incident would seem to have ended well.
             # Without the card for its recovery, a brief loss of quorum would appear to last.
             wanted = {card, *(other for other in cards if _ends_immediately(other.step, card.step))}
             wanted.update(_list_failures(card, cards))
@@ -331,7 +343,7 @@ def _measure_named_causes(card: StepCard, height: int) -> int:
     if not card.named_causes:
         return 0
     badges = card.format_named_causes()
-    return len(f" │ due to {badges} ▶") if height == 1 else max(len(" due to "), len(badges) + 4)
+    return len(f" │ {card.cause_label} {badges} ▶") if height == 1 else max(len(" due to "), len(badges) + 4)
 
 
 def _confirm_no_timeout(surface: RunCanvas, panel: Panel) -> list[IncidentStep]:

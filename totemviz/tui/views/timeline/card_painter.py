@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from itertools import pairwise
 
 from rich.cells import cell_len
@@ -119,12 +120,13 @@ def _draw_card(surface: RunCanvas, top: int, height: int, card: StepCard) -> Non
 def _draw_named_causes(surface: RunCanvas, top: int, height: int, card: StepCard, badges: str) -> None:
     canvas, color = surface.canvas, _get_arrow_color(card)
     if badges and height == 1:
-        canvas.put_right(card.x, top, f"│ due to {badges} ▶", color)
+        canvas.put_right(card.x, top, f"│ {card.cause_label} {badges} ▶", color)
     elif badges:
         width = max(len("due to"), len(badges) + 2) + 1  # The tint shows which of the two cards the text belongs to.
         canvas.fill(Region(card.x - width, top, width, height), tint(card.tone, 0.08))
-        canvas.put_right(card.x - 1, top, "due to", color)
-        canvas.put_right(card.x - 1, top + 1, f"{badges} ▶", color)
+        lines = [*textwrap.wrap(card.cause_label, len("due to")), f"{badges} ▶"]
+        for y, line in enumerate(lines[-height:], top):
+            canvas.put_right(card.x - 1, y, line, color)
 
 
 def _leads_to_reset(surface: RunCanvas, previous: StepCard, card: StepCard) -> bool:

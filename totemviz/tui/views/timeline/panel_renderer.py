@@ -9,7 +9,7 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.history_data import TimelineSource
 from totemviz.analysis.history.incident_steps import IncidentStep, StepRole
-from totemviz.analysis.history.step_graph import might_lack_causes, promote_causes
+from totemviz.analysis.history.step_graph import list_uncertain_effects, promote_causes
 from totemviz.narration.formatting import format_count
 from totemviz.state.facts import NODE_COMPONENTS, Component, FactKey
 from totemviz.state.node import HA_DAEMONS
@@ -40,7 +40,11 @@ from totemviz.units import SECOND
 
 _READING_NOTICES = "Still reading the events…", "Reading…"
 
-_OVERLAP_NOTICES = "With several faults, the arrows might omit causes", "Arrows might omit causes"
+_OVERLAP_NOTICES = (
+    "With several faults, the arrows show likely causes and might omit others",
+    "With several faults, the arrows show likely causes",
+    "Arrows show likely causes",
+)
 _MIN_WIDTH_FOR_NOTICE = 80
 """From this width, the summary of the outcomes leaves room for such a notice."""
 
@@ -245,7 +249,7 @@ class PanelRenderer:
         if incident := self._describe_incident():
             titles = [" · ".join(filter(None, (titles[0], incident))), *(titles if surface.run.label else [incident])]
         reserved = cell_len(surface.run.label) + 2  # The label says what is being compared, so it comes first.
-        if titles == [""] and surface.scene.explanation is None and might_lack_causes(self._steps):
+        if titles == [""] and surface.scene.explanation is None and list_uncertain_effects(self._steps):
             titles = [*_OVERLAP_NOTICES]
             reserved += len(titles[-1]) if canvas.width >= _MIN_WIDTH_FOR_NOTICE else 0
         summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
