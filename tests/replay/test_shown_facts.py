@@ -560,7 +560,7 @@ def test_order_log_says_why_a_node_lacks_a_message_of_an_earlier_membership() ->
     session = find_recording("lost-write").open_session()
     session.cursor.move_to(len(session.timeline) - 1)
     canvas = draw_scene(build_scene(RenderContext(session, session.timeline[-1].time_ns)), 120, 40, flat=True)
-    assert any(re.search("on pve1 +wasn't a member .* node status", canvas.get_text(y)) for y in range(canvas.height))
+    assert any(re.search("on pve1 +was absent .* node status", canvas.get_text(y)) for y in range(canvas.height))
 
 
 def test_capture_does_not_draw_pmxcfs_as_healthy_on_a_silent_node() -> None:

@@ -25,6 +25,7 @@ from totemviz.narration.templates import format_host, load_templates, render_tem
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.wire import DcdbMessageType
+from totemviz.sanitize import escape_controls
 from totemviz.state.cluster import ClusterState
 from totemviz.state.guest_recovery import LOCK_EXPIRY_NS, MAX_LOCK_EXPIRY_NS, is_lock_timeout_restarted
 from totemviz.state.node import NodeSnapshot
@@ -320,7 +321,10 @@ def _describe_cpg_confchg(body: corosync.CpgConfchg, node: str, state: ClusterSt
 
 
 def _describe_cpg_delivered(body: corosync.CpgDelivered, node: str, state: ClusterState) -> str:
-    content = describe_message([read_cpg_content(body.group, body.payload)])
+    message = read_cpg_content(body.group, body.payload)
+    content = describe_message([message])
+    if message.purpose is Purpose.HA_LOCK:  # One packet often has the updates of two locks.
+        content = f"an update of {escape_controls(message.path.rpartition('/')[2])}"
     sender = formatting.format_node(state, body.nodeid)
     return f"{node} delivers {content} from {sender} to group {body.group} (seq {body.seq})"
 

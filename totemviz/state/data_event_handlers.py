@@ -45,7 +45,7 @@ def _record_sync_message(state: ClusterData, message: Message) -> None:
 
 def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketDelivered) -> None:
     """Append the message to the log of the event's node."""
-    state.deliveries.record_delivered(event.node, body)
+    state.deliveries.record_delivered(event.node, body, has_receiver=state.nodes[event.node].replicates_files)
 
 
 def on_configuration_change(state: ClusterData, event: ev.Event, body: totem.ConfigurationChange) -> None:

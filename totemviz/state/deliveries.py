@@ -93,12 +93,17 @@ class OrderConflict(NamedTuple):
 
 
 class _NodeLog:
-    """The deliveries of one node. `highest_seq` is the highest number that it has delivered in `membership`."""
+    """The deliveries of one node.
 
-    __slots__ = ("count", "highest_seq", "membership", "notable", "recent")
+    Attributes:
+        highest_seq: The highest sequence number that the node has delivered in `membership`.
+        last_received: The `Delivery.number` of the latest message for which the node's pmxcfs was in its group.
+    """
+
+    __slots__ = ("count", "highest_seq", "last_received", "membership", "notable", "recent")
 
     def __init__(self) -> None:
-        self.count = self.highest_seq = 0
+        self.count = self.highest_seq = self.last_received = 0
         self.membership: Membership | None = None
         self.recent: deque[Delivery] = deque(maxlen=MAX_RECENT_DELIVERIES)
         self.notable: deque[Delivery] = deque(maxlen=MAX_NOTABLE_DELIVERIES)
@@ -106,7 +111,7 @@ class _NodeLog:
     def copy(self) -> _NodeLog:
         clone = _NodeLog()
         clone.count, clone.highest_seq, clone.membership = self.count, self.highest_seq, self.membership
-        clone.recent, clone.notable = self.recent.copy(), self.notable.copy()
+        clone.recent, clone.notable, clone.last_received = self.recent.copy(), self.notable.copy(), self.last_received
         return clone
 
     def append(self, item: Message | Configuration, is_notable: bool) -> None:
@@ -207,8 +212,11 @@ class DeliveryLog:
             self._logs[nodeid] = _NodeLog()
         return self._logs[nodeid]
 
-    def record_delivered(self, nodeid: int, body: PacketDelivered) -> None:
-        """Append a message to a node's log, and check its place against the logs of the other nodes."""
+    def record_delivered(self, nodeid: int, body: PacketDelivered, *, has_receiver: bool) -> None:
+        """Append a message to a node's log, and check its place against the logs of the other nodes.
+
+        `has_receiver` says whether the node's pmxcfs is in its group.
+        """
         message = self.find_message(body.ring_id, body.seq, body.source) or self._add_message(
             body.ring_id, body.seq, body.source, (MessageContent(Purpose.UNREADABLE),)
         )
@@ -220,6 +228,13 @@ class DeliveryLog:
             self.conflict = self._find_conflict(nodeid, message)
         log.highest_seq = max(log.highest_seq, body.seq)
         log.append(message, bool(message.file_changes))
+        if has_receiver:
+            log.last_received = log.count
+
+    def list_unreceived(self, nodeid: int) -> list[Message]:
+        """Return the changes to /etc/pve that a simulated node has delivered since its pmxcfs was last in its group."""
+        items = (item for number, item in self.list_deliveries(nodeid) if number > self._logs[nodeid].last_received)
+        return [item for item in items if isinstance(item, Message) and any(each.operation for each in item.contents)]
 
     def _find_conflict(self, nodeid: int, message: Message) -> OrderConflict | None:
         earlier = set(self._list_messages(nodeid))

@@ -79,6 +79,8 @@ class FileTracker:
     def __init__(self) -> None:
         self.replicas: dict[int, Replica] = {}
         self.watched: WatchedLine | None = None
+        self.recently_watched: tuple[WatchedLine, ...] = ()
+        """The lines that the latest writes have changed, from the newest to the oldest."""
         self.captured: dict[tuple[int, str], tuple[bytes, int]] = {}
         self.stored: dict[int, StoredWrite] = {}
         self.groups: dict[int, tuple[int, ...]] = {}
@@ -130,6 +132,7 @@ class FileTracker:
         entry = self.replicas[nodeid].entries.get(path) if nodeid in self.replicas else None
         old = entry.data if entry else self.captured.get((nodeid, path), (b"", 0))[0]
         self.watched = choose_line(path, old, content, self.watched.key if self.watched else DEFAULT_KEY)
+        self.recently_watched = (self.watched, *self.recently_watched[:MAX_TRACKED_WRITES])
 
     def record_captured_send(self, message: Message) -> None:
         """Watch the file that a captured message writes, unless the file is secret."""

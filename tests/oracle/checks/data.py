@@ -180,6 +180,10 @@ def check_order_log(sample: Sample) -> Iterator[str]:
 @sometimes(0.3)
 def check_unapplied_writes(sample: Sample) -> Iterator[str]:
     """Compare "not applied", "copied later", and "overwritten" in the order log with the file on the node."""
+    for nodeid, node in sample.actual.items():
+        is_synced = node.pmxcfs_mode == "SYNCED" and node.is_operational and not node.is_blocked("pmxcfs")
+        if is_synced and sample.state.deliveries.list_unreceived(nodeid):
+            yield f"the latest messages are shown as not applied on {nodeid}, although its pmxcfs is in sync"
     outcomes = find_unapplied_packets(sample.state)
     for write in sample.state.writes.values():
         for change in write.changes[-1:] if write.result is not None and not write.failed else ():

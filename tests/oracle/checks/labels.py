@@ -283,6 +283,13 @@ def is_on_a_disk(shown: Shown) -> bool:
     return any(is_removal or node.read_durable_version(write.path.rpartition("/")[2]) >= first for node in nodes)
 
 
+def shows_cached_changes(shown: Shown) -> bool:
+    """Return whether the page cache has changes. If they are "other" changes, the disk must have the file shown."""
+    node = shown.node
+    entry = data.find_file(shown.sample, node) if "other" in shown.text and not node.is_blocked("pmxcfs") else None
+    return node.has_dirty_data and (entry is None or entry.version <= node.durable_version)
+
+
 def blames_right_daemon(shown: Shown) -> bool:
     """Return whether a daemon waits for what the label says: the other daemon on its thread, or else the disk."""
     process = "corosync" if shown.label.kind == "cpg_waits" else "pmxcfs"
@@ -330,9 +337,12 @@ def shows_votes(shown: Shown) -> bool:
         if not node.is_operational or votes._syncing:
             return True
         actual = votes.total_votes, votes.us.expected_votes
-        return is_quorate in node.quorum_verdicts and (shown.numbers[0], shown.numbers[-1]) == actual
+        return is_quorate in node.quorum_verdicts and (shown.numbers[0], shown.numbers[-1 - len(weights)]) == actual
 
-    return any(map(is_view_of, shown.running))
+    nodes = {shown.sample.scene.nodes[nodeid].short_name: node for nodeid, node in shown.sample.actual.items()}
+    weights, name = re.findall(r"(\w+) has (\d+)", shown.text), shown.text.partition(" on ")[2]
+    are_weights_true = all(nodes[each].host.info.votes == int(votes) for each, votes in weights)
+    return are_weights_true and any(map(is_view_of, [nodes[name]] if name else shown.running))
 
 
 def shows_copy(shown: Shown) -> bool:
@@ -541,7 +551,7 @@ LABELS: dict[str, Callable[[Shown], bool]] = {
     "durable": lambda shown: shown.node.durable_version >= shown.value,
     "not_durable": lambda shown: shown.node.durable_version < shown.value <= shown.node.host.pmxcfs.memdb.version,
     "disk_flushed": lambda shown: not shown.node.has_unsynced_changes,
-    "page_cache disk_caches": lambda shown: shown.node.has_dirty_data,
+    "page_cache disk_caches": shows_cached_changes,
     "storage_writes": lambda shown: shown.node.has_dirty_data or shown.node.is_blocked("pmxcfs"),
     "disk_hung disk_silent": lambda shown: shown.node.is_disk_hung,
     "disk_fault": lambda shown: shown.value in shown.node.disk_faults,

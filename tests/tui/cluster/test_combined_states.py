@@ -7,12 +7,22 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from tests.interop.qdevice_recorder import build_conf
-from tests.tui.cluster.situations import QDEVICE, at, reach_multicast, seek, simulate, start_write, with_second_link
+from tests.tui.cluster.situations import (
+    QDEVICE,
+    SITUATIONS,
+    at,
+    reach_multicast,
+    seek,
+    simulate,
+    start_write,
+    with_second_link,
+)
 from tests.tui.cluster.test_consistency import read_narration
 from tests.tui.cluster.test_wording import get_context
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.effects import CpgDelivered, QuorumChanged
 from totemviz.debugger.cursor import StepUnit
 from totemviz.narration.event_text import describe_event
 from totemviz.pmxcfs.effects import ChangeApplied
@@ -668,3 +678,83 @@ def test_lowered_expected_votes_are_attributed_to_corosync() -> None:
 def test_write_that_pmxcfs_discarded_without_quorum_is_marked_in_the_order_log() -> None:
     session = simulate(12, do.CutLinks(at=at(3), nodes=(2,)), do.WriteFile(at=at(4), node=2))
     assert re.search("on B .*not applied", draw(session, 200, 50))
+
+
+def test_changes_in_the_page_cache_do_not_seem_to_include_a_durable_line() -> None:
+    def read_label(time_s: float) -> tuple[str, ...]:
+        session = simulate(time_s, do.WriteFile(at=at(3), node=1), ha=True)
+        return get_scene(session).nodes[1].disk.detail.wordings
+
+    assert "changes in RAM" in read_label(10)
+    assert {"other" in text for text in read_label(50) if text} == {True}
+
+
+def test_node_without_pmxcfs_does_not_seem_to_apply_the_messages_of_ha() -> None:
+    kill = do.KillProcess(at=at(3), node=2, process="pmxcfs")
+    picture = draw(simulate(25, kill, ha=True), 200, 50)
+    assert re.search("on A .*HA status", picture) and re.search("on B( +not applied)+ +│", picture)
+
+
+def test_vote_count_names_its_node_if_the_members_disagree() -> None:
+    session = simulate(3, **QDEVICE)
+    session.cursor.state.nodes[1].votes -= 1
+    assert re.search("2 of 3 votes on A|3 of 3 votes on B", draw(session))
+
+
+def test_node_without_quorum_still_shows_its_extra_vote() -> None:
+    conf = generate_proxmox_conf(3).replace("quorum_votes: 1", "quorum_votes: 2", 1)
+    assert "no quorum: 2 of 4 votes (A has 2)" in draw(simulate(12, *cut_power(2, 3), conf=conf), 200, 50)
+
+
+def test_short_guarantee_does_not_say_that_writes_work() -> None:
+    assert "✓ no loss" in draw(simulate(15, nodes=1, ha=True), 80, 20)
+
+
+def test_same_files_leave_out_the_offline_node_that_lacks_a_write() -> None:
+    hang = do.InjectDiskFault(at=at(2), node=2, fault="stuck")
+    picture = draw(simulate(12, hang, do.WriteFile(at=at(2.5), node=1), *cut_power(2), nodes=2))
+    assert re.search("same files on online nodes +◌ a write is at risk until a resync", picture)
+
+
+def test_order_log_of_two_nodes_shows_that_they_were_apart() -> None:
+    picture = draw(simulate(20, *cut_power(2), do.StartNode(at=at(12), node=2), nodes=2), 200, 50)
+    assert re.search("on B .*┇ B +┃ A B", picture) and "came along" not in picture
+
+
+def test_writer_of_a_long_line_does_not_read_as_its_subject() -> None:
+    picture = draw(simulate(4, do.WriteFile(at=at(3), node=2, content="config_version: 4\n")), 80, 20)
+    assert "config_version: 4" in picture and not re.search("  B +config_version: 4", picture)
+
+
+def test_repaired_link_is_not_called_up_before_knet_notices() -> None:
+    session = simulate(4, do.CutLinks(at=at(3), nodes=(2,)))
+    cut = next(event for event in reversed(session.timeline) if isinstance(event.body, ev.LinkChanged))
+    repair = replace(cut, body=replace(cut.body, cut=False))
+    assert "can carry packets" in describe_event(repair, session.cursor.state)
+
+
+def test_deliveries_name_the_ha_lock() -> None:
+    session = simulate(12, ha=True)
+    events = (event for event in session.timeline if isinstance(event.body, CpgDelivered))
+    assert any("ha_manager_lock" in describe_event(event, session.cursor.state) for event in events)
+
+
+def test_write_that_outlasts_a_later_one_still_shows_its_changed_line() -> None:
+    edit = do.EditConf(at=at(3), node=1, key="totem.token", value="2000")
+    assert "logging {" not in draw(simulate(5, edit, do.WriteFile(at=at(3.2), node=3)))
+
+
+def test_value_of_a_queued_write_does_not_read_as_a_count() -> None:
+    writes = (do.WriteFile(at=at(time_s), node=1) for time_s in (4, 4.5))
+    assert re.search("client +2 waiting", draw(simulate(5, *cut_power(3), *writes), 80, 20))
+
+
+def test_running_guest_does_not_seem_to_be_down_with_another() -> None:
+    session = simulate(25, ha=True)
+    guests = session.cursor.state.guests
+    guests[max(guests)] = replace(guests[max(guests)], home=1, runs_on=(), down_since_ns=SECOND)
+    assert get_scene(session).nodes[1].guests.fit(8).endswith("+1●")
+
+
+def test_later_copies_are_marked_as_omitted() -> None:
+    assert re.search("copies .*⋯", draw(SITUATIONS["request"]()))

@@ -170,7 +170,7 @@ class CorosyncLabels:
             waited = format_countdown(waited_ns)
             wordings = [f"no token for {waited}"]
             if self._now_ns - node.hold_ended_ns < waited_ns:  # The timeout also runs while the node holds the token.
-                wordings = [f"got the token {waited} ago", f"last token {waited} ago", f"token {waited} ago"]
+                wordings = [f"got the token {waited} ago", f"got token {waited} ago"]
             status = create_label("no_token", Tone.TEXT, *wordings, "no token")
             if "token_timeout" in self._state.missing_rules or self._state.are_timeouts_assumed:
                 return status, NO_LABEL
@@ -372,4 +372,11 @@ def _label_votes(state: ClusterState, node: NodeSnapshot) -> Label:
     if 0 < node.expected_votes < expected:  # Both totals are needed only to show that a minority has quorum.
         both = [f"{wordings[0]} ({who}expects {node.expected_votes})" for who in ("corosync ", "") if node.quorate]
         wordings[0:1] = [*both, f"{word}: {node.votes} of {node.expected_votes} expected"]
+    peers = [peer for peer in state.nodes.values() if peer.quorum_ring_id == node.quorum_ring_id and peer.votes >= 0]
+    weights = [f"{format_node(state, each.info.nodeid)} has {each.info.votes}" for each in peers if each.info.votes > 1]
+    if state.qdevice is not None and any(peer.votes != node.votes for peer in peers):  # Only some have its vote.
+        name = format_node(state, node.info.nodeid)
+        wordings = [*(f"{text} on {name}" for text in wordings[:-2]), word]
+    elif weights and not node.quorate:  # On the cards, "no quorum" takes the place of the votes.
+        wordings.insert(0, f"{wordings[0].removeprefix(dots)} ({', '.join(weights)})")
     return create_label("votes", tone, *wordings, value=(node.quorate, node.votes))

@@ -43,7 +43,7 @@ from totemviz.state.watchdog import (
     list_paused_ha_daemons,
     read_watchdog,
 )
-from totemviz.state.watched_line import WatchedLine
+from totemviz.state.watched_line import WatchedLine, has_unflushed_file
 from totemviz.state.writes import FileOperationProgress, WriteProgress, WriteStage
 from totemviz.trace.events import ProblemReported
 from totemviz.tui.drawing.palette import Tone
@@ -321,7 +321,8 @@ class HostLabels:
         is_known = downtime_ns >= SECOND and (self._state.is_simulated or guest.stop_reason != "crashed")
         about = "" if self._state.is_simulated else "≈ "
         wordings = [f"{names} down for {about}{format_seconds(downtime_ns)}" for names in lists if is_known]
-        wordings += [*(f"{names} down" for names in lists), short, f"○{guest.vmid}{more}"]
+        wordings += [*(f"{names} down" for names in lists), short]
+        wordings += [f"○{guest.vmid}{more}{mark}" for mark in ("●" if running and running == others else "", "")]
         label = create_label("guest_down", Tone.PROBLEM, *wordings, value=guest.name)
         return label if self._node.is_frozen else label._replace(unaffected=_format_guests(running))
 
@@ -445,7 +446,7 @@ class HostLabels:
             elif self._now_ns == write.started_ns:
                 wordings = ["calls pmxcfs", "calls"]
             elif (queue := list_waiting_writes(self._state, self._node, self._now_ns))[1:]:
-                return LayerLabels(_label_queue(queue, self._now_ns), file)
+                return LayerLabels(_label_queue(queue, self._now_ns), file._replace(wordings=file.wordings[:2]))
             return LayerLabels(
                 create_label("client_waits", Tone.DATA, *wordings, solid=self._stage is WriteStage.CALLED), file
             )
@@ -626,6 +627,9 @@ class HostLabels:
             # The circle is also the mark of the displayed write, which might not be among these changes.
             mark = "○ RAM" if change is not None and self._nodeid not in change.durable else ""
             wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed", mark]
+            if not mark and not has_unflushed_file(self._state, self._nodeid, self._watched):
+                others = format_count(count, "other change")
+                wordings = [f"{others} in page cache", f"{others} in RAM", "other data in RAM", "others in RAM", ""]
             return create_label("page_cache", Tone.FAINT, *wordings)
         return NO_LABEL
 

@@ -380,7 +380,7 @@ def _choose_line(state: ClusterState, write: WriteProgress | None) -> WatchedLin
         return choose_lost_line(state, lost, watched.key)
     if write is None or write.operation == "mkdir" or watched.matches(write.path):
         return watched
-    return WatchedLine(write.path)
+    return next((line for line in state.files.recently_watched if line.path == write.path), WatchedLine(write.path))
 
 
 def _label_write(state: ClusterState, write: WriteProgress) -> Label:

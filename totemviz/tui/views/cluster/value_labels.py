@@ -90,7 +90,7 @@ class ValueLabels:
                 solid=is_new and not notice,
                 value=value,
             ),
-            create_label("writer", tone, f"{mark}from {name}", f"{mark}{name}", value=writer),
+            create_label("writer", tone, f"{mark}from {name}", f"{mark}by {name}", f"{mark}{name}", value=writer),
             notice,
         )
 

@@ -33,7 +33,7 @@ def _conclude(scene: ClusterScene, table: CommitTable) -> tuple[str, Tone]:
             return f"{names} reported a lower aru, so they missed old messages.", Tone.HEAD
         # The aru doesn't show which of the later messages the node has.
         return f"{names} reported the lowest aru, so it missed {lacking[0].lacks[0]}.", Tone.HEAD
-    return "Members of the same old ring have the same aru.", Tone.DIM
+    return "No member is behind another from its old ring.", Tone.DIM
 
 
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:

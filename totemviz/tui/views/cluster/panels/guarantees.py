@@ -14,7 +14,7 @@ from totemviz.tui.views.cluster.scene import ClusterScene
 _WORDINGS = {
     Guarantee.SAME_ORDER: ("same order", "order"),
     Guarantee.SAME_FILES: ("same files", "files"),
-    Guarantee.NOTHING_LOST: ("none of your writes are lost", "writes"),
+    Guarantee.NOTHING_LOST: ("none of your writes are lost", "no loss"),
     Guarantee.ONE_OWNER: ("one owner per VM", "owner"),
 }
 _BROKEN_WORDINGS = {
@@ -25,7 +25,7 @@ _BROKEN_WORDINGS = {
 }
 _PENDING_WORDINGS = {
     Guarantee.SAME_FILES: ("files not in sync", "not synced"),
-    Guarantee.NOTHING_LOST: ("a write is at risk", "write at risk"),
+    Guarantee.NOTHING_LOST: ("a write is at risk until a resync", "write at risk"),
     Guarantee.ONE_OWNER: ("failover pending", "failover"),
 }
 _WORDINGS_AFTER_FAILURE = _WORDINGS | {Guarantee.NOTHING_LOST: ("you lost no confirmed write", "no loss")}
@@ -66,6 +66,8 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
         wordings[Status.BROKEN] = _BROKEN_WORDINGS | {Guarantee.ONE_OWNER: several}
     if any(write.failed for write in scene.state.writes.values()):
         wordings[Status.HOLDING] = _WORDINGS_AFTER_FAILURE
+    if Guarantee.NOTHING_LOST in pending and any(node.is_offline for node in scene.nodes.values()):
+        wordings[Status.HOLDING] = _WORDINGS | {Guarantee.SAME_FILES: ("same files on online nodes", "online files")}
     # The guarantees that aren't broken are the first to be shortened, and then the first to be dropped.
     attempts = [(each, statuses) for each in ((), pending, intact, statuses)]
     for shortened, shown in *attempts, (statuses, broken or pending or statuses):

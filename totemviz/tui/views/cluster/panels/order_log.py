@@ -109,6 +109,8 @@ class _BlockPainter:
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
         self._unapplied_packets = find_unapplied_packets(scene.state)
+        simulated = block.nodeids if scene.state.is_simulated else ()
+        self._unreceived = {nodeid: scene.state.deliveries.list_unreceived(nodeid) for nodeid in simulated}
         self._rejected_packets = find_rejected_packets(scene.state)
         lost = find_displayed_loss(scene.state)
         self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
@@ -143,7 +145,8 @@ class _BlockPainter:
     def _get_cell(self, nodeid: int, column: Item) -> Item | Absence:
         cell = self._table.get_cell(nodeid, column)
         if isinstance(cell, Message):
-            return self._unapplied_packets.get((cell.membership.ring_id, cell.seq, nodeid), cell)
+            default = Absence.NOT_APPLIED if cell in self._unreceived.get(nodeid, ()) else cell
+            return self._unapplied_packets.get((cell.membership.ring_id, cell.seq, nodeid), default)
         return cell
 
     def _label_earlier_absence(
@@ -154,8 +157,7 @@ class _BlockPainter:
             members = column.item.membership.members if column.item.membership else ()
             is_outsider = cell is Absence.NOT_A_MEMBER and members and {*members}.isdisjoint(nodeids)
             if is_outsider and isinstance(column.item, Message):
-                text = choose_label(["wasn't a member", "was absent"], column.width - 1)
-                self._canvas.put(column.x + 1, y, text, Tone.FAINT)
+                self._canvas.put(column.x + 1, y, "was absent", Tone.FAINT)
                 return
 
     # Choosing the columns
@@ -180,7 +182,10 @@ class _BlockPainter:
         configurations = [item for item in newest_first if isinstance(item, Configuration)]
         if any(each.left for each in configurations):  # The memberships with which a cluster starts explain nothing.
             shared = [each for each in configurations if 2 * len(each.members) > len(running)]
-            yield from shared[:2]
+            if shared and not shared[0].is_transitional:  # Otherwise, a merge of two halves would show no split.
+                before = table.columns[: table.columns.index(shared[0])][-1:]
+                shared[1:1] = [each for each in before if isinstance(each, Configuration) and each.is_transitional]
+            yield from [*dict.fromkeys(shared)][:2]
             yield from changes[1:2]
             yield from [each for each in shared if not each.is_transitional][1:2] if self._lost_place else ()
         yield from changes[:_MAX_CHANGES]
@@ -366,7 +371,7 @@ class _BlockPainter:
             if item not in self._table.columns[-2:] or self._block.membership is None:
                 return []
             if item.is_transitional:
-                return ["these came along", "came along"]
+                return ["from the same old ring", "same old ring", "old peers"]
             is_current = self._state.is_membership_current(self._block.membership.ring_id)
             return ["the members now", "members"] if is_current else ["the last known members", "last known"]
         if self._is_lost(item):

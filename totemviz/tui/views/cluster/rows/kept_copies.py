@@ -71,6 +71,8 @@ def _draw(card: Card) -> None:
     for x, seq in (first_x, message.seq - 1), (first_x + cell_width, message.seq):
         is_subject = is_acting and seq == message.seq
         _draw_copy(card, range(x, x + cell_width - 1), seq, _read_status(scene, nodeid, message, seq), is_subject)
+    if _read_status(scene, nodeid, message, message.seq + 1) is CopyStatus.KEPT:
+        canvas.put(card.right - 1, card.y + 2, "⋯", Tone.DIM)
     if card.height > 3:
         text, tone = _STATUS_LABELS[status]
         canvas.put_right(card.right - 1, card.y + 3, text, tone, bold=is_acting or tone is Tone.PROBLEM)

@@ -56,9 +56,8 @@ def _draw_line_of_file(card: Card, box: Region) -> None:
         _draw_outline(card, box, "─│")
         box = box.shrink((1, 1, 1, 1))
     room = box.width - cell_len(value.wordings[0]) - 3
-    writer = choose_label(card.node.writer.wordings, room) or choose_label(
-        card.node.writer.wordings[-1:], box.width // 4
-    )
+    phrases = card.node.writer.wordings[:-1]  # The name alone would seem to say whose value this is.
+    writer = choose_label(phrases, room) or choose_label(phrases[-1:], room + 1)
     writer_width = cell_len(writer) + (1 if box.width < 22 else 2) if writer else 0
     tag, body = box.split_vertical(writer_width)
     background: Paint = value.tone if is_solid else Blend(Tone.BLOCK, value.tone, 0.3)
