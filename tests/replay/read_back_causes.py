@@ -42,6 +42,7 @@ from totemviz.replay.logs.guest_outage_types import GuestOutage
 from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.session.input_loading import Inputs
 from totemviz.state.facts import Status
+from totemviz.trace.events import might_be_older
 from totemviz.units import SECOND
 
 Claim = tuple[str, float, float]
@@ -187,6 +188,7 @@ def _check_card(run: ExportedRun, history: History, step: IncidentStep, offset_s
     is_assignment = step.kind == "guest_restarted" and history.timeline[step.event_id].inferred
     for guest in step.guests if step.kind in GUEST_CLAIMS and not is_assignment else ():
         conditions, before_s, after_s = GUEST_CLAIMS[step.kind]
+        before_s = time_s if might_be_older(history.timeline[step.event_id].body) else before_s  # The card says "by."
         claim = ", ".join(conditions.format(node=node) for node in nodes or [0]), before_s, after_s
         if not _is_true(run, claim, guest, time_s, time_s + step.spread_ns / SECOND):
             yield f"card {step.kind}: {guest} at {time_s:.0f} s"

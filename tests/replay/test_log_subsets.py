@@ -2,11 +2,16 @@
 
 from tests.diagnosis.incident.test_timeline_events import open_files
 from tests.replay.recordings import TRACES, needs_lab_recordings
-from tests.replay.test_log_claims import ERROR_CLEARED, EXPIRY, diagnose, read_history, replay
+from tests.replay.test_boxes_and_lanes import show_boxes
+from tests.replay.test_log_claims import ERROR_CLEARED, EXPIRY, diagnose, list_statuses, read_history, replay
+from tests.replay.test_read_back import fold
 from tests.replay.test_shown_facts import draw_lanes
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.diagnosis.report import render_text
 from totemviz.session.input_loading import Inputs
+from totemviz.state.cluster_facts import MEMBERSHIP_KEY
+from totemviz.state.facts import Component, FactKey, Status
+from totemviz.totem.effects import Log
 
 START = "pve3 corosync[{}]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
 JOIN = "pve3 corosync[{}]: [TOTEM ] A new membership (1.{}) was formed. Members joined: 1 2"
@@ -105,3 +110,135 @@ def test_report_and_timeline_use_one_clock_if_two_clocks_differ() -> None:
     assert "On each node, run `chronyc tracking`" in report
     assert "At about 00:51:01, node 3 dropped out" in report
     assert "≈ 00:51:01" in draw_lanes(inputs.timeline)
+
+
+def form(time: str, members: str, change: str = "", node: int = 1) -> list[str]:
+    """Return the lines of a new membership. `change` is a text such as `left: 2 3`."""
+    lines = [f"[TOTEM ] A new membership ({members[0]}.1{time.replace(':', '')}) was formed. Members {change}".strip()]
+    if change.startswith("left"):
+        lines.append(f"[TOTEM ] Failed to receive the leave message. {change.replace('left', 'failed')}")
+    lines.append(f"[QUORUM] Members[{len(members.split())}]: {members}")
+    return [f"{time} pve{node} corosync[5]: {line}" for line in lines]
+
+
+def cut(time: str, node: int, *peers: int) -> list[str]:
+    lines = "link: host: {} link: 0 is down", "host: host: {} has no active links"
+    return [f"{time} pve{node} corosync[5]: [KNET  ] {line.format(peer)}" for peer in peers for line in lines]
+
+
+def list_rejoins(*lines: str) -> list[list[int]]:
+    return [sorted(step.nodes) for step in read_history(*lines).data.chain.steps if step.kind == "rejoined"]
+
+
+FORMED = (*form("00:00", "1", "joined: 1"), *form("00:01", "1 2 3", "joined: 2 3"))
+WITHOUT_3 = (*FORMED, *form("00:30", "1 2", "left: 3"))
+RESET = "01:30 pve1 kernel: softdog: Initiating system reboot"
+SHUTDOWN = "pve1 pve-ha-lrm[8]: got shutdown request with shutdown policy 'conditional'"
+EXPIRED = "01:20 pve1 watchdog-mux[4]: client (PID 8) watchdog expired - disable watchdog updates"
+EXIT = "00:50 pve1 corosync[5]: [MAIN  ] Corosync Cluster Engine exiting normally"
+
+
+def test_absence_is_unknown_until_a_log_can_show_it_again() -> None:
+    lines = *WITHOUT_3, RESET, *form("02:30", "1", "joined: 1"), *form("02:33", "1 2", "joined: 2")
+    assert list_statuses(FactKey(3, Component.COROSYNC), *lines)[-2:] == [(90, Status.UNKNOWN), (153, Status.SILENT)]
+    assert "▏ silent" not in draw_lanes(replay(*lines, *form("02:50", "1 2 3", "joined: 3")))
+
+
+def test_node_that_returns_proves_only_its_own_rejoin() -> None:
+    for absence in (RESET, *form("02:30", "1", "joined: 1")), form("01:00", "1", "left: 2"):
+        assert list_rejoins(*WITHOUT_3, *absence, *form("02:33", "1 2 3", "joined: 2 3")) == [[1]]
+
+
+def test_node_whose_removal_no_log_shows_has_a_rejoin() -> None:
+    lines = *form("00:30", "1", "left: 2 3"), *form("01:00", "1 2", "joined: 2"), *form("03:00", "1 2 3", "joined: 3")
+    assert list_rejoins(*FORMED, *lines) == [[1], [3]]
+
+
+def test_only_peer_is_not_blamed_for_a_lost_contact() -> None:
+    assert "silent" not in draw_lanes(replay(*form("00:00", "1 2", "joined: 2"), *form("00:30", "1", "left: 2")))
+
+
+def test_corosync_is_unknown_before_an_unexplained_fencing_without_witnesses() -> None:
+    quorum = "00:01 pve1 corosync[5]: [QUORUM] This node is within the primary component and will provide service."
+    warning = "01:10 pve1 watchdog-mux[4]: client (PID 8) watchdog is about to expire"
+    statuses = list_statuses(FactKey(1, Component.COROSYNC), *FORMED, quorum, warning, EXPIRED, RESET)
+    assert (30, Status.UNKNOWN) in statuses
+
+
+def test_all_nodes_without_a_log_are_named() -> None:
+    assert "no log provided (also none for node 3)" in draw_lanes(replay(*WITHOUT_3))
+
+
+def test_shutdown_without_quorum_does_not_repair_links() -> None:
+    loss = "00:30 pve1 pmxcfs[6]: [status] notice: node lost quorum"
+    lines = *FORMED, *cut("00:25", 1, 2, 3), *form("00:30", "1", "left: 2 3"), loss, f"00:40 {SHUTDOWN}"
+    assert list_statuses(FactKey(1, Component.NETWORK), *lines)[-1][0] < 40
+
+
+def test_shutdown_that_never_reached_corosync_does_not_explain_a_fencing() -> None:
+    diagnosis = diagnose(*FORMED, f"00:20 {SHUTDOWN}", EXPIRED, RESET)
+    (fencing,) = (each for each in diagnosis.events if each.kind == "fenced_by_watchdog")
+    assert not diagnosis.graph.find_causes(fencing) and fencing.case != "services_stopped"
+
+
+def test_guest_does_not_outlast_a_shutdown() -> None:
+    start = "00:30 pve1 pve-ha-lrm[8]: service status vm:100 started"
+    assert not fold(replay(*FORMED, f"00:20 {SHUTDOWN}", start, EXIT)).guests["vm:100"].runs_on
+
+
+def test_pmxcfs_without_corosync_is_not_healthy() -> None:
+    lines = (f"00:{pid} pve1 pmxcfs[{pid}]: [dcdb] notice: all data is up to date" for pid in (10, 20))
+    assert list_statuses(FactKey(1, Component.PMXCFS), *FORMED, *lines, EXIT)[-1] == (50, Status.DISCONNECTED)
+
+
+def test_faults_that_are_logged_late_are_dated_as_a_limit() -> None:
+    for line in "I/O error, dev sda, sector 8 op 0x1:(WRITE)", "INFO: task kvm:7 blocked for more than 120 seconds.":
+        assert "by 10:00:30" in draw_lanes(replay(*FORMED, f"00:30 pve1 kernel: {line}"))
+
+
+def test_guest_crash_without_a_master_is_dated_as_a_limit() -> None:
+    timeline = replay(
+        "00:10 pve1 pve-ha-lrm[8]: service status vm:100 started",
+        "02:30 pve1 pve-ha-crm[7]: successfully acquired lock 'ha_manager_lock'",
+        "02:30 pve1 pve-ha-crm[7]: status change slave => master",
+        "02:35 pve1 pve-ha-lrm[8]: starting service vm:100",
+        "02:37 pve1 pve-ha-lrm[8]: service status vm:100 started",
+    )
+    assert "by 10:02:35" in draw_lanes(timeline)
+
+
+def test_log_line_keeps_the_precision_of_its_timestamp() -> None:
+    timeline = replay(EXIT.replace(":50", ":50.000"), RESET)
+    assert [event.body.has_whole_seconds for event in timeline if isinstance(event.body, Log)] == [False, True]
+
+
+def test_memberships_that_never_synchronize_are_shown_as_forming() -> None:
+    synced = "pve1 corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service."
+    repeats = (form(f"00:{second}", "1 2 3")[0] for second in range(30, 35))
+    statuses = list_statuses(MEMBERSHIP_KEY, *FORMED, f"00:01 {synced}", *repeats, f"00:35 {synced}")
+    assert [status for _, status in statuses[-2:]] == [Status.FORMING, Status.COMPLETE]
+
+
+def test_label_of_failed_links_names_every_peer() -> None:
+    lines = [line for node in (1, 2) for line in form("00:00", "1 2 3 4 5", node=node)]
+    assert "value=(2, 3)" in show_boxes(40, *lines, *cut("00:30", 1, 2, 3), *cut("00:30", 2, 1, 3, 4, 5))
+
+
+def test_logged_isolation_is_marked_as_inferred() -> None:
+    lines = *FORMED, *cut("00:25", 1, 2, 3), *form("00:30", "1", "left: 2 3"), *form("00:30", "2 3", "left: 1", 2)
+    assert "≈ isolated" in draw_lanes(replay(*lines))
+
+
+def test_new_node_outdates_the_token_timeout() -> None:
+    start = f"00:00 {START.format(5).replace('pve3', 'pve1')}"
+    assert not fold(replay(start, cut("00:00", 1, 2)[1], *FORMED, cut("01:00", 1, 4)[1])).nodes[1].token_ms
+
+
+def test_node_that_kept_its_lock_after_a_clean_stop_might_be_fenced() -> None:
+    timeline = replay(
+        *(line for line in WITHOUT_3 if "Failed" not in line),
+        "00:30 pve1 corosync[5]: [MAIN  ] Completed service synchronization, ready to provide service.",
+        "00:35 pve1 pve-ha-crm[7]: node 'pve3': state changed from 'online' => 'unknown'",
+        "02:35 pve1 pve-ha-crm[7]: fencing: acknowledged - got agent lock for node 'pve3'",
+    )
+    assert "might be fenced" in draw_lanes(timeline)

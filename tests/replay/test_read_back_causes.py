@@ -36,6 +36,20 @@ RUNS = {
     "quick reboot": (3, True, 20, "power_loss node=1 at=25s", "restart node=1 at=30s"),
     "failure during a reboot": (4, True, 25, "shutdown node=1 reboot=true at=25s", "partition nodes=2 at=35s"),
     "two fenced nodes": (5, True, 75, "partition nodes=3 at=26s", "stop_services node=5 at=40s"),
+    "return during a fencing": (
+        3,
+        True,
+        90,
+        "pause node=3 duration=40s at=22.7s",
+        "pause node=2 duration=20s process=host at=32.7s",
+    ),
+    "pause during a shutdown": (
+        3,
+        True,
+        75,
+        "shutdown node=2 reboot=true at=27.6s",
+        "pause node=2 duration=150s at=29.6s",
+    ),
     "clock jump": (3, True, 90, "skew_clock node=2 offset=90s at=30s"),
 }
 """The number of nodes, whether they use HA, the seconds after the last fault, and the faults."""

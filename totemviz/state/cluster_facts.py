@@ -164,7 +164,9 @@ def _has_forming_member(state: ClusterState, ring: RingGroup, groups: list[RingG
 def _is_forming(state: ClusterState, groups: list[RingGroup]) -> bool:
     """Return whether the group with the most votes is forming a membership. A capture has only the latest view."""
     if len(groups) == 1:
-        return state.nodes[groups[0].witness].state in FORMING_STATES
+        node = state.nodes[groups[0].witness]
+        latest = node.unconfirmed_membership  # A log shows the same members again, before they could synchronize.
+        return node.state in FORMING_STATES or (latest is not None and not (latest.joined or latest.left))
 
     def rank(group: RingGroup) -> tuple[int, bool]:
         witness = state.nodes[group.witness]
@@ -344,7 +346,7 @@ class _Network:
             peers = tuple(peer for peer in peers if state.nodes[peer].members_ring_id) or peers
             return Fact(Status.LINKS_CUT, peers, is_inferred=not state.is_from_logs)
         if self._is_isolated(node):  # Some of its links might still work.
-            return Fact(Status.ISOLATED, is_inferred=not state.is_from_logs)
+            return Fact(Status.ISOLATED, is_inferred=True)
         if nodeid not in self._witnesses:
             # Only the peers tell about this node, and those that have lost their own connection report all links.
             peers = tuple(sorted(self._reports[nodeid]))

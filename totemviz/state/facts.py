@@ -331,8 +331,10 @@ def read_pmxcfs(state: ClusterState, node: NodeSnapshot) -> Fact:
         return _describe_wait(state, "pmxcfs", wait)
     if node.is_pmxcfs_stopping:
         return Fact(Status.STOPPING)
-    if node.is_pmxcfs_disconnected or (state.is_simulated and node.dcdb_mode in UNJOINED_MODES):
-        return Fact(Status.DISCONNECTED if node.has_joined_group else Status.CONNECTING)
+    lacks_corosync = state.is_from_logs and node.pmxcfs_alive and node.state == "DOWN"
+    if lacks_corosync or node.is_pmxcfs_disconnected or (state.is_simulated and node.dcdb_mode in UNJOINED_MODES):
+        has_failed = node.has_joined_group or (lacks_corosync and node.state_text not in CLEAN_EXIT_REASONS)
+        return Fact(Status.DISCONNECTED if has_failed else Status.CONNECTING)
     if state.is_simulated and node.dcdb_mode in ("START_SYNC", "UPDATE"):  # A log can omit the end of a resync.
         return Fact(Status.RESYNCING)
     if node.has_pmxcfs_traffic and not (node.pmxcfs_alive or node.state in ("SILENT", "DOWN")):
@@ -353,7 +355,8 @@ def read_corosync(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Fact:
         return _describe_wait(state, "corosync", wait)
     if (silence := node.get_silence(now_ns)) and silence not in ("cut off", "missed"):
         reason = "down, hung, or unreachable" if silence in ("gone", "silent") and not state.is_from_logs else ""
-        return Fact(Status.STALLED if silence == ev.STALLED else Status.SILENT, name=reason)
+        status = Status.STALLED if silence == ev.STALLED else Status.SILENT
+        return Fact(status, name=reason, is_inferred=state.is_from_logs and status is Status.SILENT)
     if node.state_text == LEFT_CLEANLY:
         return Fact(Status.STOPPED, name="" if state.is_from_logs else "then not heard", is_inferred=True)
     return _read_running_corosync(state, node, now_ns)

@@ -21,7 +21,7 @@ from totemviz.state.cluster_data import (
 from totemviz.state.guest import GuestSnapshot
 from totemviz.state.ha_event_handlers import end_outage, on_guest_stopped, reset_ha, update_guest
 from totemviz.state.multicasts import MulticastTracker
-from totemviz.state.node import HA_DAEMONS, JOINED_MODES, MAX_STARTUP_NS, REMOVED, NodeSnapshot
+from totemviz.state.node import HA_DAEMONS, JOINED_MODES, LEFT_CLEANLY, MAX_STARTUP_NS, REMOVED, NodeSnapshot
 from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
@@ -170,9 +170,11 @@ def _mark_corosync_down(state: ClusterData, event: ev.Event, reason: str) -> Non
     if state.token.node == event.node and state.token.status in ("at", "held", "waiting"):
         # Do this first, while the node's ring ID is still known.
         state.move_token(TokenPosition("lost" if state.is_simulated else "none", event.node, 0, event.time_ns))
-    if state.is_from_logs:
-        outdated_facts.forget_witnessed(state, state.get_or_add_node(event), event.time_ns)
     node = state.get_or_add_node(event)
+    if state.is_from_logs:
+        outdated_facts.forget_witnessed(state, node, event.time_ns)
+        if node.is_shutting_down:
+            outdated_facts.forget_guests(state, event.node)
     node.mark_corosync_down(event, reason)
     if node.dcdb_mode in JOINED_MODES:  # The connection breaks now, but pmxcfs changes its mode only when it retries.
         node.dcdb_mode = "DISCONNECTED"
@@ -454,7 +456,7 @@ def on_lock_expired(state: ClusterData, event: ev.Event, body: pmxcfs.LockExpire
             node.ha_lock_renewed_ns = -1
             if state.is_from_logs and node.state == "SILENT":  # An armed watchdog would have expired long ago.
                 node.watchdog = None
-            if state.is_from_logs and not node.ha_lock and node.state_text == REMOVED:
+            if state.is_from_logs and not node.ha_lock and node.state_text in (REMOVED, LEFT_CLEANLY):
                 node.ha_lock = "taken over"
             node.ha_lock = "expired" if node.ha_lock in ("held", "lost") else node.ha_lock
 

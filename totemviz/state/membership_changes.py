@@ -95,6 +95,7 @@ class MembershipChanges:
         if rejoined and state.is_simulated:  # The nodes that had left can form a majority without those that stayed.
             stayed = running & self._former_members
             self.departed |= {nodeid for nodeid in stayed if members.isdisjoint(state.nodes[nodeid].members)} - members
+        rejoined = self._allow_for_unseen_changes(state, event.node, body, rejoined)
         is_merge = bool(body.joined) or not (state.is_simulated or state.is_from_logs)  # A capture can miss a split.
         rejoined = _omit_quorate_side(state, rejoined, members)
         joined = self._find_newcomers(state, event, body)
@@ -107,6 +108,19 @@ class MembershipChanges:
             is_split=bool(removed & running) and (running - outsiders | members) <= self.departed,
             removed_by=body.members if (is_already_split and state.is_simulated) or is_logged_minority else (),
         )
+
+    def _allow_for_unseen_changes(
+        self, state: ClusterState, nodeid: int, body: MembershipInstalled, rejoined: set[int]
+    ) -> set[int]:
+        """Return the nodes that provably rejoin now, and note the nodes whose removal no log could show."""
+        if not state.is_from_logs:
+            return rejoined
+        peers = (node for key, node in state.nodes.items() if key in body.members and key != nodeid)
+        if nodeid in rejoined and all(peer.is_inferred for peer in peers):
+            self.departed |= self._former_members - {*body.members}
+        if body.joined[1:] and any(node.unseen_absence for key, node in state.nodes.items() if key in rejoined):
+            return {*(rejoined if body.left else body.members)} - {*body.joined}  # The other side can be much older.
+        return rejoined
 
     def _add_unnoticed_departure(self, state: ClusterState, nodeid: int, body: MembershipInstalled) -> None:
         """Count a former member as departed if it has restarted, and no node is left that would remove it."""

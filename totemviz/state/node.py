@@ -310,6 +310,8 @@ class NodeSnapshot(msgspec.Struct):
     booted_ns: int = -1
     doubtful_silence: ev.NodeSilent | None = None
     """The value of `silence` when a failed NIC came back or the log was interrupted. It might have ended since."""
+    unseen_absence: tuple[str, int, ev.NodeSilent | None] | None = None
+    """The `state_text`, `state_since_ns`, and `silence` of an absent node, while no log would show its return."""
     failed_nics: dict[str, str] = {}
     """The NICs that are `down` or `hung`, by name. Copies of the node share this dict too."""
     vanished_ns: int = -1

@@ -51,6 +51,34 @@ def forget_witnessed(state: ClusterData, node: NodeSnapshot, time_ns: int) -> No
         is_implied = peer.is_inferred and peer.state == "OPERATIONAL" and node.info.nodeid in peer.members
         if is_implied and not any(peer.info.nodeid in witness.members for witness in witnesses):
             forget_membership(state, peer, time_ns)
+    if not node.is_inferred:
+        _forget_absences(state, node, time_ns)
+
+
+def _forget_absences(state: ClusterData, witness: NodeSnapshot, time_ns: int, seen: tuple[int, ...] = ()) -> None:
+    """Forget that nodes without a log are absent, if only the log of `witness` would have shown their return."""
+    peers = [peer for peer in state.nodes.values() if peer is not witness and peer.info.nodeid not in seen]
+    others = (peer for peer in peers if not peer.is_inferred and peer.get_silence(time_ns) != ev.STALLED)
+    if any(2 * len(other.members) >= len(state.nodes) for other in others):
+        return
+    for peer in peers:
+        if peer.is_inferred and peer.state_text in (REMOVED, LEFT_CLEANLY, "gone"):
+            peer.unseen_absence = "" if peer.state else peer.state_text, peer.state_since_ns, peer.silence
+            end_silence(state, peer, time_ns)
+            forget_membership(state, peer, time_ns)
+
+
+def _update_absences(state: ClusterData, event: ev.Event, body: MembershipInstalled) -> None:
+    """Forget the earlier absences if a logged membership is a minority, and restore those that a majority confirms."""
+    surplus = 2 * len(body.members) - len(state.nodes)
+    for nodeid, peer in state.nodes.items():
+        if peer.unseen_absence and (surplus > 0 or nodeid in body.members):
+            if nodeid not in body.members and not peer.state:
+                peer.state_text, peer.state_since_ns, peer.silence = peer.unseen_absence
+            peer.unseen_absence = None
+    if surplus < 0 and body.unannounced:
+        recent = (key for key, peer in state.nodes.items() if event.time_ns - peer.state_since_ns < SAME_MOMENT_NS)
+        _forget_absences(state, state.nodes[event.node], event.time_ns, (*body.left, *body.members, *recent))
 
 
 def forget_ha(node: NodeSnapshot) -> None:
@@ -157,7 +185,7 @@ def apply_planned_stop(state: ClusterData, event: ev.Event, body: ev.ProblemRepo
     node.failed_nics, node.is_stop_logged = {}, True
     if body.also_about == "host" and state.is_from_logs and node.members and not node.is_inferred:
         node.shutdown_since_ns = event.time_ns  # The log of corosync will show when the node leaves.
-    if node.quorate is False and node.state == "OPERATIONAL":
+    elif node.quorate is False and node.state == "OPERATIONAL":
         forget_membership(state, node, event.time_ns)
         forget_corosync(state, node)
         end_silence(state, node, event.time_ns)
@@ -183,8 +211,13 @@ def apply_lrm_state(state: ClusterData, event: ev.Event, body: ev.LrmStateChange
     """Forget the guests of a node whose LRM becomes idle, unless the master's log shows whether they have moved."""
     is_idle = body.old == "active" and body.new in ("maintenance", "wait_for_agent_lock")
     if is_idle and not any(node.crm_state == "master" for node in state.nodes.values()):
-        for guest in [guest for guest in state.guests.values() if event.node in guest.runs_on]:
-            state.guests[guest.name] = replace(guest, runs_on=(), stop_reason="")
+        forget_guests(state, event.node)
+
+
+def forget_guests(state: ClusterData, nodeid: int) -> None:
+    """Forget which guests are running on a node."""
+    for guest in [guest for guest in state.guests.values() if nodeid in guest.runs_on]:
+        state.guests[guest.name] = replace(guest, runs_on=(), stop_reason="")
 
 
 def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstalled) -> None:
@@ -201,6 +234,8 @@ def apply_membership(state: ClusterData, event: ev.Event, body: MembershipInstal
     is_explained = any(peer.state == "GATHER" for nodeid, peer in state.nodes.items() if nodeid in body.members)
     node.repeat_interval_ns = event.time_ns - node.state_since_ns if is_repeated and not is_explained else 0
     _note_interrupted_sync(node, body, is_logged=is_logged)
+    if is_logged:
+        _update_absences(state, event, body)
     for nodeid in state.nodes.keys() & {*body.joined}:
         state.nodes[nodeid].is_stop_logged = False
         if state.nodes[nodeid].ha_lock == "taken over":  # The node can acquire the lock again.

@@ -172,6 +172,7 @@ class Log(Observation, frozen=True, gc=False, tag="log", omit_defaults=True):
     `subsystem` is the corosync subsystem, such as `TOTEM`, or the pmxcfs log domain, such as `dcdb`.
     `token_wait_ns` is the wait that a token warning in a recorded log states, or None for any other message.
     `does_wait_continue` is true if later lines show that the wait lasted beyond this line.
+    `has_whole_seconds` is true if the timestamp in a recorded log has no fraction of a second.
     """
 
     level: LogLevel
@@ -179,6 +180,7 @@ class Log(Observation, frozen=True, gc=False, tag="log", omit_defaults=True):
     text: str
     token_wait_ns: int | None = None
     does_wait_continue: bool = False
+    has_whole_seconds: bool = False
 
 
 # Observations: the four stages of a token visit in order, followed by membership and message events

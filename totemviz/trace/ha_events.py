@@ -173,13 +173,15 @@ class GuestMigrationFailed(Observation, frozen=True, gc=False, tag="guest_migrat
     target: int
 
 
-class GuestStopped(Observation, frozen=True, gc=False, tag="guest_stopped"):
+class GuestStopped(Observation, frozen=True, gc=False, tag="guest_stopped", omit_defaults=True):
     """A guest is no longer running on this node.
 
     `guest` is the HA service ID, such as `vm:100`. `reason` is `stopped`, `moved`, `crashed`, or `host` (the node went
     down). In a recording, `unreachable` means that the node stopped responding, and might run the guest until it is
     fenced, and `recoverable` means that HA might have started the guest on a node whose log is missing.
+    `might_be_older` is true if logs show only that the guest had stopped by this time.
     """
 
     guest: str
     reason: str = msgspec.field(name="why")
+    might_be_older: bool = False

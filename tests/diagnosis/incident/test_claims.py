@@ -139,7 +139,7 @@ def test_corosync_that_failed_to_start_is_not_left_running():
 
 
 def test_link_that_goes_down_after_a_removal_does_not_date_the_failure():
-    diagnosis = diagnose_lines(*lose("00:07", "pve1", "1", "2"), "00:07 pve1 [KNET  ] link: host: 2 link: 0 is down")
+    diagnosis = diagnose_lines(*lose("00:07", "pve1", "1 3", "2"), "00:07 pve1 [KNET  ] link: host: 2 link: 0 is down")
     bodies = [
         type(draft.body) for draft in sorted(derive_timeline_events(diagnosis).drafts, key=lambda each: each.order)
     ]

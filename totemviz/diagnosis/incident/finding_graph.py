@@ -52,7 +52,8 @@ class FindingGraph:
         self._history = history
         self._direct_causes: dict[Finding, Finding | None] = {}
         series: defaultdict[object, list[_Sign]] = defaultdict(list)
-        for finding in findings:
+        # A shutdown that never reached corosync explains neither a removal nor a fencing.
+        for finding in (each for each in findings if "is_interrupted" not in each.values):
             series[finding.kind, finding.nodes, finding.writer, finding.is_current].extend(_iter_signs(finding))
         # Findings of one series differ only in their times, so a binary search finds the one that matters.
         self._series = [TimeIndexedList(signs) for signs in series.values()]

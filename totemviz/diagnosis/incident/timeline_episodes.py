@@ -66,6 +66,7 @@ class CardText(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         also_about: For each case of the finding whose sentence is also about a component other than `lane`, its name.
         origins: For each case of the finding whose lines state its cause, the two lines of a card for that cause.
         effect: The sentence for the finding's own card, if the card of its origin has taken the finding's sentence.
+        might_be_older: Whether the problem is logged only when a process runs into it, which can be much later.
     """
 
     subject: str = "{node}"
@@ -75,6 +76,7 @@ class CardText(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     also_about: dict[str, str] = {}
     origins: dict[str, tuple[str, str]] = {}
     effect: str = ""
+    might_be_older: bool = False
 
 
 CARD_TEXTS = defaultdict(
@@ -477,6 +479,7 @@ class EpisodeBuilder:
         text = render_finding(templates.onset or templates.template, finding, self.history)
         description = text.partition(". ")[0].removesuffix(".").replace("`", "")
         body = ev.ProblemReported(finding.kind, subject, summary, card.lane, is_harmless, description=description)
+        body = replace(body, might_be_older=card.might_be_older)
         for guest in guests or [""]:
             body = replace(body, guest=guest, also_about=card.also_about.get(finding.case, ""))
             own_lines = (line for line in finding.evidence if guest and guest in line.values)

@@ -173,7 +173,7 @@ def _add_disk_errors(episodes: EpisodeBuilder, finding: Finding, lines: list[Log
         episodes.add_card(finding, replace(finding, evidence=lines))
         return
     is_full = errors[0].template in catalog.DISK_FULL or phrases.DISK_IS_FULL.search(errors[0].text)
-    body = ev.DiskFaulted("full" if is_full else "io_error")
+    body = ev.DiskFaulted("full" if is_full else "io_error", might_be_older=True)
     episodes.add_episode(finding, [episodes.events.add(errors[0], episodes.events.node_ids[errors[0].node], body)])
 
 
@@ -191,7 +191,9 @@ def _add_shutdown(episodes: EpisodeBuilder, finding: Finding) -> None:
             episodes.add_episode(finding, [membership])
         return
     node, stops = episodes.events.node_ids[host.name], sorted(finding.evidence, key=episodes.events.locate)
-    card = episodes.note_onset(episodes.create_cards(replace(finding, nodes=(host.name,)), stops[0])[0])
+    card = episodes.create_cards(replace(finding, nodes=(host.name,)), stops[0])[0]
+    if "is_interrupted" not in finding.values:
+        episodes.note_onset(card)
     assert isinstance(card.body, ev.ProblemReported)
     card.inferred |= stops[0].process == PMXCFS  # Its line doesn't say that the stop was requested.
     is_host = finding.case in HOST_SHUTDOWN_CASES and "command" not in finding.values
@@ -410,7 +412,8 @@ def _add_removal(episodes: EpisodeBuilder, finding: Finding) -> None:
         gave_up |= episodes.find_blameless_nodes(nodes, memberships[0])
     unexplained = tuple(node for node, onset in onsets.items() if onset is None and node not in gave_up)
     is_open = finding.case in ("lost_all_peers", "reason_unknown", "rejoined_immediately")
-    is_open |= "might_be_reachable" in finding.values and not episodes.history.is_captured(logged_ns)
+    is_either_end = "might_be_reachable" in finding.values or finding.case == "only_peer"
+    is_open |= is_either_end and not episodes.history.is_captured(logged_ns)
     if is_open and not episodes.diagnosis.graph.find_causes(finding):
         unexplained = ()  # The log doesn't show which node failed, or whether any did.
     if unexplained and not _is_silence_ruled_out(episodes, finding):

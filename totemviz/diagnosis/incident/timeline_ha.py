@@ -44,6 +44,9 @@ _WATCHDOG_KINDS = ("fenced_by_watchdog", "watchdog_warning")
 _RENEWALS_STOPPED = ev.ProblemReported(
     "renewals_stopped", "{node} HA lock", "not renewed", "watchdog", description="{node} stops renewing its HA lock"
 )
+_MAYBE_FENCED = ev.ProblemReported(
+    "maybe_fenced", "{node}", "might be fenced", description="{node} might have been fenced", might_be_older=True
+)
 _CLOCK_JUMPED = ev.ProblemReported(
     CLOCK_JUMPED_FINDING,
     "{node} clock",
@@ -213,6 +216,8 @@ def add_takeovers_after_clean_stops(episodes: EpisodeBuilder, master: HostLog) -
             expired = _add_lock_expiry(episodes, entry)
             expired.cause = episodes.find_onset(node, since_ns, left.time_ns) or left
             episodes.add_episode(Finding((name,), [entry], kind="node_fenced"), [expired])
+            if host is None and node != ev.UNKNOWN:  # A node that keeps its lock also keeps its watchdog armed.
+                episodes.events.add_at(expired.time_ns, expired.position - 0.25, node, _MAYBE_FENCED)
 
 
 def _add_lock_expiry(episodes: EpisodeBuilder, takeover: LogEntry) -> DraftEvent:

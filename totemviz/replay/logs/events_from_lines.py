@@ -6,6 +6,7 @@ The events are drafts, so that the diagnosis can add what follows only from seve
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -49,6 +50,7 @@ UNLOGGED_RING = RingId(0, 1)
 
 _SAME_RELOAD_NS = 2 * SECOND
 _STARTUP_S = 10
+_WHOLE_SECONDS = re.compile(r"\d:\d\d:\d\d(?![.,]\d)")
 _STATES: dict[str, str] = {line: line.split()[1] for line in catalog.STATE_ENTERED if "OPERATIONAL" not in line}
 """The states that debug lines report. The line about the operational state precedes the one that gives the ring."""
 _LRM_STATES = {"wait_for_agent_lock", "active", "maintenance", "lost_agent_lock"}
@@ -235,7 +237,8 @@ class LogEvents:
 
 def _to_log_event(entry: LogEntry) -> Log:
     wait_ns = round(parse_number(entry.values[0]) * MS) if entry.template in catalog.TOKEN_LATE else None
-    return Log(_LEVELS.get(entry.level, LogLevel.NOTICE), _name_writer(entry), entry.text, wait_ns)
+    level, is_whole = _LEVELS.get(entry.level, LogLevel.NOTICE), bool(_WHOLE_SECONDS.search(entry.stamp))
+    return Log(level, _name_writer(entry), entry.text, wait_ns, has_whole_seconds=is_whole)
 
 
 def _name_writer(entry: LogEntry) -> str:

@@ -252,16 +252,19 @@ class _GuestOutageTracker:
                 and not self._is_start_expected(entry)
                 and find_node_down_time(self._history, entry.node, self._last_started_ns, entry.time_ns) is None
             ):
-                self._begin_outage(
-                    entry.node,
-                    _DownTime(max(self._last_started_ns, entry.time_ns - LRM_INTERVAL_NS), False),
-                    OutageCause.CRASHED,
-                )
+                since_ns = max(self._last_started_ns, self._find_previous_check_ns(entry))
+                self._begin_outage(entry.node, _DownTime(since_ns, False), OutageCause.CRASHED)
         if self._node != entry.node:  # The lines about the move aren't in the logs.
             self._last_running_ns = entry.time_ns + 2 * LRM_INTERVAL_NS
         self._node = entry.node
         if entry.template not in catalog.GUEST_STARTING:
             self._has_start_failed, self._is_stop_requested = entry.template in catalog.GUEST_NOT_STARTED, False
+
+    def _find_previous_check_ns(self, start: LogEntry) -> int:
+        """Return when the LRM last checked the guest before a start. It checks no guests while HA has no master."""
+        locks = (line for line in self._history.iter_entries(*catalog.HA_LOCK_TAKEN) if line.process == "pve-ha-crm")
+        has_new_master = any(0 <= start.time_ns - lock.time_ns <= 2 * LRM_INTERVAL_NS for lock in locks)
+        return self._last_running_ns if has_new_master else start.time_ns - LRM_INTERVAL_NS
 
     def _is_first_round(self, start: LogEntry) -> bool:
         """Return whether the LRM might just have become active. A later start can be that of another node's guest."""

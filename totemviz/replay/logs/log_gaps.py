@@ -51,7 +51,8 @@ def find_log_gaps(drafts: list[DraftEvent], timeouts_ms: dict[str, int]) -> Iter
     max_forming_ns = 2 * (timeouts_ms["token"] + timeouts_ms["consensus"]) * MS
     for node, own in by_node.items():
         deadlines_ns = (*_iter_missed_deadlines(own, drafts[-1], max_forming_ns), *_iter_missed_boots(own, drafts[-1]))
-        deadlines_ns += (*_iter_unwitnessed_hangs(own), *_iter_unwitnessed_exits(own if witnesses == {node} else []))
+        deadlines_ns += (*_iter_unwitnessed_hangs(own, is_only_log=witnesses == {node}),)
+        deadlines_ns += (*_iter_unwitnessed_exits(own if witnesses == {node} else []),)
         for time_ns in {*deadlines_ns, *_iter_missed_changes(own), *_iter_missed_lock_loss(own, drafts[-1])}:
             yield DraftEvent(time_ns, len(drafts), node, ev.LogInterrupted(), inferred=True)
 
@@ -148,10 +149,10 @@ def _iter_missed_boots(own: list[DraftEvent], last: DraftEvent) -> Iterator[int]
             yield change.time_ns + _REBOOT_NS
 
 
-def _iter_unwitnessed_hangs(own: list[DraftEvent]) -> Iterator[int]:
-    """Yield the time of the first missed watchdog update if a node was quorate on its own and then stopped logging.
+def _iter_unwitnessed_hangs(own: list[DraftEvent], *, is_only_log: bool) -> Iterator[int]:
+    """Yield the time of the first missed watchdog update if a node was quorate and then stopped logging.
 
-    The node has hung, and it has no peer that would notice if its corosync had hung too.
+    The node has hung, and no peer's log would show if its corosync had hung too.
     """
     is_alone, is_quorate, line_ns = False, False, 0
     for draft in own:
@@ -162,8 +163,11 @@ def _iter_unwitnessed_hangs(own: list[DraftEvent]) -> Iterator[int]:
                 is_quorate = quorate
             case Log():
                 line_ns = draft.time_ns
-            case ev.WatchdogWarned(silent_s=silent_s) if is_alone and is_quorate:
-                if line_ns < (missed_ns := draft.time_ns - round((silent_s - ROUND_S) * SECOND)):
+            case ev.WatchdogWarned(silent_s=silent_s) if is_quorate and (is_alone or is_only_log):
+                missed_ns = draft.time_ns - round((silent_s - ROUND_S) * SECOND)
+                later = (each.body for each in own if each.order > draft.order)
+                end = next((body for body in later if isinstance(body, (*_COROSYNC_CHANGES, ev.WatchdogChanged))), None)
+                if line_ns < missed_ns and (is_alone or isinstance(end, ev.NodeFenced)):
                     yield missed_ns
 
 

@@ -138,6 +138,15 @@ class HostLog(msgspec.Struct, dict=True):
         """The node IDs in the ring IDs. Each is a member, even if no line lists the members."""
         return frozenset(ring.representative for ring in self.rings if ring.representative.isdecimal())
 
+    def is_shutdown_interrupted(self, time_ns: int) -> bool:
+        """Return whether the watchdog expired during the latest shutdown, before that had begun to stop corosync."""
+        stop = self.stops.find_last_before(time_ns + 1)
+        expiry = stop and self.select(*catalog.WATCHDOG_EXPIRED).find_first_since(stop.time_ns)
+        if not (stop and expiry and self.rings) or stop.process != "pve-ha-lrm":
+            return False
+        until_s = (max(expiry.time_ns, time_ns) - stop.time_ns) / SECOND
+        return not any(lines.has_any_within(stop.time_ns + 1, 0, until_s) for lines in (self.starts, self.stops))
+
     def is_stopping(self, time_ns: int, before_s: float = 120.0, after_s: float = 10.0) -> bool:
         """Return whether the log shows an intentional stop of corosync or the node near a time.
 
@@ -148,7 +157,7 @@ class HostLog(msgspec.Struct, dict=True):
         start = self.starts.find_last_before(time_ns - _STARTUP_NS) if time_ns != NO_TIME else None
         if start is not None and start.time_ns != NO_TIME:
             before_s = min(before_s, (time_ns - start.time_ns - 1) / SECOND)
-        return self.stops.has_any_within(time_ns, before_s, after_s)
+        return self.stops.has_any_within(time_ns, before_s, after_s) and not self.is_shutdown_interrupted(time_ns)
 
     @cached_property
     def unlogged_exits(self) -> TimeIndexedList[LogEntry]:

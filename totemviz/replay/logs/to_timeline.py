@@ -27,9 +27,11 @@ from totemviz.replay.logs.merge_files import explain_why_logs_are_unusable
 from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.node_ids_and_timeouts import (
     assign_node_ids,
+    derive_timeouts_ms,
     describe_nodes,
     has_known_timeouts,
     infer_timeouts_ms,
+    read_stated_timeouts_ms,
 )
 from totemviz.replay.logs.token_waits import find_unexplained_waits, find_unlogged_gathers, mark_continued_waits
 from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
@@ -81,6 +83,7 @@ def build_log_timeline(events: LogEvents) -> Timeline:
         finders = (find_log_gaps, find_unexplained_waits, find_unlogged_gathers)
         drafts += [draft for find in finders for draft in find(drafts, started.timeouts_ms)]
         drafts += (*find_unlogged_departures(events, started.timeouts_ms), *find_unlogged_returns(events))
+        drafts += [change for added in additions.values() for change in _iter_new_timeouts(events, added)]
     for draft in _add_implied_membership(sorted((*additions.values(), *drafts), key=attrgetter("order"))):
         writer.write(draft)
     return writer.timeline
@@ -103,6 +106,15 @@ def _find_addition(events: LogEvents, drafts: list[DraftEvent], info: ev.NodeInf
         return None
     time_ns = min((first.time_ns, *(draft.time_ns for draft in drafts if draft.node == info.nodeid)))
     return DraftEvent(time_ns, -1, info.nodeid, ev.NodeAdded(info), inferred=True)
+
+
+def _iter_new_timeouts(events: LogEvents, added: DraftEvent) -> Iterator[DraftEvent]:
+    """Yield the change of the timeouts that a new node causes, unless the logs show reloads of the configuration."""
+    if not any(events.history.iter_entries(*catalog.CONFIG_RELOAD)):
+        later = (line for line in events.history.iter_entries(*catalog.TOKEN_LOST) if line.time_ns > added.time_ns)
+        stated = next(filter(None, map(read_stated_timeouts_ms, later)), None)
+        body = ev.TimeoutsChanged(derive_timeouts_ms(stated) if stated else {}, {})
+        yield DraftEvent(added.time_ns, added.position + 0.5, ev.WORLD, body, inferred=True)
 
 
 def _put_expiries_first(drafts: list[DraftEvent]) -> None:

@@ -181,7 +181,10 @@ def _classify_watchdog_expiry(host: HostLog, expired: LogEntry, isolation_lines:
         start = host.starts.find_first_since(stop.time_ns)
         if start is None or start.time_ns > expired.time_ns:
             ring = host.rings.find_last_before(stop.time_ns)  # Without quorum, the countdown began before the stop.
-            return "isolated" if ring is not None and ring.quorate is False else "services_stopped"
+            if ring is not None and ring.quorate is False:
+                return "isolated"
+            if not host.is_shutdown_interrupted(expired.time_ns):
+                return "services_stopped"
     if isolation_lines.has_any_within(expired.time_ns, HA_LOCK_S, 0):
         return "isolated"
     other_signs = host.select(*catalog.CLOCK_STEPPED, *catalog.RETRY).has_any_within(expired.time_ns, HA_LOCK_S, 0)

@@ -207,7 +207,9 @@ class NetworkLabels:
         ends = [pair for pair in sorted(self._cuts) if nodeid in pair and running >= set(pair)]
         # A link between two removed nodes would make only one of them look isolated.
         ends = [pair for pair in ends if any(nodes[end].state_text != REMOVED for end in pair)] or ends
-        return sorted({sum(pair) - nodeid for pair in ends if max(pair, key=count_problems) == nodeid})
+        own = [pair for pair in ends if max(pair, key=count_problems) == nodeid]
+        # If a label omitted a peer, the link to that peer would seem to work.
+        return sorted({sum(pair) - nodeid for pair in (ends if own and self._state.is_from_logs else own)})
 
     def _find_impaired_links(self, nodeid: int, field: str, minimum: float) -> list[ev.LinkChanged]:
         """Return the links that are labeled at a node, because their `field` is at least `minimum`.

@@ -31,7 +31,9 @@ def _format_log_line(surface: RunCanvas, event: Event) -> TimedTextLine:
     assert isinstance(event.body, Log)
     writer = f"{surface.data.format_nodes([event.node])} " if event.node else ""
     text = f"{writer}{event.body.subsystem}: {event.body.text}"
-    return TimedTextLine(text, event.id, event.time_ns, has_time=not event.inferred)
+    return TimedTextLine(
+        text, event.id, event.time_ns, has_time=not event.inferred, has_whole_seconds=event.body.has_whole_seconds
+    )
 
 
 def wrap_text_lines(steps: list[TimedTextLine], width: int) -> list[TimedTextLine]:
@@ -60,6 +62,8 @@ def draw_text_lines(surface: RunCanvas, top: int, steps: list[TimedTextLine]) ->
             continue
         axis_ns = step.time_ns - surface.run.origin_ns
         times = [scene.format_time(axis_ns, decimals) for decimals in (3, 1, 0)] if step.has_time else ["no time"]
+        if step.has_whole_seconds:
+            times = [times[-1].ljust(len(time)) for time in times]
         if not step.is_continuation and surface.data.has_times:
             surface.put_name(y, choose_label(times, surface.left - 2), Tone.FAINT)
         tone = Tone.FAINT if step.time_ns > surface.cursor_ns else Tone.HEAD if step.event_id == current else Tone.DIM

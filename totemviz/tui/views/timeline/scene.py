@@ -82,6 +82,7 @@ class TimedTextLine(NamedTuple):
         is_continuation: Whether this is the wrapped rest of the previous line, so that its time isn't repeated.
         has_time: Whether the time is the line's own. A log line without a timestamp uses the previous line's time.
         is_needed: Whether the line is an action that the explained outcome depends on, so that it should stay visible.
+        has_whole_seconds: Whether the time is known only to the second.
     """
 
     text: str
@@ -90,6 +91,7 @@ class TimedTextLine(NamedTuple):
     is_continuation: bool = False
     has_time: bool = True
     is_needed: bool = False
+    has_whole_seconds: bool = False
 
 
 class EventExplanation(NamedTuple):

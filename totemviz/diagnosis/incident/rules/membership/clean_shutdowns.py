@@ -82,6 +82,8 @@ def _group_by_stop(host: HostLog) -> Iterator[Sequence[LogEntry]]:
 def _make_shutdown_finding(host: HostLog, stops: Sequence[LogEntry]) -> Finding:
     """Create a finding from a node's own log that says how it was stopped and whether it is still off."""
     last = stops[-1]
+    if host.is_shutdown_interrupted(last.time_ns):
+        return make_finding([host.name], stops, "begun", {"is_interrupted": True}, is_time_logged=True)
     restart = host.starts.find_first_since(last.time_ns)
     command = next((entry.values[0] for entry in stops if " ; COMMAND=" in entry.template), "")
     case = "reboot" if any(phrases.REBOOTING.search(entry.text) for entry in stops) else ""

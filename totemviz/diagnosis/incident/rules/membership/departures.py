@@ -72,7 +72,8 @@ def find_guest_freezes(history: LogHistory, ring: RingChange) -> list[LogEntry]:
         later = host.rings.find_within(ring.time_ns, 0, RESTART_S)
         has_left = any(other.ring_id and other.gone - ring.gone - (other.unannounced or set()) for other in later)
         has_stopped = host.stops.has_any_within(ring.time_ns, before_s, 0)
-        if has_left or (has_stopped and host.local_id and host.local_id not in ring.gone):
+        is_other = host.local_id and host.local_id not in ring.gone
+        if has_left or (has_stopped and (is_other or host.is_shutdown_interrupted(ring.time_ns))):
             return []
     lines = (host.select(*catalog.GUEST_STATE).find_within(ring.time_ns, before_s, 0) for host in history.hosts)
     states = {entry.values[0]: entry for entries in lines for entry in entries}
