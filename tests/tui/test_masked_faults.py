@@ -9,7 +9,7 @@ import pytest
 
 from tests.analysis.histories import index_world, list_arrows
 from tests.oracle.runs import make_random_run, make_varied_run
-from tests.tui.test_combined_faults import explain_last, read_headline, read_timeline, simulate
+from tests.tui.test_combined_faults import explain_last, read_cluster, read_headline, read_timeline, simulate
 from tests.tui.test_deciding_causes import list_known_causes
 from tests.tui.test_unambiguous_claims import play
 from tests.tui.timeline.situations import show
@@ -133,3 +133,7 @@ def test_the_advice_includes_a_stopped_pmxcfs() -> None:
 def test_a_rejoin_does_not_take_the_place_of_a_folded_fencing() -> None:
     scene = replace(show(index_world(play(make_random_run(60056), 47).world)), is_compact=True)
     assert "rejoined" not in get_text(draw_timeline(scene, 120, 7).canvas)
+
+
+def test_an_earlier_success_does_not_hide_a_command_that_hangs() -> None:
+    assert "was OK" not in read_cluster(play(make_varied_run(60021), 42))

@@ -249,6 +249,8 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
         node = state.get_or_add_node(event)
         if not (node.is_powered_off or node.is_shutting_down):
             node.shutdown_since_ns = event.time_ns
+    elif body.action == "ha_manager" and event.node in state.nodes:
+        state.nodes[event.node].command_started_ns = event.time_ns
     elif body.action == "restart":
         node = state.get_or_add_node(event)
         node.is_booting = not node.corosync_alive and not node.is_powered_off

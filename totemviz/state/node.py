@@ -145,6 +145,8 @@ class NodeSnapshot(msgspec.Struct):
     """
     pmxcfs_alive: bool = False
     is_pmxcfs_stopping: bool = False
+    command_started_ns: int = -1
+    """When the user last ran `ha-manager` on this node, or -1. The command's write begins only once it has a lock."""
     has_pmxcfs_traffic: bool = False
     """Whether pmxcfs has sent messages again after an outage, and the node has stayed in sight since then."""
     pmxcfs_exit: str = ""

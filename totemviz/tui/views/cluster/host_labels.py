@@ -433,7 +433,8 @@ class HostLabels:
     def label_client(self) -> LayerLabels:
         """Return the labels for the client that writes to /etc/pve on the node: its status and what it writes."""
         write = self._own_write
-        if write is None:
+        # The result of an earlier write would be taken for that of the latest command.
+        if write is None or 0 <= write.finished_ns < self._node.command_started_ns:
             return LayerLabels()
         name, watched = write.path.rpartition("/")[2], self._watched
         line = watched.select(write.content) if watched and watched.matches(write.path) else ""
