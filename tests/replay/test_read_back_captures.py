@@ -413,7 +413,7 @@ def read_random_run(seed: int, node: int, after_s: float) -> Timeline:
         pytest.param(33569, 1, 40, "blocked", id="failed pmxcfs synchronizes its status"),
         pytest.param(35229, 3, 30, "silent", id="capturing node loses packets"),
         pytest.param(35349, 1, -56, "node 1 removed", id="silent node removes its only peer"),
-        pytest.param(35439, 6, 10, "has restarted", id="node is first heard after its rejoin"),
+        pytest.param(35439, 6, 10, "restarted", id="node is first heard after its rejoin"),
         pytest.param(35359, 3, 130, "didn't time out", id="timeout during a gap"),
     ],
 )
@@ -643,7 +643,7 @@ def test_silence_leads_to_a_removal_even_without_a_proven_timeout(seed: int, aft
     assert [cause.kind for step in history.steps if step.kind == "removed" for cause in step.causes] == [kind]
 
 
-@pytest.mark.parametrize(("seed", "nodes"), [(54505, EXPORT), (54515, (2,)), (54524, (2,))])
+@pytest.mark.parametrize(("seed", "nodes"), [(54505, EXPORT), (54515, (2,)), (54524, (2,)), (54470, EXPORT)])
 def test_merge_without_the_vote_of_the_qdevice_does_not_prove_quorum(seed: int, nodes: tuple[int, ...]) -> None:
     run = capture_run(choose_qdevice_options(seed))
     assert find_false_claims(run, Viewpoint(nodes, 15, run.end_s)) == []
@@ -682,3 +682,41 @@ def test_restart_of_the_capturing_node_is_no_startup_of_the_cluster() -> None:
 
 def test_message_rate_is_labeled_as_a_peak() -> None:
     assert re.search(r"max \d+/s seen", draw_lanes(read_random_run(52029, 4, 1)))
+
+
+def test_merge_is_described_from_one_point_of_view() -> None:
+    timeline = read_random_run(60059, 1, 12)
+    assert [list_cards(timeline, kind) for kind in ("rejoined", "finding:node_vanished")] == [[[2]], []]
+
+
+@pytest.mark.parametrize(
+    ("seed", "node", "after_s"),
+    [pytest.param(54729, 3, 6, id="one-way cut"), pytest.param(61289, 1, 95, id="ring that forms during a gap")],
+)
+def test_return_from_a_later_ring_proves_no_isolation(seed: int, node: int, after_s: float) -> None:
+    timeline = read_random_run(seed, node, after_s)
+    assert list_cards(timeline, "node_isolated") == []
+    assert [2] in list_cards(timeline, "node_silent")
+
+
+def test_last_two_members_do_not_split_off_together() -> None:
+    timeline = read_without_knet(3, 1, "stop_services node=2 at=4s", "partition nodes=3 at=6s", "heal at=18s")
+    assert [list_cards(timeline, kind) for kind in ("node_isolated", "node_silent")] == [[], [[3]]]
+
+
+def test_failed_switch_is_recognized_if_one_node_never_returns() -> None:
+    assert list_cards(read_random_run(61149, 5, 46), "node_isolated") == [[1, 2, 3, 4, 5]]
+
+
+@pytest.mark.parametrize("words", ["node 2 rebooted or", "a lone node sends no token"])
+def test_outage_of_the_only_peer_is_explained(words: str) -> None:
+    assert words in draw_lanes(read_without_knet(2, 1, "power_loss node=2 at=4s", "restart node=2 at=30s"))
+
+
+def test_compact_rows_name_the_place_of_the_token_and_have_no_empty_column() -> None:
+    text = draw_cluster(read_random_run(60039, 2, 20), 34)
+    assert ("token last seen at node 3" in text, "  status" in text) == (True, False)
+
+
+def test_stop_that_explains_a_gap_stays_open() -> None:
+    assert "┃stops cleanly" in draw_lanes(read_random_run(61339, 1, 30))

@@ -382,14 +382,21 @@ class StepBuilder:
         # A capture doesn't show an exit. If the node is back before it is removed, the new process is the only sign.
         since_ns = self._memberships.forget_process(event.node) if body.process == Component.COROSYNC else None
         if since_ns is not None and not self._chain.find_recent(EXIT_KINDS, since_ns, [event.node]):
-            self._chain.add_on_node("corosync_restarted", event, [])
+            self._add_new_process(event)
         elif body.process == Component.COROSYNC and not self._data.is_simulation:
             is_log = self._data.source is TimelineSource.LOG
             absences = _SILENCE_KINDS if is_log else (*_SILENCE_KINDS, "node_vanished", "quorum_lost", "removed")
             kinds = (*absences, *EXIT_KINDS, "booted", "rejoined")
             latest = self._chain.find_recent(kinds, self._data.facts.state.nodes[event.node].booted_ns, [event.node])
             if latest and latest[0].kind in absences:  # Nothing else shows that the old process has ended.
-                self._chain.add_on_node("corosync_restarted", event, [])
+                self._add_new_process(event)
+
+    def _add_new_process(self, event: ev.Event) -> None:
+        step = self._chain.add_on_node("corosync_restarted", event, [])
+        if self._data.source is TimelineSource.CAPTURE and event.inferred:  # Packets don't show a boot.
+            step.custom_type = msgspec.structs.replace(
+                step.type, subject="{nodes} rebooted or", inferred_verb="restarted corosync", subject_has_verb=True
+            )
 
     def _add_start_after_stop(self, event: ev.Event, process: str) -> None:
         """Add the start of a daemon whose clean stop has a card, unless a boot or a rejoin shows its return."""

@@ -140,9 +140,14 @@ class QuorumObserver:
                 is_quorate = self._count_votes(node, membership, announcement.time_ns)
                 # Within a membership, only the QDevice can take quorum away.
                 has_lost_vote = voted is not None and node not in self._have_qdevice_vote
-                if is_quorate or (is_quorate is False and has_lost_vote):
+                if is_quorate:
+                    self._report(node, membership, voted or until_ns, is_quorate=True)
+                elif is_quorate is False and has_lost_vote:
+                    is_entering = announcement is self._first_announcements[node, membership.ring_id]
+                    is_delayed = is_entering and not self._facts.predates_capture(membership.ring_id)
+                    lost_ns = self._estimate_count_ns(node, membership.ring_id, until_ns) if is_delayed else until_ns
                     # The membership might have been too small even with the vote, so a loss gets no direct cause.
-                    self._report(node, membership, voted if voted and is_quorate else until_ns, is_quorate=is_quorate)
+                    self._report(node, membership, lost_ns, is_quorate=False)
 
     def _update_qdevice_vote(self, announcement: _Announcement, time_ns: int) -> PendingEvent | None:
         """Add and return an event if the announcement shows that the node got, kept, or lost the QDevice's vote."""

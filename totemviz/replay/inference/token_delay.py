@@ -131,7 +131,7 @@ class TokenDelayDetector:
         """When each wait for a lost token ended."""
         self._gap_candidates = [(0, 0)]
         self._gaps: list[tuple[int, int]] = []
-        self._highest_ring_seq = 0
+        self._highest_ring_seq = self._node_count = 0
         self._uncommitted_rings_ns: list[int] = []
         """When the token of a new ring first appeared although its commit token wasn't captured."""
         self._overdue_resends_ns: list[int] = []
@@ -369,7 +369,8 @@ class TokenDelayDetector:
         """
         anomalies: dict[object, CaptureAnomaly] = {}
         possible_holds: dict[object, int] = {}
-        self._confirm_gaps(len(nodes), until_ns)
+        self._node_count = len(nodes)
+        self._confirm_gaps(until_ns)
         for wait in (_name_target(each, facts) for each in self._waits):
             members = facts.list_possible_members(wire.decode_ring_id(wait.last.ring), nodes)
             is_fully_captured = not any(wait.last.time_ns <= begun_ns < wait.until_ns for begun_ns, _ in self._gaps)
@@ -435,15 +436,15 @@ class TokenDelayDetector:
         since_ns = next(hop.time_ns for hop in self._first_hops if hop.ring == ring)
         return any(since_ns < time_ns < until_ns for time_ns in self._leave_times_ns[node])
 
-    def _confirm_gaps(self, node_count: int, until_ns: int) -> None:
+    def _confirm_gaps(self, until_ns: int) -> None:
         """Decide which periods without packets before a Unix time are gaps.
 
         Without pings, a stopped ring is just as silent, so the next token must prove that packets are missing. In a
         capture from one node, a silence beyond the token timeout is also a gap, because a running node sends packets.
         """
-        skips_ns = [wait.until_ns for wait in self._waits if wait.hops > node_count] + self._uncommitted_rings_ns
+        skips_ns = [wait.until_ns for wait in self._waits if wait.hops > self._node_count] + self._uncommitted_rings_ns
         # With two nodes, a capture on one of them looks like a capture of the whole network.
-        if node_count == 2 or any(is_captured for _, is_captured in self._heard):
+        if self._node_count == 2 or any(is_captured for _, is_captured in self._heard):
             limit_ns = self._token_ns + MAX_PONG_DELAY_NS
             skips_ns += {end_ns for start_ns, end_ns in self._gap_candidates if end_ns - start_ns > limit_ns}
             skips_ns += self._overdue_resends_ns
@@ -512,7 +513,8 @@ class TokenDelayDetector:
         alone = [node for node in members if facts.was_operational_alone(RingId(node, ring_id.seq + RING_SEQ_STEP))]
         if are_isolated:
             # If every member ends up alone, the whole network has failed, and not only the capturing node's link.
-            return "cut off", tuple(members) if len(alone) == len(members) else nodes, quiet
+            # The last member needs no proof, because no peer is left for it.
+            return "cut off", tuple(members) if len(alone) >= max(3, len(members) - 1) else nodes, quiet
         kinds = {node: self._classify_silence(node, silent[node], ring_id, facts) for node in nodes}
         kind, others = kinds[nodes[0]], tuple(node for node in members if node not in nodes)
         if isolated := [node for node in nodes if kinds[node] == "cut off"]:  # The first node might have failed later.
@@ -527,6 +529,8 @@ class TokenDelayDetector:
         is_brief = quiet.until_ns - quiet.asked_ns < 3 * self._token_ns and nodes[0] not in alone
         if kind == "silent" and len(members) == 2 and is_brief:
             return None  # Without a third node, nothing shows which end of the link has failed.
+        if kind == "cut off" and len(members) == 2 < self._node_count:
+            kind = "silent"  # Either member might still be able to reach the absent nodes.
         if kind == "cut off":
             # If the nodes were isolated, the others would have formed a membership without them.
             has_link |= len({*members} - silent.keys()) > 1 and not any(len(ring) > 1 for ring in rings)
@@ -672,7 +676,8 @@ class TokenDelayDetector:
         first = next((ring for time_ns, ring in self._own_rings[node] if until_ns <= time_ns <= limit_ns), ring_id)
         if (first.seq - ring_id.seq) % RING_SEQ_STEP or has_restarted:
             return "ended"
-        was_alone = first.seq > ring_id.seq and not facts.has_token_on_wire(first)
+        # A later ring shows that the node still had some contact, or that it formed long after the silence began.
+        was_alone = first.seq == ring_id.seq + RING_SEQ_STEP and not facts.has_token_on_wire(first)
         late_ns, is_slow = self._late_pongs.get(node, (0, False))
         was_alone &= not (is_slow and late_ns >= until_ns)  # A slow link hides the late pongs that end a pause.
         return "cut off" if was_alone and until_ns - quiet.asked_ns > self._token_ns // 2 else "silent"

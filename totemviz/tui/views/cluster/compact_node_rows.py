@@ -190,7 +190,9 @@ class _RowPainter:
             for label, text in notices:
                 x = self._canvas.put(x, y, text, label.tone) + 3
             y += 1
-        for column, x, width, _ in self._columns:
+        for column, x, width, labels in self._columns:
+            if not (scene.state.is_simulated or any(labels.values())):
+                continue
             file_name = scene.watched.file_name if scene.watched and column is VALUE.column else ""
             self._canvas.put(x, y, choose_fitting_wording(width, file_name or column.name), Tone.FAINT)
             self._canvas.explain(x, y, width, column.term or column.name)

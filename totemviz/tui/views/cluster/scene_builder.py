@@ -320,8 +320,9 @@ class _SceneBuilder:
             return TokenScene(TokenMotion.LOST, position.node, (tag,), float(bool(position.target)), Tone.PROBLEM)
         is_out_of_sight = position.status == "flying" and self._now_ns - position.since_ns > RECORDED_HOP_NS
         if (ring.stalled_ns or is_out_of_sight) and not (self._state.is_simulated or self._is_circling(ring)):
-            tag = create_label("token_last_seen", Tone.TOKEN, "token last seen", "last seen")
             seen_at = position.target if position.status == "flying" and position.target > 0 else position.node
+            wordings = f"token last seen at {format_node(self._state, seen_at)}", "token last seen", "last seen"
+            tag = create_label("token_last_seen", Tone.TOKEN, *wordings)
             return TokenScene(TokenMotion.UNREAD, seen_at, (tag,))
         if position.status == "waiting":
             tag = create_label("token_unread", Tone.TOKEN, "token unread", "unread")

@@ -6,7 +6,7 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
-from itertools import accumulate, groupby
+from itertools import accumulate, groupby, pairwise
 from statistics import fmean
 
 from rich.cells import cell_len
@@ -254,6 +254,8 @@ def _rank_cards(surface: RunCanvas, cards: list[StepCard]) -> tuple[list[StepCar
     matched = {*scene.matches, *scene.matches.values()}
     fences = (card.step for card in worst if card.step.kind == "fenced")
     reasons = {step for fence in fences for step in trace_ancestors(fence) if step.kind in _REASONS_FOR_FENCING}
+    gaps = ((card.step, later.step) for card, later in pairwise(cards) if later.step.kind == "capture_gap")
+    reasons |= {step for step, gap in gaps if gap.time_ns - step.time_ns < SECOND}
 
     def get_importance(card: StepCard) -> int:
         step, weight = card.step, card.step.type.weight

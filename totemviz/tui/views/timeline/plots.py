@@ -280,6 +280,15 @@ class TokenPlot:
                 unlabeled_ns = 0 if is_labeled else timeout_ns
         self._describe_calm_periods(self._verdicts, peak)
         self._label_forming_periods()
+        self._label_lone_periods()
+
+    def _label_lone_periods(self) -> None:
+        """Explain why a capture has no bars while each known membership has only one node."""
+        data = self._surface.data
+        if data.source is TimelineSource.CAPTURE and (lane := data.lanes.get(MEMBERSHIP_KEY)):
+            facts = (lane.get_state(start_ns).fact for start_ns, _ in self._columns)
+            alone = [fact is not None and {*map(len, fact.memberships)} == {1} for fact in facts]
+            _annotate(self._surface, self._top + self._height - 1, alone, ["a lone node sends no token"], Tone.FAINT)
 
     def _label_forming_periods(self) -> None:
         """If a bar exceeds the timeout but no timeout occurred, label it with the reason that there is no token."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import pairwise
 
 from totemviz.diagnosis.incident.finding import (
     Finding,
@@ -130,6 +131,14 @@ def _find_late_pauses(history: LogHistory, host: HostLog, ring: RingChange, dead
     return late if late.keys() < dead else {}
 
 
+def _ends_removal(history: LogHistory, host: HostLog, ring: RingChange) -> bool:
+    """Return whether the peer that seems to leave and rejoin in `ring` is known to have removed `host` instead."""
+    peer = history.find_host(min(ring.returned))
+    return peer is not None and any(
+        later.ring_id == ring.ring_id and host.local_id in earlier.gone for earlier, later in pairwise(peer.rings)
+    )
+
+
 @register_host_rule("node_vanished")
 def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding]:
     """Detect a node that dropped out without a leave message, and isn't known to have kept running.
@@ -156,7 +165,7 @@ def detect_vanished_node(history: LogHistory, host: HostLog) -> Iterator[Finding
                 yield _make_vanished_finding(history, host, ring, first, delay_ms)
             for node in sorted(dead & late.keys()):
                 yield _make_vanished_finding(history, host, ring, frozenset([node]), (ring.time_ns - late[node]) / MS)
-    for ring in (ring for ring in host.rings if len(ring.returned) == 1):
+    for ring in (ring for ring in host.rings if len(ring.returned) == 1 and not _ends_removal(history, host, ring)):
         gap_ends_ns = (gap.time_ns + float(gap.values[0]) * MS for gap in history.iter_entries(CAPTURE_GAP))
         if any(0 <= ring.time_ns - end_ns < get_membership_change_s(history) * SECOND for end_ns in gap_ends_ns):
             continue  # The capturing node might have been paused itself.
