@@ -16,6 +16,7 @@ from tests.tui.timeline.situations import show
 from tests.tui.timeline.test_pictures import get_text
 from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.state.cluster_facts import QDEVICE_KEY
+from totemviz.state.order_table import Absence, find_unapplied_packets
 from totemviz.trace import events as ev
 from totemviz.tui.views.timeline.scene_renderer import draw_timeline
 from totemviz.units import SECOND
@@ -137,3 +138,17 @@ def test_a_rejoin_does_not_take_the_place_of_a_folded_fencing() -> None:
 
 def test_an_earlier_success_does_not_hide_a_command_that_hangs() -> None:
     assert "was OK" not in read_cluster(play(make_varied_run(60021), 42))
+
+
+def test_a_new_node_is_not_blamed_for_a_commit_token_that_a_lossy_link_drops() -> None:
+    assert list_known_causes(play(make_varied_run(63005), 38.7), "token_timeout")[0] == "network 5% loss"
+
+
+def test_a_fault_is_not_a_possible_cause_of_a_recovery() -> None:
+    explanation = explain_last(play(make_random_run(63076), 22), "lrm_state_changed")
+    assert "drop the next message to A)" in explanation
+
+
+def test_a_write_is_not_applied_if_pmxcfs_fails_just_after_its_delivery() -> None:
+    outcomes = find_unapplied_packets(play(make_varied_run(63015), 36).cursor.state)
+    assert [outcome for (_, *key), outcome in outcomes.items() if key == [132, 1]] == [Absence.NOT_APPLIED]

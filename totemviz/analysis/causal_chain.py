@@ -29,6 +29,7 @@ from totemviz.narration.formatting import (
     format_seconds,
 )
 from totemviz.narration.statements.guests import GuestsWaiting, report_guests_down
+from totemviz.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.pmxcfs.effects import ChangeCommitted, LockExpired
 from totemviz.state.cluster import ClusterState
 from totemviz.state.watchdog import FenceCause, explain_late_update
@@ -373,6 +374,8 @@ def _describe_result(event: ev.Event, cursor: Cursor) -> Iterator[str]:
     """Yield the notes that follow the last event of a chain. `cursor` must be on that event."""
     if isinstance(event.body, ev.Intervened) and event.body.has_no_effect:
         yield "this action had no effect"
+    elif isinstance(event.body, ev.Intervened) and event.body.arguments.get("file") == HOST_PATH:
+        yield "corosync reads this file only when it starts or reloads its configuration"
     yield from _describe_missing_write(event, cursor)
 
 

@@ -114,12 +114,14 @@ def find_unapplied_packets(state: ClusterData) -> dict[tuple[RingId | None, int,
     The keys are (ring ID, sequence number, node ID).
     """
     outcomes = {}
+    failed = {nodeid for nodeid, node in state.nodes.items() if node.dcdb_mode == "ERROR"}
     newer: dict[str, set[int]] = {}
     for write in reversed(state.writes.values()):
         holders = newer.setdefault(write.path, set())
         for change in write.changes:
             is_discarded = write.failed and change.version < 0  # pmxcfs does that if it has lost quorum.
-            for nodeid in change.skipped | change.delivered if is_discarded else change.skipped:
+            dropped = change.delivered.keys() if is_discarded else failed & (change.delivered.keys() - change.applied)
+            for nodeid in sorted({*change.skipped, *dropped}):
                 outcome = Absence.OVERWRITTEN if nodeid in holders and not write.failed else Absence.NOT_APPLIED
                 outcomes[change.ring_id, change.seq, nodeid] = Absence.COPIED if nodeid in change.copied else outcome
         if write.changes and write.finished_ns >= 0 and not write.failed:

@@ -115,7 +115,7 @@ def test_a_lost_message_is_explained_in_order_and_marked_while_the_node_lacks_it
     assert (lost.kind, lost.labels[0][1]) == (RowKind.MESSAGE, Emphasis.SUBJECT)
     notes = [row.note[0].replace(str(lost.seq), "N") for row in rows if row.note]
     story = ["C lacks N.", "C lowers aru.", "C waits for N.", "C requests N.", "A resends its copy.", "C raises aru."]
-    assert notes == [*story, *(f"{name} discards N." for name in "ABC")]
+    assert notes == [*story, *(f"{name} discards its copy of N." for name in "ABC")]
     resent = next(row for row in rows if row.seq == lost.seq and row is not lost)
     for row in rows:
         lacking = [nodeid for nodeid, lifeline in row.lifelines.items() if lifeline.lacks_message]

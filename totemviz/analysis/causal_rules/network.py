@@ -207,7 +207,8 @@ class NetworkRules(CausalIndex):
                 return Cause(changed, "an idle ring holds the token for longer")
             # The simulator records the lost token as the cause, unless it was resent, or was a commit token.
             start = self.timeline[event.cause].body if event.cause >= 0 else None
-            is_recorded = not isinstance(start, totem.TokenPassed) and getattr(start, "kind", "") != "memb_commit_token"
+            is_commit = isinstance(start, ev.RingIdStored) or getattr(start, "kind", "") == "memb_commit_token"
+            is_recorded = not (is_commit or isinstance(start, totem.TokenPassed))
             if is_recorded and not self._blames_spare_copy(event):
                 return None
         elif body.timer != _TOKEN_RETRANSMIT_TIMER:
@@ -231,15 +232,17 @@ class NetworkRules(CausalIndex):
         """
         latest = lost = self._find_previous(ev.DatagramDropped, TOKEN_KEY, expiry)
         installed = self._find_previous(totem.MembershipInstalled, expiry.node, expiry)
-        token_seqs: dict[int, int] = {}
+        losses, token_seqs = list[int](), dict[int, int]()
         while lost > expiry.cause >= 0 and installed >= 0:
             drop = self.timeline[lost]
+            losses.append(lost)
             token = decode_sent(self.timeline[drop.body.sent].body, Token) if 0 <= drop.body.sent < lost else None
             if token is not None and token.ring_id == self.timeline[installed].body.ring_id:
                 token_seqs[lost] = token.token_seq
             lost = self._find_previous(ev.DatagramDropped, TOKEN_KEY, drop)
         if not token_seqs:  # A ring that is still forming has another ID.
-            return latest if latest > expiry.cause else -1
+            fatal = (one for one in losses if self._find_loss_of_last_copy(one, expiry) >= 0)
+            return next(fatal, latest if latest > expiry.cause else -1)
         newest = max(token_seqs, key=token_seqs.__getitem__)
         return newest if token_seqs[newest] >= getattr(self.timeline[expiry.cause].body, "token_seq", 0) else -1
 

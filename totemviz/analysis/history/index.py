@@ -229,7 +229,7 @@ class History(IncrementalIndex):
         of quorum on the same node. For a reset, they include every action after the watchdog had expired. For a
         corosync problem, they include all actions on guests. For the scheduled end of a fault, they include the actions
         on other nodes. For any other event, they are the disk repairs on other nodes that were fenced afterward.
-        An action without an effect is always unrelated. The result omits the known causes, including `cause_ids`.
+        They always include those of `_is_irrelevant`. The result omits the known causes, including `cause_ids`.
         """
         steps, explanation = self.data.chain.by_event, self.explain(event_id, "")
         # If the event has no step of its own, use the step that caused it.
@@ -255,7 +255,7 @@ class History(IncrementalIndex):
         if step is not None and step.kind == "fenced":
             expiry = self.graph.find_expiry(self.timeline[event_id])
             unrelated |= {one for one in actions if one.event_id > expiry >= 0}
-        unrelated = unrelated.union(one for one in actions if one.has_no_effect) - known
+        unrelated = unrelated.union(one for one in actions if _is_irrelevant(one, steps.get(event_id))) - known
         return {action_id for action_id, one in steps.items() if one in unrelated}
 
     def _is_independent_of_guests(self, step: IncidentStep | None, event_id: int) -> bool:
@@ -325,6 +325,17 @@ class History(IncrementalIndex):
         if style.inferred_verb and step.event_id >= 0 and self.timeline[step.event_id].inferred:
             verb = style.inferred_verb
         return subject or "cluster", (verb or style.verb).format_map(values).strip()
+
+
+def _is_irrelevant(action: IncidentStep, effect: IncidentStep | None) -> bool:
+    """Return whether an action changes nothing, or is a fault and `effect` is a recovery or a completed migration."""
+    is_success = effect is not None and effect.kind in (
+        "rejoined",
+        "quorum_regained",
+        "lock_regained",
+        "guest_migrated",
+    )
+    return action.has_no_effect or (is_success and not (action.is_recovery or action.can_restore_quorum))
 
 
 def _was_too_late(repair: IncidentStep, resets: list[IncidentStep], node: int) -> bool:

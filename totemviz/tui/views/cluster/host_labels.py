@@ -630,7 +630,7 @@ class HostLabels:
             wordings = [f"{changes} in page cache", f"{changes} in RAM", "changes in RAM", "not flushed", mark]
             if not mark and not has_unflushed_file(self._state, self._nodeid, self._watched):
                 others = format_count(count, "other change")
-                wordings = [f"{others} in page cache", f"{others} in RAM", "other data in RAM", "others in RAM", ""]
+                wordings = [f"{others} in page cache", f"{others} in RAM", "other data in RAM", ""]
             return create_label("page_cache", Tone.FAINT, *wordings)
         return NO_LABEL
 

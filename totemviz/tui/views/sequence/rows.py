@@ -303,7 +303,7 @@ class RowBuilder:
         if readings and message and readings.discarded_before < message.seq <= readings.discarded:
             first = readings.discarded_before + 1 if readings.discarded_before >= 0 else message.seq
             seqs = format_seqs(range(first, readings.discarded + 1))
-            self._visit_notes[nodeid] = f"{format_node(self._state, nodeid)} discards {seqs}.", Tone.TEXT
+            self._visit_notes[nodeid] = f"{format_node(self._state, nodeid)} discards its copy of {seqs}.", Tone.TEXT
 
     def _note_gap(self, nodeid: int, body: totem.RetransmitChecked) -> None:
         """Remember what a node did about missing messages, for the row of the token that it passes on."""

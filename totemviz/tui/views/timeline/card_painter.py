@@ -137,7 +137,9 @@ def _leads_to_reset(surface: RunCanvas, previous: StepCard, card: StepCard) -> b
     step = (previous.folded or [previous])[-1].step
     is_related = not step.nodes or not set(step.nodes).isdisjoint(card.step.nodes)
     is_related &= step.type.role is not StepRole.ACTION or step in surface.data.chain.steps[:1]
-    return card.step.kind == "watchdog_due" and is_related and not step.is_recovery
+    return (
+        card.step.kind == "watchdog_due" and is_related and not step.is_recovery and step.type.role is not StepRole.DATA
+    )
 
 
 def _draw_gap(surface: RunCanvas, top: int, height: int, previous: StepCard, card: StepCard) -> None:

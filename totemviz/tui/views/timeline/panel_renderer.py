@@ -310,6 +310,7 @@ class PanelRenderer:
         # An action's card also stands for its immediate effects, and the action itself has no causes.
         is_named = step.kind != "explained_event" and step.type.role is not StepRole.ACTION
         topics = [topic, "one event"] if is_named else ["the last event below", "one event"]
+        topics[0] = explanation.topic or topics[0]
         if explanation.has_possible_causes:
             return [*(f"Known and possible causes of {each}" for each in topics), "Possible causes"]
         return [*(f"Causes of {each}" for each in topics), "Causes only"]

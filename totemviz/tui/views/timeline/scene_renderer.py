@@ -171,7 +171,10 @@ def _select_text_lines(
     pinned = [*root, TimedTextLine("⋮ more steps above")] if first and count >= MIN_ROWS_TO_PIN_ROOT else []
     if pinned:  # Don't hide steps while there are empty rows.
         first = min(first, max(0, len(lines) - count))
-    window = lines[first : first + count]
+    end = first + count
+    while first + 1 < end < len(lines) and lines[end].is_continuation and lines[end].event_id < 0:
+        end -= 1  # Don't end in the middle of a note.
+    window = lines[first:end]
     for cut in range(first + len(pinned), first + len(window)) if pinned and pins_actions else ():
         heading = [*root, *(line for line in lines[len(root) : cut] if line.is_needed), pinned[-1]]
         if len(heading) <= cut - first and not lines[cut].is_continuation:

@@ -15,9 +15,11 @@ from totemviz.analysis.event_to_explain import find_event_to_explain
 from totemviz.analysis.history import History
 from totemviz.analysis.history.incident_steps import StepRole
 from totemviz.narration.event_text import describe_event
+from totemviz.narration.formatting import format_guest
 from totemviz.session.reruns import list_actions_to_test, rerun_without_each_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.trace.events import GuestStopped
 from totemviz.tui.delayed_call import call_after_delay
 from totemviz.tui.drawing.canvas import Canvas, Hotspot
 from totemviz.tui.drawing.context import RenderContext
@@ -327,6 +329,9 @@ def _build_explanation(
     steps = history.explain(event_id, describe_event(timeline[event_id], session.cursor.state, timeline))
     if steps[-1].type.role is StepRole.ACTION:  # An action needs no other cause.
         return EventExplanation(steps, lines)
+    # An action that only prolongs an outage must not seem to have stopped the guest.
+    body = timeline[event_id].body
+    topic = f"{format_guest(body.guest)}'s downtime" if isinstance(body, GuestStopped) and needed else ""
     steps = history.add_actions(steps, needed)
     shown = history.add_possible_causes(steps, chain.other_actions, unrelated_ids)
-    return EventExplanation(shown, lines, len(shown) > len(steps))
+    return EventExplanation(shown, lines, len(shown) > len(steps), topic=topic)

@@ -32,7 +32,7 @@ def _conclude(scene: ClusterScene, table: CommitTable) -> tuple[str, Tone]:
         if len(lacking) > 1:
             return f"{names} reported a lower aru, so they missed old messages.", Tone.HEAD
         # The aru doesn't show which of the later messages the node has.
-        return f"{names} reported the lowest aru, so it missed {lacking[0].lacks[0]}.", Tone.HEAD
+        return f"{names} is behind in its old ring and missed {lacking[0].lacks[0]}.", Tone.HEAD
     return "No member is behind another from its old ring.", Tone.DIM
 
 
