@@ -1,5 +1,7 @@
 """Tests that the report and the cards of logs keep two faults apart, and don't let one of them hide the other."""
 
+import re
+
 import pytest
 
 from tests.analysis.histories import list_arrows
@@ -20,6 +22,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.facts import Component, FactKey, Status
 from totemviz.state.host_status import are_renewals_in_doubt
 from totemviz.state.rings import find_linked_peers
+from totemviz.state.watchdog import WatchdogState, read_watchdog
 from totemviz.trace.events import might_be_older
 from totemviz.units import SECOND
 
@@ -806,3 +809,70 @@ def test_removed_node_does_not_explain_a_later_token_timeout() -> None:
 def test_regained_lock_shows_that_pmxcfs_is_back() -> None:
     run = export_run(choose_options(53057), 5).cut("HA", [1])
     assert not any(node.pmxcfs_exit for node in fold(run.open_logs([1]).timeline).nodes.values())
+
+
+def test_guest_outlives_corosync_until_the_log_of_its_host_ends() -> None:
+    faults = "kill node=2 process=corosync at=25s", "power_loss node=2 at=35s", "restart node=2 at=45s"
+    history = replay_faults(3, 110, *faults)
+    steps = {step.kind: step for step in history.steps}
+    down = next(change for change in history.data.facts.changes if change.fact.status is Status.MAYBE_DOWN)
+    assert down.time_ns == steps["log_broke_off"].time_ns > 30 * SECOND
+    assert history.describe(steps["booted"]) == ("pve2", "booted")
+
+
+def test_hung_node_does_not_make_its_peer_look_isolated_or_without_a_token() -> None:
+    run = export_run(choose_options(60027), 120)
+    timeline = run.open_logs(run.nodes).timeline
+    assert draw_cluster(timeline, 43).count("isolated, no quorum") == 1
+    assert "longest wait 63" not in draw_lanes(timeline)
+    assert read_watchdog(fold(timeline, 30 * SECOND).nodes[3], 30 * SECOND).state is WatchdogState.UNKNOWN
+
+
+def test_wait_that_outlasts_the_removal_names_its_node() -> None:
+    run = export_run(choose_options(58297), 60)
+    assert "14.8 s on pve3" in draw_lanes(run.open_logs(run.nodes).timeline)
+
+
+def test_loss_of_the_last_peer_blames_neither_side() -> None:
+    lanes = draw_lanes(export_run(choose_options(58257), 1).open_logs([1]).timeline)
+    assert "contact with node 2 is lost" in lanes
+
+
+def test_node_without_links_does_not_vouch_for_its_peers() -> None:
+    history = read_history(
+        f"00:00 {COROSYNC} [QUORUM] Members[3]: 1 2 3",
+        *(f"00:10 {COROSYNC} [KNET  ] link: host: {peer} link: 0 is down" for peer in (2, 3)),
+        *(f"00:10 {COROSYNC} [KNET  ] host: host: {peer} has no active links" for peer in (2, 3)),
+    )
+    assert history.data.facts.get_fact(2, Component.COROSYNC).status is Status.UNKNOWN
+
+
+def test_pmxcfs_that_resumes_after_a_restart_of_corosync_shows_no_second_exit() -> None:
+    history = replay_faults(3, 25, *choose_options(54455).fault)
+    assert fold(history.timeline).nodes[2].state == "OPERATIONAL"
+
+
+def test_refused_connection_gives_only_a_limit_for_the_exit_of_pmxcfs() -> None:
+    history = replay_faults(3, 20, "kill node=3 process=pmxcfs at=20s", logs=(3,))
+    step = next(step for step in history.steps if step.kind == "finding:pmxcfs_missing")
+    assert might_be_older(history.timeline[step.event_id].body)
+
+
+def test_retries_do_not_single_out_one_member() -> None:
+    run = export_run(choose_options(60037), 25)
+    assert "delay" not in draw_cluster(run.open_logs(run.nodes).timeline, 68, 200)
+
+
+def test_short_last_membership_has_its_own_label() -> None:
+    lanes = draw_lanes(export_run(choose_options(60057), 80).open_logs([3]).timeline)
+    assert re.search(r"without nodes 1, 4.*(6 nodes|without node 1)", lanes)
+
+
+def test_repeated_memberships_are_outdated_once_a_node_is_fenced() -> None:
+    run = export_run(choose_options(62013), 80)
+    assert "formed repeatedly" not in draw_cluster(run.open_logs(run.nodes).timeline, 105)
+
+
+def test_pmxcfs_that_is_killed_during_the_removal_of_another_node_is_missing() -> None:
+    run = export_run(choose_options(62187), 5)
+    assert "left its CPG group" in draw_cluster(run.open_logs(run.nodes).timeline, 50)

@@ -74,7 +74,7 @@ def test_inferred_boot_is_an_upper_bound(tmp_path: Path) -> None:
     inputs = open_log(
         tmp_path, EXPIRY.format("10:00:04", 1), "10:20:51+00:00 pve1 pve-ha-lrm[9]: starting service vm:100"
     )
-    assert "pve1 running again" in list_cards(inputs)
+    assert "pve1 booted" in list_cards(inputs)
 
 
 def test_legend_does_not_deny_what_a_card_shows(tmp_path: Path) -> None:

@@ -421,7 +421,7 @@ def test_retries_show_a_delayed_write_and_no_lasting_state(tmp_path: Path) -> No
     lines = [f"Nov 14 22:13:4{n} pve2 pmxcfs[7]: [dcdb] notice: cpg_send_message retry {n}0\n" for n in (1, 2, 3)]
     (tmp_path / "pve2.log").write_text("".join(lines))
     screen = draw_lanes(open_files(tmp_path / "pve2.log").timeline)
-    assert "a write is delayed" in screen
+    assert "are delayed" in screen
     assert "not writable" not in screen
 
 

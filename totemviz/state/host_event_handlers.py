@@ -412,6 +412,8 @@ def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -
     if body.cut and (previous is None or not previous.cut or previous == body):  # Another fault can continue a cut.
         state.cut_lengths_ns[body.source, body.target] = state.outage_lengths_ns.get(event.cause, 0)
     state.links[body.source, body.target] = body
+    if state.is_from_logs and body.cut and body.source in state.nodes:
+        outdated_facts.apply_lost_link(state, state.nodes[body.source], event.time_ns)
 
 
 def on_qnetd_connections_changed(state: ClusterData, event: ev.Event, body: ev.QnetdConnectionsChanged) -> None:

@@ -55,6 +55,13 @@ def forget_witnessed(state: ClusterData, node: NodeSnapshot, time_ns: int) -> No
         _forget_absences(state, node, time_ns)
 
 
+def apply_lost_link(state: ClusterData, node: NodeSnapshot, time_ns: int) -> None:
+    """Forget what only a node's log has implied about its peers, if the node has no link to any of them."""
+    links = [state.links.get((node.info.nodeid, peer)) for peer in node.members if peer != node.info.nodeid]
+    if links and all(link is not None and link.cut for link in links):
+        forget_witnessed(state, node, time_ns)
+
+
 def _forget_absences(state: ClusterData, witness: NodeSnapshot, time_ns: int, seen: tuple[int, ...] = ()) -> None:
     """Forget that nodes without a log are absent, if only the log of `witness` would have shown their return."""
     peers = [peer for peer in state.nodes.values() if peer is not witness and peer.info.nodeid not in seen]

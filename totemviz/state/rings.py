@@ -163,7 +163,9 @@ def find_linked_peers(state: ClusterState, nodeid: int) -> set[int]:
 def list_reforming_nodes(state: ClusterState, now_ns: int) -> list[int]:
     """Return the IDs of the nodes whose logs show one membership after another, without a visible reason."""
     nodes = state.nodes.items() if state.is_from_logs else ()
-    return [nodeid for nodeid, node in nodes if node.state == "OPERATIONAL" and _keeps_forming(node, now_ns)]
+    fenced_ns = max((node.fenced_ns for _, node in nodes), default=-1)  # The fenced node might have been the reason.
+    current = ((nodeid, node) for nodeid, node in nodes if node.state_since_ns - node.repeat_interval_ns > fenced_ns)
+    return [nodeid for nodeid, node in current if node.state == "OPERATIONAL" and _keeps_forming(node, now_ns)]
 
 
 def _keeps_forming(node: NodeSnapshot, now_ns: int) -> bool:
@@ -234,7 +236,10 @@ def is_isolated(state: ClusterState, node: NodeSnapshot, now_ns: int) -> bool:
     peers = (
         peer for peer in state.nodes.values() if not (peer is node or peer.state_text in gone or peer.has_vanished)
     )
-    running = (peer for peer in peers if peer.state != "DOWN" and not find_process_stall(peer, "corosync", now_ns))
+    running = [peer for peer in peers if peer.state != "DOWN" and not find_process_stall(peer, "corosync", now_ns)]
+    cuts = {target: link.cut for (source, target), link in state.links.items() if source == node.info.nodeid}
+    if state.is_from_logs and cuts and not all(cuts.get(peer.info.nodeid) for peer in running):
+        return False  # The log reports links, and one of them still works.
     return any(not peer.is_booting and not peer.is_starting(now_ns) for peer in running)
 
 

@@ -93,7 +93,7 @@ def describe_change(
     elif is_recording and fact.status in _RECORDING_LABELS:
         labels = _RECORDING_LABELS[fact.status]
     elif fact.status is Status.KNET_LINK_DOWN and not fact.nodes:  # Peers also lose their links to a dead node.
-        labels = ("unreachable: host, corosync, or link down", "unreachable", "no reply")
+        labels = ("no reply: host, corosync, or link down", "no reply")
     elif fact.status is Status.KNET_LINK_DOWN and is_total_unknown:  # "link down" would blame this node's own link.
         shortest = "peers lost" if fact.nodes[1:] else "peer lost"  # The node might still reach its other peers.
         labels = ("knet link to {nodes} down", "no contact with {nodes}", shortest)

@@ -99,6 +99,8 @@ class PlotBuilder:
         if component is Component.HOST and status in OFFLINE_STATUSES:
             self._data.fsync_waits.stop(int(owner), change.time_ns)
             if self._data.source is TimelineSource.LOG:  # No line reports the exit of corosync.
+                if owner in self._data.facts.departed:  # It never logged its own membership, so it might have hung.
+                    self._data.token_waits.open_waits.pop(int(owner), None)
                 self._data.token_waits.stop(int(owner), change.time_ns)
         elif component is Component.COROSYNC:
             self._stalled.discard(int(owner))

@@ -28,6 +28,7 @@ from totemviz.diagnosis.incident.time_windows import (
     get_failure_detection_s,
 )
 from totemviz.diagnosis.incident.timeline_episodes import (
+    CARD_TEXTS,
     EpisodeBuilder,
     get_membership_event_body,
     is_over_before,
@@ -246,7 +247,8 @@ def _add_missing_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
     if finding.case == "left_group":
         _add_absence_from_group(episodes, finding)
         return
-    episodes.add_card(finding)
+    is_noticed_late = finding.case in ("", "over")  # Other services notice it only when they next need pmxcfs.
+    episodes.add_card(finding, text=replace(CARD_TEXTS[finding.kind], might_be_older=is_noticed_late))
     host = episodes.history.find_host(finding.writer)
     if host is None or finding.case == "not_a_member":
         return
@@ -537,8 +539,11 @@ def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
             episodes.add_episode(finding, [failure])
         # Without quorum, no node can write, but only those that tried to write log that.
         if not any(cause.kind == "quorum_lost" for cause in episodes.diagnosis.graph.find_causes(finding)):
-            is_delay = all(entry.template in catalog.RETRY for entry in finding.evidence)
-            episodes.add_card(finding, replace(finding, case="retries") if is_delay else None)
+            if all(entry.template in catalog.RETRY for entry in finding.evidence):
+                text = replace(CARD_TEXTS[finding.kind], subject="writes on {node}", summary="are delayed")
+                episodes.add_card(finding, replace(finding, case="retries"), text)
+            else:
+                episodes.add_card(finding)
 
 
 def _add_brief_pmxcfs_stops(episodes: EpisodeBuilder, host: HostLog) -> None:

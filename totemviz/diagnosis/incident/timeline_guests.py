@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from totemviz.corosync.effects import DaemonExited
 from totemviz.diagnosis.incident.finding import Finding
 from totemviz.diagnosis.incident.time_windows import HA_LOCK_S, HA_ROUND_S, INCIDENT_S, REACTION_S, WATCHDOG_S
 from totemviz.diagnosis.incident.timeline_episodes import (
@@ -65,6 +66,7 @@ def _add_guest_outages(episodes: EpisodeBuilder) -> None:
         if onset is None and not outage.is_start_certain:  # The report only gives the earliest possible start.
             onset = episodes.find_onset(node, outage.since_ns, outage.evidence[0].time_ns)
             onset = onset or _find_later_onset(episodes, outage, node)
+        onset = _find_power_off_after_exit(episodes, outage, node) or onset
         if outage.cause is OutageCause.CRASHED:
             kills = select_draft_events_between(
                 episodes.by_kind["guest_killed"],
@@ -110,6 +112,15 @@ def _add_double_starts(episodes: EpisodeBuilder) -> None:
                 MIGHT_RUN_TWICE_FINDING, "{guest}", "might run twice", lane="guest", guest=guest, description=text
             )
             events.add_at(start.time_ns, start.position + 0.25, ev.WORLD, body).cause = start.cause
+
+
+def _find_power_off_after_exit(episodes: EpisodeBuilder, outage: GuestOutage, node: int) -> DraftEvent | None:
+    """Return when a guest's host went down, if corosync had exited before. Guests keep running without corosync."""
+    period_ns = outage.since_ns - episodes.change_ns, outage.evidence[-1].time_ns
+    match select_draft_events_between(episodes.onsets[node], *period_ns):
+        case [DraftEvent(body=DaemonExited()), DraftEvent(body=ev.NodePoweredOff()) as power_off, *_]:
+            return power_off
+    return None
 
 
 def _find_later_onset(episodes: EpisodeBuilder, outage: GuestOutage, node: int) -> DraftEvent | None:

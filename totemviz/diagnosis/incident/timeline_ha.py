@@ -179,6 +179,7 @@ def check_causes_of_lock_takeovers(episodes: EpisodeBuilder) -> None:
             if began_earlier and cause.cause is None and isinstance(cause.body, ev.WatchdogWarned | ev.WatchdogExpired):
                 missed_ns = cause.time_ns - round((cause.body.silent_s - HA_ROUND_S) * SECOND)
                 cause.cause = episodes.events.add_at(missed_ns, cause.position, cause.node, _RENEWALS_STOPPED)
+                episodes.events.add_at(missed_ns, cause.position, cause.node, ev.WatchdogChanged("unknown"))
             cause = cause.cause if cause.cause is not None and cause.cause.order < cause.order else None
         expiry.cause = cause
 

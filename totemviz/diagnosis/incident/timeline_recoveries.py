@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from totemviz.corosync.effects import QuorumChanged
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.diagnosis.incident.time_windows import BOOT_S, INCIDENT_S, REACTION_S, RESTART_S, SETTLING_S
 from totemviz.diagnosis.incident.timeline_episodes import BY_ORDER, EpisodeBuilder
 from totemviz.logcatalog.matcher import COROSYNC, catalog
@@ -149,7 +149,18 @@ class _RecoveryTracker:
                     (node,), "gone", ev.UNKNOWN, removal.time_ns, evidence.time_ns, might_be_older=True
                 )
                 self._episodes.note_onset(self._events.add_at(removal.time_ns, removal.position - 0.5, node, body))
+            self._add_end_of_log(node, evidence.time_ns)
             self._note_boot(self._events.add_at(evidence.time_ns, evidence.position - 0.75, node, ev.NodeBooted()))
+
+    def _add_end_of_log(self, node: int, boot_ns: int) -> None:
+        """Mark a node's last line before a boot if only corosync is known to have exited, which doesn't stop a host."""
+        absence, host = self._absences.get(node), self._hosts.get(node)
+        if host and absence and isinstance(absence.body, DaemonExited) and node not in self._offline:
+            last = host.entries.find_last_before(boot_ns - REACTION_S * SECOND)
+            if last is not None and not (absence.body.undated_ns or host.is_stopping(last.time_ns)):
+                time_ns, position = max(absence.order, self._events.locate(last))
+                end = self._events.add_at(time_ns, position + 0.25, node, ev.NodePoweredOff(is_undated=True))
+                self._episodes.note_onset(end)
 
     def _has_rebooted(self, node: int, time_ns: int) -> bool:
         """Return whether the log of a node shows a shutdown of the host, or a start of watchdog-mux."""

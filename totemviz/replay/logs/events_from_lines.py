@@ -352,6 +352,9 @@ class _LineReader:
         own_lines = host.select(*catalog.QUORATE, *catalog.NOT_QUORATE)
         is_repeat = entry.time_ns != NO_TIME and own_lines.has_any_within(entry.time_ns, 1, 1)
         has_exited = not quorate and host.unlogged_exits.has_any_within(entry.time_ns, 1, 1)
+        # pmxcfs also reports a loss when it notices late that corosync has restarted, and reconnects immediately.
+        signs = (host.select(*lines) for lines in (catalog.COROSYNC_GONE, catalog.PMXCFS_HAS_QUORUM))
+        has_exited |= not quorate and all(lines.has_any_within(entry.time_ns, 0, 1) for lines in signs)
         if entry.process == COROSYNC or (is_news and not is_repeat and not has_exited):
             self._quorum[host.name] = quorate
             ring_id, members = self._ring_ids.get(host.name, NO_RING), self._members.get(host.name, ())

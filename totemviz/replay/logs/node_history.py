@@ -170,11 +170,9 @@ class HostLog(msgspec.Struct, dict=True):
             # The line about quorum proves that the log has the level at which a shutdown is logged.
             has_notices = self.select(*catalog.PMXCFS_LOST_QUORUM).has_any_within(lost.time_ns, 1, 1)
             # A pmxcfs that was blocked during a restart of corosync reports that only when it resumes.
-            stop, previous = (
-                self.stops.find_last_before(lost.time_ns),
-                self._pmxcfs_entries.find_last_before(lost.time_ns - SECOND),
-            )
-            is_running |= stop is not None and previous is not None and previous.time_ns < stop.time_ns - SECOND
+            previous = self._pmxcfs_entries.find_last_before(lost.time_ns - SECOND)
+            for restart in filter(None, (lines.find_last_before(lost.time_ns) for lines in (self.stops, self.starts))):
+                is_running |= previous is not None and previous.time_ns < restart.time_ns - SECOND
             if has_notices and not (is_running or lost.time_ns == NO_TIME or self.is_stopping(lost.time_ns, 60)):
                 exits.append(lost)
         return TimeIndexedList(exits)

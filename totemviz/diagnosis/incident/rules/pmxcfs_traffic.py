@@ -125,9 +125,9 @@ def _is_member(host: HostLog, absence: GroupAbsence) -> bool:
         # In a shutdown, corosync can stop well after pmxcfs.
         return change.time_ns - left_ns > (HA_ROUND_S + REACTION_S if change.unannounced else BOOT_S) * SECOND
     ring = host.rings.find_last_before(left_ns + REACTION_S * SECOND)
-    is_settled = (
-        ring and ring.completed and node in (ring.members or ()) and ring.entries[-1].time_ns < left_ns - SECOND
-    )
+    # A membership change delays the line about a pmxcfs that has exited during that change.
+    limit_ns = left_ns - SECOND if is_brief or absence.end is None else left_ns + SECOND
+    is_settled = ring and ring.completed and node in (ring.members or ()) and ring.entries[-1].time_ns < limit_ns
     is_kept = is_settled and (change is None or node in change.gone)
     return is_kept or (not is_brief and stays_in_status_group(host, absence.node, left_ns, SETTLING_S))
 

@@ -556,6 +556,8 @@ class HostLabels:
             return NO_LABEL
         if not isinstance(body := event.body, ProblemReported) or body.lane != "pmxcfs":
             return NO_LABEL
+        if body.finding == "pmxcfs_blocked" and self._node.members[1:]:
+            return NO_LABEL  # The other members might be just as blocked, but log that at another moment.
         subject = body.subject.removeprefix("{node}").replace("{node}", format_node(self._state, self._nodeid))
         wordings = f"{subject} {body.summary}".strip(), body.summary, "problem"
         return create_label("pmxcfs_reported", Tone.PROBLEM, *wordings)

@@ -252,7 +252,9 @@ class LanePainter:
             return
         start = previous.span.start if previous is not None and previous.y == bar.y else 0
         if previous is not None and previous.y == bar.y and previous.span.state.is_problem:
-            start = previous.span.end
+            # Two memberships look like one bar, so the earlier label would seem to describe both.
+            is_membership = bar.span.state.fact is not None and bar.span.state.fact.memberships
+            start = start if is_membership and _continues(previous, bar) else previous.span.end
         room = self._surface.find_room(bar.y, max(start + 1, bar.span.start - _MAX_LEFT_LABEL_WIDTH), bar.span.start)
         text = choose_label((f" {choice} ▸" for choice in self._list_latest_labels(bar)), len(room))
         if text and room.stop >= bar.span.start - _MAX_ARROW_GAP:

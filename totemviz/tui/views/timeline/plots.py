@@ -392,7 +392,11 @@ class TokenPlot:
     def _attribute_wait(self, duration: str, column: int) -> tuple[str, str]:
         """Return (label suffix, standalone label) for the longest wait. Both name the nodes if necessary."""
         data = self._surface.data
-        if data.is_simulation and (node := data.token_waits.find_longest_waiter(*self._columns[column])):
+        node = data.token_waits.find_longest_waiter(*self._columns[column])
+        # A log reports one wait several times, so only a membership shows that the other nodes had a token.
+        fact = (data.lanes.get(MEMBERSHIP_KEY) or Lane()).get_state(self._columns[column][0] - SECOND).fact
+        is_left_out = fact is not None and fact.memberships and node not in fact.memberships[0]
+        if node and (data.is_simulation or (data.source is TimelineSource.LOG and is_left_out)):
             duration = f"{duration} on {data.format_nodes([node])}"
         elif data.token_captured_nodes and data.names.keys() - data.token_captured_nodes:
             # A node without its own capture might have waited longer.
