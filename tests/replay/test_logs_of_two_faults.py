@@ -818,6 +818,7 @@ def test_guest_outlives_corosync_until_the_log_of_its_host_ends() -> None:
     down = next(change for change in history.data.facts.changes if change.fact.status is Status.MAYBE_DOWN)
     assert down.time_ns == steps["log_broke_off"].time_ns > 30 * SECOND
     assert history.describe(steps["booted"]) == ("pve2", "booted")
+    assert fold(history.timeline, 40 * SECOND).nodes[2].state == "DOWN"
 
 
 def test_hung_node_does_not_make_its_peer_look_isolated_or_without_a_token() -> None:

@@ -314,9 +314,14 @@ def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePowere
         _mark_powered_off(state, state.get_or_add_node(event))
         state.get_or_add_node(event).is_rebooting = body.will_reboot
     elif body.is_undated:
-        outdated_facts.forget_witnessed(state, state.get_or_add_node(event), event.time_ns)
-        outdated_facts.forget_host(state, state.get_or_add_node(event), event.time_ns)
-        state.get_or_add_node(event).booted_ns = -1  # That boot no longer shows that the host is online.
+        node = state.get_or_add_node(event)
+        if node.state == "DOWN":  # corosync stays down whether or not the host is running.
+            outdated_facts.forget_ha(node)
+            node.pmxcfs_alive = False
+        else:
+            outdated_facts.forget_witnessed(state, node, event.time_ns)
+            outdated_facts.forget_host(state, node, event.time_ns)
+        node.booted_ns = -1  # That boot no longer shows that the host is online.
     else:
         _stop_host(state, event)
 
