@@ -198,7 +198,7 @@ def test_two_removed_minorities_get_separate_cards_without_a_repeat_count() -> N
             "pmxcfs isn't ready yet",
             make_run(30, (12, "Kill corosync", 2), (13, "Run any", 2, "action=crash_guest"), (25, "Start {", 2)),
         ),
-        ("is still booting", make_run(30, (12, "Cut the power to {", 2), (25, "Start {", 2))),
+        ("is still starting its services", make_run(30, (12, "Cut the power to {", 2), (25, "Start {", 2))),
         ("The network works again", make_run(27, (8, "Isolate", 2), (25, "Repair all", 1))),
         (
             "will time out",

@@ -216,10 +216,8 @@ def _read_simulated_qdevice(state: ClusterState, voters: list[NodeSnapshot], now
     expecting_answer = (node for node in voters if node.qdevice_votes or node.info.nodeid in connected)
     if waiting := tuple(node.info.nodeid for node in expecting_answer if node.qdevice_vote == "asked"):
         return Fact(Status.AWAITING_VOTE, waiting)
-    # While corosync is stalled, a node doesn't notice that the QNetd host has dropped it.
-    informed = (
-        node for node in voters if node.info.nodeid in connected or not find_process_stall(node, "corosync", now_ns)
-    )
+    # While corosync is paused, a node doesn't notice that the QNetd host has dropped it.
+    informed = (node for node in voters if node.info.nodeid in connected or not (node.is_frozen or _is_paused(node)))
     supported = tuple(node.info.nodeid for node in informed if node.qdevice_votes)
     # A node that was frozen while it started hasn't asked for the vote yet.
     members = (node for node in state.nodes.values() if node.members and node.corosync_alive)
@@ -227,6 +225,10 @@ def _read_simulated_qdevice(state: ClusterState, voters: list[NodeSnapshot], now
     if len(supported) == len(voters) and not has_member_without_vote:
         return Fact(Status.VOTES_FOR_ALL)
     return Fact(Status.VOTES_FOR_SOME, supported) if supported else Fact(Status.VOTES_FOR_NONE)
+
+
+def _is_paused(node: NodeSnapshot) -> bool:
+    return "corosync" in node.waits and not node.waits["corosync"].is_for_disk
 
 
 def _is_absent(node: NodeSnapshot) -> bool:
@@ -322,7 +324,7 @@ class _Network:
 
     def _answers_pings(self, node: NodeSnapshot) -> bool:
         """Return whether knet runs on a node. If it doesn't, its links are down however good the network is."""
-        is_paused = self._state.is_simulated and "corosync" in node.waits and not node.waits["corosync"].is_for_disk
+        is_paused = self._state.is_simulated and _is_paused(node)
         is_paused |= node.get_silence(self._now_ns) in (ev.STALLED, "ended")
         is_paused |= is_unlinked_by_stall(self._state, node, self._now_ns)
         if not (self._state.is_simulated or self._state.is_from_logs):

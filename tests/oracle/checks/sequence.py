@@ -62,7 +62,9 @@ NOTES: dict[str, Callable[[Traffic, int, Any, int], bool]] = {
     ),
     "waits for": lacks_message,
     "lacks?": lambda traffic, nodeid, message, _: lacks_message(traffic, nodeid, message, message.seq),
-    "discards": lambda traffic, nodeid, token, seq: traffic.find_received_token(nodeid, token).aru >= seq > 0,
+    "discards its copy of": lambda traffic, nodeid, token, seq: (
+        traffic.find_received_token(nodeid, token).aru >= seq > 0
+    ),
     "resends its copy": lambda traffic, nodeid, message, _: not lacks_message(traffic, nodeid, message, message.seq),
     "resends an old message": lambda _traffic, _nodeid, message, _: message.encapsulated == wire.ENCAPSULATED,
 }
